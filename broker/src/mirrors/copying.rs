@@ -29,7 +29,7 @@ const INTERVAL_MIN: Duration = Duration::from_secs(5);
 const INTERVAL_MAX: Duration = Duration::from_secs(15);
 const INTERVAL_PER_PARTITION: Duration = Duration::from_millis(3);
 /// How long the source may take to list its topics.
-const SOURCE_TIME: Duration = Duration::from_secs(10);
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The topics that are created by one change.
 const TOPICS_AT_ONCE: usize = 50;
 /// The known topics whose settings one round reads again. Describing a topic costs the source as much as
@@ -39,20 +39,20 @@ const DESCRIBED_MAX: usize = 200;
 #[derive(Default)]
 pub(super) struct TopicCopier {
     pub(super) rounds: Rounds,
-    /// By the name of each selected topic of the source; `None` before this controller's first round.
-    descriptions: RefCell<Option<BTreeMap<String, TopicSummary>>>,
-    /// Wakes those who wait for the first descriptions.
+    /// A summary of each selected topic of the source, by name; `None` before this controller's first round.
+    summaries: RefCell<Option<BTreeMap<String, TopicSummary>>>,
+    /// Wakes the tasks that wait for the first summaries.
     described: Notify,
     /// The topics whose settings the next round reads in any case.
     urgent: RefCell<BTreeSet<String>>,
     /// The topics that the last round has set out to create.
     pub(super) new_topics: RefCell<Vec<String>>,
-    /// By promoted topic, the offsets that the source has added since.
+    /// For each promoted topic, the number of offsets that the source has added since the promotion.
     pub(super) late_records: RefCell<BTreeMap<String, i64>>,
     source_tails: RefCell<BTreeMap<PartitionKey, watching::SourceTail>>,
 }
 
-/// What is remembered of a topic's settings at the source.
+/// The facts from a topic's settings at the source that are kept between rounds.
 #[derive(Clone, Copy)]
 struct TopicSummary {
     read_at: Instant,
@@ -70,27 +70,28 @@ impl TopicCopier {
 
     /// Whether the source is known to copy any topic from this cluster.
     pub(super) fn is_followed(&self) -> bool {
-        self.descriptions
+        self.summaries
             .borrow()
             .iter()
             .flatten()
-            .any(|(_, description)| description.follows_here)
+            .any(|(_, summary)| summary.follows_here)
     }
 
     /// The topics that the source copies from this cluster; `None` if it cannot be asked.
     pub(super) async fn followed_topics(&self) -> Option<BTreeSet<String>> {
-        if self.descriptions.borrow().is_none() {
-            // Not until the end of the round, which waits for the ACLs of new topics.
+        if self.summaries.borrow().is_none() {
+            // Waiting for the whole round would block both tasks: the round waits for the ACLs of new topics, and
+            // the task that copies ACLs is the caller.
             self.rounds.wanted.set();
-            tokio::time::timeout(SOURCE_TIME, self.described.notified())
+            tokio::time::timeout(SOURCE_TIMEOUT, self.described.notified())
                 .await
                 .ok();
         }
-        let descriptions = self.descriptions.borrow();
-        let followed = descriptions
+        let summaries = self.summaries.borrow();
+        let followed = summaries
             .as_ref()?
             .iter()
-            .filter(|(_, description)| description.follows_here);
+            .filter(|(_, summary)| summary.follows_here);
         Some(followed.map(|(name, _)| name.clone()).collect())
     }
 }
@@ -102,7 +103,7 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
         let compiled = &*mirror.compiled();
         let copied = rounds.run(&mirror.name, async |problems| {
             if !mirror.shard().is_controller() || compiled.definition.is_paused {
-                mirror.copier.descriptions.take();
+                mirror.copier.summaries.take();
                 return Ok(());
             }
             let source = &*mirror.source()?;
@@ -139,7 +140,7 @@ struct Round<'a> {
 }
 
 /// A topic of the source whose settings were just read.
-struct FoundTopic {
+struct DescribedTopic {
     name: String,
     topic: Rc<SourceTopic>,
     settings: SourceSettings,
@@ -149,47 +150,65 @@ type SourceTopics = BTreeMap<String, Rc<SourceTopic>>;
 
 /// The source's topics, by what a round does with them.
 #[derive(Default)]
-struct SortedTopics {
-    new: Vec<FoundTopic>,
+struct ClassifiedTopics {
+    new: Vec<DescribedTopic>,
     linked: Vec<LinkedTopic>,
-    /// Those of the linked ones whose settings were read.
-    described: Vec<(LinkedTopic, FoundTopic)>,
+    /// The linked topics whose settings this round has read.
+    described: Vec<(LinkedTopic, DescribedTopic)>,
 }
 
 impl Round<'_> {
     async fn run(&mut self) -> Result<(), MirrorError> {
-        self.seal_again().await?;
+        self.reencrypt_secrets().await?;
         let topics = self.selected_topics().await?;
         let settings = self.read_settings(&topics).await?;
-        let sorted = self.sort(topics.clone(), settings);
-        self.mirror
-            .copier
-            .new_topics
-            .replace(sorted.new.iter().map(|found| found.name.clone()).collect());
-        if !sorted.new.is_empty() {
-            if self.mirror.shard().authorizer().is_some() {
-                // Until a topic has its ACLs, a wildcard or an open default would let denied users read it.
-                rules::copy_now(self.mirror)
-                    .await
-                    .map_err(MirrorError::Source)?;
-            }
-            let beginning = self.beginning().await?;
-            // The first batch of a tiered topic may be slow to read. Other topics do not wait for that.
-            let (tiered, local): (Vec<_>, Vec<_>) = sorted
+        let classified = self.classify(topics.clone(), settings);
+        self.mirror.copier.new_topics.replace(
+            classified
                 .new
-                .into_iter()
-                .partition(|found| found.settings.get("remote.storage.enable") == Some("true"));
-            for new in local
-                .chunks(TOPICS_AT_ONCE)
-                .chain(tiered.chunks(TOPICS_AT_ONCE))
-            {
-                self.create(new, beginning.as_ref()).await?;
-            }
+                .iter()
+                .map(|found| found.name.clone())
+                .collect(),
+        );
+        if !classified.new.is_empty() {
+            self.create_new_topics(classified.new).await?;
         }
+
+        self.update_described_topics(classified.described).await?;
+        self.count_late_records(&classified.linked, &topics).await;
+        self.record_complete_times().await
+    }
+
+    async fn create_new_topics(&mut self, topics: Vec<DescribedTopic>) -> Result<(), MirrorError> {
+        if self.mirror.shard().authorizer().is_some() {
+            // Until a topic has its ACLs, a wildcard or an open default would let denied users read it.
+            rules::copy_now(self.mirror)
+                .await
+                .map_err(MirrorError::Source)?;
+        }
+        let copy_start = self.copy_start().await?;
+        // The first batch of a tiered topic may be slow to read. Other topics do not wait for that.
+        let (tiered, local): (Vec<_>, Vec<_>) = topics
+            .into_iter()
+            .partition(|found| found.settings.get("remote.storage.enable") == Some("true"));
+        for new in local
+            .chunks(TOPICS_AT_ONCE)
+            .chain(tiered.chunks(TOPICS_AT_ONCE))
+        {
+            self.create(new, copy_start.as_ref()).await?;
+        }
+        Ok(())
+    }
+
+    /// Updates the topics that follow, and compares the size fences of all with their links.
+    async fn update_described_topics(
+        &mut self,
+        topics: Vec<(LinkedTopic, DescribedTopic)>,
+    ) -> Result<(), MirrorError> {
         let mut described = Vec::new();
         let mut fenced = BTreeSet::new();
         let mut outdated = Vec::new();
-        for (linked, found) in sorted.described {
+        for (linked, found) in topics {
             if linked.link.phase == MirrorPhase::Following
                 && let Err(error) = self.update(&linked, &found.topic, &found.settings).await
             {
@@ -209,21 +228,22 @@ impl Round<'_> {
             fenced.contains(topic)
         })
         .await?;
-        // The fence of format version 11 keeps markers out. This starts the step that sets it again.
+        // Format version 11 set a limit of 0, which also refuses markers. This state makes `phases` set the fence
+        // again.
         self.mirror
             .context
             .update_links(&outdated, |_, link| link.fence_state = FenceState::Unknown)
             .await?;
-        self.count_late_records(&sorted.linked, &topics).await;
-        self.note_complete().await
+        Ok(())
     }
 
     fn defaults(&self) -> TopicConfig {
         TopicConfig::clone(&self.mirror.shard().config().topic_defaults)
     }
 
-    /// After a rotation of the cluster's secret, the old one will be removed.
-    async fn seal_again(&self) -> Result<(), MirrorError> {
+    /// Encrypts the source's login with the cluster's current secret, so that an old secret can be removed after a
+    /// rotation.
+    async fn reencrypt_secrets(&self) -> Result<(), MirrorError> {
         let context = &self.mirror.context;
         let old = &self.compiled.definition.sealed;
         let secrets = context.secrets_of(&self.compiled.definition);
@@ -243,7 +263,7 @@ impl Round<'_> {
     }
 
     async fn selected_topics(&mut self) -> Result<SourceTopics, MirrorError> {
-        let metadata = with_timeout(SOURCE_TIME, self.source.metadata(None))
+        let metadata = with_timeout(SOURCE_TIMEOUT, self.source.metadata(None))
             .await
             .map_err(MirrorError::Source)?;
         let image = self.mirror.shard().image();
@@ -261,17 +281,47 @@ impl Round<'_> {
         Ok(selected)
     }
 
-    /// Reads the settings of the topics that are new or have changed, and of those that have waited longest.
+    /// Reads the settings of the topics that are due, and updates their summaries.
     async fn read_settings(
         &mut self,
         topics: &SourceTopics,
     ) -> Result<BTreeMap<String, SourceSettings>, MirrorError> {
         let shard = self.mirror.shard();
         let copier = &self.mirror.copier;
-        let image = shard.image();
-        let urgent = copier.urgent.take();
-        let mut descriptions = copier.descriptions.borrow().clone().unwrap_or_default();
-        descriptions.retain(|name, _| topics.contains_key(name));
+        let mut summaries = copier.summaries.borrow().clone().unwrap_or_default();
+        summaries.retain(|name, _| topics.contains_key(name));
+        let names = self.topics_to_describe(topics, &summaries);
+        let mut read = BTreeMap::new();
+        for (name, settings) in self.source.settings(None, &names).await? {
+            match settings {
+                Ok(settings) => {
+                    let summary = TopicSummary {
+                        read_at: shard.clock.now(),
+                        follows_here: settings.follows(&shard.cluster_id()),
+                        is_fenced: settings.has_size_fence(),
+                    };
+                    summaries.insert(name.clone(), summary);
+                    read.insert(name, settings);
+                }
+                Err(error) => {
+                    summaries.remove(&name);
+                    self.problems.push(format!("topic {name}: {error}"));
+                }
+            }
+        }
+        copier.summaries.replace(Some(summaries));
+        copier.described.notify_waiters();
+        Ok(read)
+    }
+
+    /// The topics that are new, changed or urgent, and those of the others whose settings were read longest ago.
+    fn topics_to_describe(
+        &self,
+        topics: &SourceTopics,
+        summaries: &BTreeMap<String, TopicSummary>,
+    ) -> Vec<String> {
+        let image = self.mirror.shard().image();
+        let urgent = self.mirror.copier.urgent.take();
         let mut names = Vec::new();
         let mut unchanged = Vec::new();
         for (name, topic) in topics {
@@ -280,7 +330,7 @@ impl Round<'_> {
                 Some(link) => !known.follows_here && link.partitions.len() >= topic.leaders.len(),
                 None => image.topic(name).is_some() || known.follows_here || known.is_fenced,
             };
-            match descriptions.get(name).filter(is_unchanged) {
+            match summaries.get(name).filter(is_unchanged) {
                 Some(known) if !urgent.contains(name) => unchanged.push((known.read_at, name)),
                 _ => names.push(name.clone()),
             }
@@ -292,49 +342,28 @@ impl Round<'_> {
                 .take(DESCRIBED_MAX)
                 .map(|(_, name)| name.clone()),
         );
-        let mut read = BTreeMap::new();
-        for (name, settings) in self.source.settings(None, &names).await? {
-            match settings {
-                Ok(settings) => {
-                    let description = TopicSummary {
-                        read_at: shard.clock.now(),
-                        follows_here: settings.follows(&shard.cluster_id()),
-                        is_fenced: settings.has_size_fence(),
-                    };
-                    descriptions.insert(name.clone(), description);
-                    read.insert(name, settings);
-                }
-                Err(error) => {
-                    descriptions.remove(&name);
-                    self.problems.push(format!("topic {name}: {error}"));
-                }
-            }
-        }
-        copier.descriptions.replace(Some(descriptions));
-        copier.described.notify_waiters();
-        Ok(read)
+        names
     }
 
-    fn sort(
+    fn classify(
         &mut self,
         topics: SourceTopics,
         mut settings: BTreeMap<String, SourceSettings>,
-    ) -> SortedTopics {
+    ) -> ClassifiedTopics {
         let image = self.mirror.shard().image();
-        let descriptions = self.mirror.copier.descriptions.borrow();
-        let mut sorted = SortedTopics::default();
-        let mut taken = Vec::new();
+        let summaries = self.mirror.copier.summaries.borrow();
+        let mut classified = ClassifiedTopics::default();
+        let mut existing = Vec::new();
         let mut fenced = Vec::new();
         for (name, topic) in topics {
-            let description = descriptions.as_ref().and_then(|all| all.get(&name));
-            let Some(description) = description.filter(|description| !description.follows_here)
-            else {
+            let summary = summaries.as_ref().and_then(|all| all.get(&name));
+            let Some(summary) = summary.filter(|summary| !summary.follows_here) else {
                 continue;
             };
             let source_id = topic.id;
             let found = settings
                 .remove_entry(&name)
-                .map(|(name, settings)| FoundTopic {
+                .map(|(name, settings)| DescribedTopic {
                     name,
                     topic,
                     settings,
@@ -352,47 +381,87 @@ impl Round<'_> {
                         topic: topic.clone(),
                         link: link.clone(),
                     };
-                    sorted
+                    classified
                         .described
                         .extend(found.map(|found| (linked.clone(), found)));
-                    sorted.linked.push(linked);
+                    classified.linked.push(linked);
                 }
-                // The source has created it again. Its partitions report that.
+                // The source has deleted the topic and created it again. The partitions' leaders report that.
                 (Some(_), Some(_)) => {}
-                (Some(_), None) => taken.push(name),
-                // It was promoted, and then deleted here.
-                (None, _) if description.is_fenced => fenced.push(name),
-                (None, _) => sorted.new.extend(found),
+                (Some(_), None) => existing.push(name),
+                // The topic was promoted, and then deleted here.
+                (None, _) if summary.is_fenced => fenced.push(name),
+                (None, _) => classified.new.extend(found),
             }
         }
-        if !fenced.is_empty() {
-            self.problems.push(format!(
-                "topics are not mirrored, because their max.message.bytes at the source is a fence; see `unfence`, \
-                or use --exclude: {}",
- some_of(fenced)));
-        }
-        if !taken.is_empty() {
-            self.problems.push(format!(
-                "topics are not mirrored, because they exist here; `resync` replaces them, \
-                and --exclude leaves them alone: {}",
-                some_of(taken)
-            ));
-        }
-        sorted
+        self.report_unmirrored(fenced, existing);
+        classified
     }
 
+    fn report_unmirrored(&mut self, fenced: Vec<String>, existing: Vec<String>) {
+        if !fenced.is_empty() {
+            self.problems.push(format!(
+                "topics are not mirrored, because their max.message.bytes at the source is a \
+                 fence; see `unfence`, or use --exclude: {}",
+                some_of(fenced)
+            ));
+        }
+        if !existing.is_empty() {
+            self.problems.push(format!(
+                "topics are not mirrored, because they exist here; `resync` replaces them, \
+                 and --exclude leaves them alone: {}",
+                some_of(existing)
+            ));
+        }
+    }
+
+    /// Copies the settings, new partitions and origin of a topic that follows.
     async fn update(
         &mut self,
-        one: &LinkedTopic,
+        linked: &LinkedTopic,
         at_source: &SourceTopic,
         settings: &SourceSettings,
     ) -> Result<(), MirrorError> {
-        let (context, name, known) = (&self.mirror.context, one.name(), one.link.partitions.len());
-        if settings.has_size_fence() && one.link.fence_state == FenceState::Absent {
+        let (context, name, partition_count) = (
+            &self.mirror.context,
+            linked.name(),
+            linked.link.partitions.len(),
+        );
+        if settings.has_size_fence() && linked.link.fence_state == FenceState::Absent {
             self.problems.push(format!(
                 "topic {name}: the source is fenced, and takes no writes: see `klamm mirror unfence`"
             ));
         }
+        self.copy_settings(linked, settings).await?;
+        let origin = settings.origin(&self.compiled.definition.cluster_id);
+        if at_source.leaders.len() > partition_count {
+            let added = self
+                .linked_partitions(&name, at_source, partition_count, None)
+                .await?;
+            context
+                .change(|decider| {
+                    decider.grow_mirror_topic(
+                        &linked.link_change(|link| link.partitions.extend(added)),
+                    )
+                })
+                .await?;
+        } else if origin != linked.link.origin || at_source.id != linked.link.source_id {
+            context
+                .update_links(std::slice::from_ref(linked), |_, link| {
+                    (link.origin, link.source_id) = (origin.clone(), at_source.id)
+                })
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn copy_settings(
+        &self,
+        linked: &LinkedTopic,
+        settings: &SourceSettings,
+    ) -> Result<(), MirrorError> {
+        let context = &self.mirror.context;
+        let name = linked.name();
         let changes = settings.changes(&self.defaults(), &self.compiled.definition.settings);
         let image = context.shard.image();
         let current = image.configs(klamm_metadata::ResourceKind::Topic, &name);
@@ -403,25 +472,9 @@ impl Round<'_> {
             context
                 .change(|decider| {
                     Ok(Decision {
-                        records: decider.configure_mirror_topic(&name, &one.link, &changes)?,
+                        records: decider.configure_mirror_topic(&name, &linked.link, &changes)?,
                         reply: (),
                     })
-                })
-                .await?;
-        }
-        let origin = settings.origin(&self.compiled.definition.cluster_id);
-        if at_source.leaders.len() > known {
-            let added = self.partitions(&name, at_source, known, None).await?;
-            context
-                .change(|decider| {
-                    decider
-                        .grow_mirror_topic(&one.link_change(|link| link.partitions.extend(added)))
-                })
-                .await?;
-        } else if origin != one.link.origin || at_source.id != one.link.source_id {
-            context
-                .update_links(std::slice::from_ref(one), |_, link| {
-                    (link.origin, link.source_id) = (origin.clone(), at_source.id)
                 })
                 .await?;
         }

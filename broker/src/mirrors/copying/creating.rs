@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::{LinkedPartition, MirrorLink, NewTopic};
+use klamm_metadata::{LinkedPartition, MirrorLink, NewTopic, TopicConfig};
 use klamm_mirror::following::first_term;
 use klamm_model::{Offset, Timestamp};
 use klamm_source::{Landmark, PartitionKey, SourceError, SourceTopic};
 
-use super::{FoundTopic, Round};
+use super::{DescribedTopic, Round};
 use crate::mirrors::MirrorError;
 
 /// The first batches that are read at the same time.
@@ -17,22 +17,22 @@ const READS_AT_ONCE: usize = 8;
 /// The fewest replicas of a topic that is replicated at its source.
 const REPLICAS: i16 = 3;
 
-/// The topic that mirrors one of the source.
+/// The request that creates the mirror of a topic.
 pub(in crate::mirrors) fn new_topic(
     shard: &Shard,
     name: &str,
-    of: &SourceTopic,
+    at_source: &SourceTopic,
     changes: impl IntoIterator<Item = (String, Option<String>)>,
 ) -> NewTopic {
     let configs = BTreeMap::from_iter(changes)
         .into_iter()
         .filter(|(_, value)| value.is_some());
     // The default is one replica, which must not replace a replicated topic.
-    let needs_more = of.replicas > 1
+    let needs_more = at_source.replicas > 1
         && shard.config().topics.default_replication_factor < REPLICAS
         && shard.image().open_broker_count() >= REPLICAS as usize;
     NewTopic {
-        num_partitions: i32::try_from(of.leaders.len()).unwrap_or(i32::MAX),
+        num_partitions: i32::try_from(at_source.leaders.len()).unwrap_or(i32::MAX),
         replication_factor: if needs_more { REPLICAS } else { -1 },
         configs: configs.collect(),
         ..NewTopic::with_defaults(name)
@@ -46,18 +46,21 @@ pub(super) struct CopyStart {
     first_unread: BTreeMap<PartitionKey, Offset>,
 }
 
+/// The source's answer to ListOffsets for one partition.
+type OffsetLookup = Result<Option<Offset>, SourceError>;
+
 impl Round<'_> {
-    /// `None` without `--since`.
-    pub(super) async fn beginning(&self) -> Result<Option<CopyStart>, SourceError> {
+    /// Finds out where new copies begin; `None` without `--since`.
+    pub(super) async fn copy_start(&self) -> Result<Option<CopyStart>, SourceError> {
         let Some(since) = self.compiled.definition.since else {
             return Ok(None);
         };
         let mut listed = self.source.groups().await?;
         listed.retain(|group| self.compiled.selector.has_group(&group.id));
-        let asking = listed
+        let requests = listed
             .iter()
             .map(|group| self.source.group(&group.id, Some(group)));
-        let mut answers = stream::iter(asking).buffered(READS_AT_ONCE);
+        let mut answers = stream::iter(requests).buffered(READS_AT_ONCE);
         let mut first_unread = BTreeMap::new();
         while let Some(group) = answers.next().await {
             // A group that cannot be read now must not hold up all topics. It becomes an obstacle later.
@@ -77,55 +80,19 @@ impl Round<'_> {
 
     pub(super) async fn create(
         &mut self,
-        topics: &[FoundTopic],
-        beginning: Option<&CopyStart>,
+        topics: &[DescribedTopic],
+        copy_start: Option<&CopyStart>,
     ) -> Result<(), MirrorError> {
-        let (definition, defaults, now) = (
-            &self.compiled.definition,
-            self.defaults(),
-            self.mirror.shard().clock.wall(),
-        );
+        let defaults = self.defaults();
+        let now = self.mirror.shard().clock.wall();
         let mut new = Vec::new();
-        for FoundTopic {
-            name,
-            topic,
-            settings,
-        } in topics
-        {
-            // A compacted topic would lack the keys that were not written since.
-            let beginning = beginning.filter(|_| {
-                !settings
-                    .get("cleanup.policy")
-                    .is_some_and(|policy| policy.contains("compact"))
-            });
-            let partitions = match self.partitions(name, topic, 0, beginning).await {
-                Ok(partitions) => partitions,
-                Err(error) => {
-                    self.problems.push(format!("topic {name}: {error}"));
-                    continue;
-                }
-            };
-            let kept = definition
-                .resynced
-                .get(name)
-                .into_iter()
-                .flatten()
-                .map(|(key, value)| (key.clone(), Some(value.clone())));
-            let link = MirrorLink::new(
-                &self.mirror.name,
-                topic.id,
-                settings.origin(&definition.cluster_id),
-                now,
-            );
-            new.push((
-                new_topic(
-                    self.mirror.shard(),
-                    name,
-                    topic,
-                    kept.chain(settings.changes(&defaults, &definition.settings)),
-                ),
-                MirrorLink { partitions, ..link },
-            ));
+        for described in topics {
+            match self.new_link(described, copy_start, now).await {
+                Ok(link) => new.push((self.creation_request(described, &defaults), link)),
+                Err(error) => self
+                    .problems
+                    .push(format!("topic {}: {error}", described.name)),
+            }
         }
         let created = self.mirror.context.change(|decider| {
             let mut decision = decider.create_mirror_topics(&new);
@@ -148,35 +115,66 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Where the partitions from number `first` on begin.
-    pub(super) async fn partitions(
+    async fn new_link(
+        &self,
+        described: &DescribedTopic,
+        copy_start: Option<&CopyStart>,
+        now: Timestamp,
+    ) -> Result<MirrorLink, MirrorError> {
+        let DescribedTopic {
+            name,
+            topic,
+            settings,
+        } = described;
+        // A compacted topic ignores `--since`. It would lack the keys that were last written before that time.
+        let is_compacted = settings
+            .get("cleanup.policy")
+            .is_some_and(|policy| policy.contains("compact"));
+        let copy_start = copy_start.filter(|_| !is_compacted);
+        let partitions = self.linked_partitions(name, topic, 0, copy_start).await?;
+        let origin = settings.origin(&self.compiled.definition.cluster_id);
+        Ok(MirrorLink {
+            partitions,
+            ..MirrorLink::new(&self.mirror.name, topic.id, origin, now)
+        })
+    }
+
+    /// The topic to create. Copied settings override those that it had before a `resync`.
+    fn creation_request(&self, described: &DescribedTopic, defaults: &TopicConfig) -> NewTopic {
+        let definition = &self.compiled.definition;
+        let before_resync = definition
+            .resynced
+            .get(&described.name)
+            .into_iter()
+            .flatten()
+            .map(|(key, value)| (key.clone(), Some(value.clone())));
+        let copied = described.settings.changes(defaults, &definition.settings);
+        new_topic(
+            self.mirror.shard(),
+            &described.name,
+            &described.topic,
+            before_resync.chain(copied),
+        )
+    }
+
+    /// The start offset and the first term of each partition, from number `first` on.
+    pub(super) async fn linked_partitions(
         &self,
         name: &str,
         topic: &SourceTopic,
         first: usize,
-        beginning: Option<&CopyStart>,
+        copy_start: Option<&CopyStart>,
     ) -> Result<Vec<LinkedPartition>, MirrorError> {
         let keys: Vec<PartitionKey> = (0..)
             .zip(&topic.leaders)
             .skip(first)
             .map(|(index, _)| (name.to_owned(), index))
             .collect();
-        // The end first: a record that arrives between the two lookups must not be skipped.
+        // A partition without recent records starts at its end. That end is read first, so that a record that
+        // arrives between the lookups is not skipped.
         let ends = self.source.offsets(&keys, Landmark::End).await;
-        let mut starts = self.source.offsets(&keys, Landmark::Start).await;
-        if let Some(beginning) = beginning {
-            let by_time = self
-                .source
-                .offsets(&keys, Landmark::Time(beginning.time))
-                .await;
-            for (at, by_time) in by_time.into_iter().enumerate() {
-                let by_time = by_time?.or(ends[at].clone()?).unwrap_or_default();
-                let unread = beginning.first_unread.get(&keys[at]).copied();
-                let log_start = starts[at].clone()?.unwrap_or_default();
-                starts[at] = Ok(Some(unread.unwrap_or(by_time).min(by_time).max(log_start)));
-            }
-        }
-        let each = keys
+        let starts = self.start_offsets(&keys, &ends, copy_start).await?;
+        let lookups = keys
             .iter()
             .zip(&topic.leaders[first..])
             .zip(starts.into_iter().zip(ends))
@@ -191,12 +189,12 @@ impl Round<'_> {
                         )
                     })?;
                 Ok::<_, MirrorError>(LinkedPartition {
-                    start: self.aligned(key, start?.unwrap_or(end), end).await?,
+                    start: self.batch_start(key, start?.unwrap_or(end), end).await?,
                     term,
                     end: None,
                 })
             });
-        stream::iter(each)
+        stream::iter(lookups)
             .buffered(READS_AT_ONCE)
             .collect::<Vec<_>>()
             .await
@@ -204,8 +202,31 @@ impl Round<'_> {
             .collect()
     }
 
+    /// The first offset to copy in each partition: its log start, or a later one with `--since`.
+    async fn start_offsets(
+        &self,
+        keys: &[PartitionKey],
+        ends: &[OffsetLookup],
+        copy_start: Option<&CopyStart>,
+    ) -> Result<Vec<OffsetLookup>, SourceError> {
+        let mut starts = self.source.offsets(keys, Landmark::Start).await;
+        if let Some(copy_start) = copy_start {
+            let by_time = self
+                .source
+                .offsets(keys, Landmark::Time(copy_start.time))
+                .await;
+            for (position, by_time) in by_time.into_iter().enumerate() {
+                let by_time = by_time?.or(ends[position].clone()?).unwrap_or_default();
+                let unread = copy_start.first_unread.get(&keys[position]).copied();
+                let log_start = starts[position].clone()?.unwrap_or_default();
+                starts[position] = Ok(Some(unread.unwrap_or(by_time).min(by_time).max(log_start)));
+            }
+        }
+        Ok(starts)
+    }
+
     /// Batches are copied whole, so a log begins with the batch that contains `start`.
-    async fn aligned(
+    async fn batch_start(
         &self,
         key: &PartitionKey,
         start: Offset,

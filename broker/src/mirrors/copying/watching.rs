@@ -1,4 +1,4 @@
-//! Compares the progress of both sides: when topics were complete, and what the source got after a promotion.
+//! Watches both sides: records when topics were complete, and finds records that reach the source after a promotion.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ const COMPLETE_MS_MAX: u64 = 10 * 60 * 1_000;
 #[derive(Clone, Copy)]
 pub(super) struct SourceTail {
     promoted: Offset,
-    /// Up to here, it is known to have only markers and aborted records.
+    /// The tail is known to have only markers and aborted records before this offset.
     markers_end: Offset,
     /// Whether a committed record follows them.
     has_records: bool,
@@ -41,31 +41,14 @@ impl SourceTail {
 }
 
 impl Round<'_> {
+    /// Counts the records that the source has got after a promotion, despite the fence or without one.
     pub(super) async fn count_late_records(
         &self,
         topics: &[LinkedTopic],
         at_source: &SourceTopics,
     ) {
-        let promoted = topics
-            .iter()
-            // After a switch or a failed revert, the source has records of this cluster.
-            .filter(|one| {
-                one.link.phase == MirrorPhase::Promoted
-                    && !has_failed_revert(&one.link)
-                    && one.link.fence != Fence::Switch
-            })
-            .flat_map(|linked| {
-                let count = at_source[linked.topic.name.as_str()].leaders.len();
-                (0..).take(count).filter_map(|index| {
-                    // All records of a partition that was never copied are left behind.
-                    let promoted = linked
-                        .link
-                        .partition(PartitionIndex(index))
-                        .map_or(Some(Offset::ZERO), |partition| partition.end);
-                    Some(((linked.name(), index), promoted?))
-                })
-            });
-        let (keys, ends): (Vec<_>, Vec<_>) = promoted.unzip();
+        let (keys, ends): (Vec<_>, Vec<_>) =
+            promotion_offsets(topics, at_source).into_iter().unzip();
         let mut late = BTreeMap::<_, i64>::new();
         let stable_ends = self.source.offsets(&keys, Landmark::StableEnd).await;
         let known = self.mirror.copier.source_tails.take();
@@ -88,42 +71,41 @@ impl Round<'_> {
             tails.insert(key, tail);
         }
         self.mirror.copier.source_tails.replace(tails);
-        for (topic, records) in late.iter().filter(|(name, count)| {
-            **count > 0
-                && self
-                    .mirror
-                    .copier
-                    .late_records
-                    .borrow()
-                    .get(*name)
-                    .is_none_or(|known| *known == 0)
-        }) {
-            tracing::error!(
-                mirror = self.mirror.name,
-                topic,
-                records,
-                "the source has records after the promotion, which this cluster lacks"
-            );
+        self.publish_late_records(late);
+    }
+
+    /// Stores the counts for the status, and logs the topics that have late records for the first time.
+    fn publish_late_records(&self, late: BTreeMap<String, i64>) {
+        let mut published = self.mirror.copier.late_records.borrow_mut();
+        for (topic, records) in &late {
+            if *records > 0 && published.get(topic).is_none_or(|known| *known == 0) {
+                tracing::error!(
+                    mirror = self.mirror.name,
+                    topic,
+                    records,
+                    "the source has records after the promotion, which this cluster lacks"
+                );
+            }
         }
-        self.mirror.copier.late_records.replace(late);
+        *published = late;
     }
 
     /// Records when topics were complete, so that new leaders know whether compaction may have overtaken them.
-    pub(super) async fn note_complete(&self) -> Result<(), MirrorError> {
+    pub(super) async fn record_complete_times(&self) -> Result<(), MirrorError> {
         let shard = self.mirror.shard();
         let (image, config, now) = (shard.image(), shard.config(), shard.clock.wall().millis());
-        let is_due = |one: &LinkedTopic, complete_at: i64| {
-            let topic = topic_config(&config, &image, one.topic.name.as_str());
+        let is_due = |linked: &LinkedTopic, complete_at: i64| {
+            let topic = topic_config(&config, &image, linked.topic.name.as_str());
             let limit = if topic.cleanup_policy.compact {
                 COMPLETE_MS_MAX.min(topic.delete_retention_ms / 4)
             } else {
                 COMPLETE_MS_MAX
             };
-            u64::try_from(complete_at - one.link.complete_at.millis())
-                .is_ok_and(|gained| gained > limit || one.link.accepts_gap)
+            u64::try_from(complete_at - linked.link.complete_at.millis())
+                .is_ok_and(|gained| gained > limit || linked.link.accepts_gap)
         };
         let mut topics = self.mirror.topics(&image);
-        topics.retain(|one| one.link.phase == MirrorPhase::Following && is_due(one, now));
+        topics.retain(|linked| linked.link.phase == MirrorPhase::Following && is_due(linked, now));
         if topics.is_empty() {
             return Ok(());
         }
@@ -133,20 +115,50 @@ impl Round<'_> {
             ReportKind::Current,
         )
         .await;
-        let complete_at = |one: &LinkedTopic| {
-            let all = leader_reports(&one.topic, &reports).ok()?;
-            let oldest = all
+        let complete_at = |linked: &LinkedTopic| {
+            let leaders = leader_reports(&linked.topic, &reports).ok()?;
+            let oldest = leaders
                 .iter()
                 .map(|report| report.complete_at.filter(|_| report.problem.is_none()))
                 .min()?;
             // A gap is accepted until the topic has caught up.
-            oldest.filter(|at| !one.link.accepts_gap || *at > one.link.deadline.millis())
+            oldest.filter(|at| !linked.link.accepts_gap || *at > linked.link.deadline.millis())
         };
-        topics.retain(|one| complete_at(one).is_some_and(|at| is_due(one, at)));
-        let noted = self.mirror.context.update_links(&topics, |one, link| {
-            (link.complete_at, link.accepts_gap) =
-                (complete_at(one).map_or(link.complete_at, Timestamp), false);
+        topics.retain(|linked| complete_at(linked).is_some_and(|at| is_due(linked, at)));
+        let noted = self.mirror.context.update_links(&topics, |linked, link| {
+            (link.complete_at, link.accepts_gap) = (
+                complete_at(linked).map_or(link.complete_at, Timestamp),
+                false,
+            );
         });
         noted.await
     }
+}
+
+/// The source's partitions that should not grow any more, each with the offset of its promotion.
+fn promotion_offsets(
+    topics: &[LinkedTopic],
+    at_source: &SourceTopics,
+) -> Vec<(PartitionKey, Offset)> {
+    let mut offsets = Vec::new();
+    for linked in topics {
+        let link = &linked.link;
+        // After a switch or a failed revert, the source's newer records come from this cluster.
+        if link.phase != MirrorPhase::Promoted
+            || has_failed_revert(link)
+            || link.fence == Fence::Switch
+        {
+            continue;
+        }
+        let partition_count = at_source[linked.topic.name.as_str()].leaders.len();
+        for index in (0..).take(partition_count) {
+            let promoted = match link.partition(PartitionIndex(index)) {
+                Some(partition) => partition.end,
+                // The partition was never copied, so all its records are left behind.
+                None => Some(Offset::ZERO),
+            };
+            offsets.extend(promoted.map(|offset| ((linked.name(), index), offset)));
+        }
+    }
+    offsets
 }

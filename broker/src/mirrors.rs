@@ -7,6 +7,11 @@
 //! - [`copying`] copies topics and their settings, and [`rules`] copies ACLs, both on the controller.
 //! - [`phases`] carries out operators' [`commands`], on the controller.
 //!
+//! Each topic has a *link* in the metadata, whose *phase* says which side takes writes. A *fence* closes the
+//! source's topic to producers. Each group has a *home*: the side on which it runs.
+//!
+//! Start with [`phases`] for promotion, failover, revert and switch, and with [`groups`] for the move of a group.
+//!
 //! Everything that must survive a crash is in the metadata, or follows from the end of a log.
 //!
 //! Invariants, which `tests/mirror/checks/operating.py` checks after each step:
@@ -67,14 +72,14 @@ pub(crate) struct Mirrors {
     pub(crate) verification: Job,
 }
 
-/// What all mirrors use.
+/// The parts of the broker that all mirrors share.
 struct Context {
     shard: Rc<Shard>,
     controller: Rc<Controller>,
     coordinators: Rc<Coordinators>,
     archiver: Rc<Archiver>,
     issuer: TokenIssuer,
-    /// Limits backlogs.
+    /// Limits the rate at which backlogs are copied.
     throttle: Throttle,
     /// Wakes the producers that wait for a topic's next phase.
     changed: Notify,
@@ -98,7 +103,7 @@ struct Mirror {
     counts: RefCell<survey::Counts>,
 }
 
-/// A mirror's definition, ready for use.
+/// A mirror's definition, with its compiled patterns and its client. It is replaced whenever the definition changes.
 struct CompiledDefinition {
     stored: Arc<str>,
     definition: Definition,
@@ -109,7 +114,7 @@ struct CompiledDefinition {
     source: Result<Rc<Source>, String>,
 }
 
-/// A topic of a mirror.
+/// A topic and its link, as they were when the metadata was read.
 #[derive(Clone)]
 struct LinkedTopic {
     topic: Arc<TopicImage>,
@@ -190,7 +195,7 @@ impl Mirrors {
                 .borrow()
                 .values()
                 .for_each(|mirror| mirror.phase_changed.set());
-        } else if let Some(mirror) = self.of(partition) {
+        } else if let Some(mirror) = self.mirror_of(partition) {
             mirror.leading.changed.set();
         }
     }
@@ -204,7 +209,7 @@ impl Mirrors {
         self.running.borrow().get(name).cloned()
     }
 
-    fn of(&self, partition: &Partition) -> Option<Rc<Mirror>> {
+    fn mirror_of(&self, partition: &Partition) -> Option<Rc<Mirror>> {
         self.get(&partition.link()?.mirror)
     }
 
@@ -246,7 +251,7 @@ impl Context {
         })
     }
 
-    /// `None` if there are no secrets.
+    /// Encrypts a login's secrets with the cluster's secret; `None` if the login has none.
     fn seal(&self, secrets: &SourceSecrets) -> Result<Option<String>, String> {
         if *secrets == SourceSecrets::default() {
             return Ok(None);
@@ -263,8 +268,8 @@ impl Context {
 }
 
 impl CompiledDefinition {
-    /// Keeps the connections of the plan `before`, if they lead to the same source.
-    fn of(context: &Context, stored: &Arc<str>, before: Option<&Self>) -> Self {
+    /// Compiles a stored definition. The client of `before` is reused if the source and the login are the same.
+    fn new(context: &Context, stored: &Arc<str>, before: Option<&Self>) -> Self {
         let compiled = changes::parse(stored).and_then(|definition| {
             let selector = definition.selector().map_err(changes::unreadable)?;
             Ok((definition, selector))
@@ -273,11 +278,11 @@ impl CompiledDefinition {
             Ok(compiled) => compiled,
             Err(refusal) => return Self::unreadable(stored, refusal.to_string()),
         };
-        let login = |one: &Definition| {
+        let login = |definition: &Definition| {
             (
-                one.source.clone(),
-                one.sealed.clone(),
-                one.cluster_id.clone(),
+                definition.source.clone(),
+                definition.sealed.clone(),
+                definition.cluster_id.clone(),
             )
         };
         let kept = before.filter(|before| login(&before.definition) == login(&definition));
@@ -303,7 +308,7 @@ impl CompiledDefinition {
         }
     }
 
-    /// A plan that selects nothing and has no source. The status shows the reason.
+    /// A definition that selects nothing and has no source. The status shows the reason.
     fn unreadable(stored: &Arc<str>, reason: String) -> Self {
         Self {
             stored: stored.clone(),
@@ -328,7 +333,7 @@ impl Mirror {
         let mirror = Rc::new(Self {
             name: name.to_owned(),
             context: context.clone(),
-            compiled: RefCell::new(Rc::new(CompiledDefinition::of(context, stored, None))),
+            compiled: RefCell::new(Rc::new(CompiledDefinition::new(context, stored, None))),
             is_deleted: Cell::new(false),
             leading: leading::LedPartitions::default(),
             lanes: forwarding::Lanes::default(),
@@ -350,7 +355,7 @@ impl Mirror {
     fn redefine(&self, stored: &Arc<str>) {
         let before = self.compiled();
         if before.stored != *stored {
-            self.compiled.replace(Rc::new(CompiledDefinition::of(
+            self.compiled.replace(Rc::new(CompiledDefinition::new(
                 &self.context,
                 stored,
                 Some(&before),
@@ -365,6 +370,7 @@ impl Mirror {
         self.compiled.borrow().clone()
     }
 
+    /// The client for the source. Fails while the mirror is paused, or its login cannot be used.
     fn source(&self) -> Result<Rc<Source>, String> {
         if self.compiled.borrow().definition.is_paused {
             return Err("the mirror is paused".to_owned());
@@ -372,7 +378,8 @@ impl Mirror {
         self.source_even_if_paused()
     }
 
-    /// For decisions about fences: a pause must neither keep the source closed, nor make it look lost.
+    /// The client for lifting fences and for the checks of a failover. A pause must neither keep the source closed,
+    /// nor make it look lost.
     fn source_even_if_paused(&self) -> Result<Rc<Source>, String> {
         self.compiled.borrow().source.clone()
     }
@@ -409,9 +416,9 @@ async fn wait_for_wakeup(wakeup: &Wakeup, limit: Duration) {
 /// Gives up on requests to the source after `limit`.
 async fn with_timeout<T, E: ToString>(
     limit: Duration,
-    asking: impl Future<Output = Result<T, E>>,
+    request: impl Future<Output = Result<T, E>>,
 ) -> Result<T, String> {
-    match tokio::time::timeout(limit, asking).await {
+    match tokio::time::timeout(limit, request).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
         Err(_) => Err(format!("the source has not answered within {limit:.0?}")),
     }

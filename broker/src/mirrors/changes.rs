@@ -40,7 +40,7 @@ impl From<klamm_source::SourceError> for MirrorError {
 }
 
 impl Context {
-    /// Makes a change. It must not be cancelled.
+    /// Decides about a change of the metadata, and waits until it is applied here. The future must not be cancelled.
     pub(super) async fn change<T>(
         &self,
         decide: impl FnOnce(&mut Decider<'_>) -> Result<Decision<T>, Refusal>,
@@ -56,7 +56,10 @@ impl Context {
         }
     }
 
-    /// Changes the links of all topics, unless one of them has changed meanwhile.
+    /// Edits the links of all topics atomically. Fails, and changes nothing, if any link has changed since `topics`
+    /// was read.
+    ///
+    /// The same change updates the definition's copy of the fences, which outlives the links.
     pub(super) async fn update_links(
         &self,
         topics: &[LinkedTopic],
@@ -64,7 +67,7 @@ impl Context {
     ) -> Result<(), MirrorError> {
         let changes: Vec<_> = topics
             .iter()
-            .map(|one| one.link_change(|link| edit(one, link)))
+            .map(|linked| linked.link_change(|link| edit(linked, link)))
             .collect();
         let Some(first) = topics.first() else {
             return Ok(());
@@ -109,7 +112,7 @@ impl LinkedTopic {
 }
 
 impl Mirror {
-    /// Edits the definition that is stored at the moment of the decision.
+    /// Returns the records that edit the stored definition, as part of a larger change.
     pub(super) fn decide_edit(
         &self,
         decider: &mut Decider<'_>,

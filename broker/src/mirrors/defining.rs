@@ -1,24 +1,40 @@
 //! Creates, changes and deletes mirrors, on the controller.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_admin_api::mirror::{MirrorChange, MirrorOptions};
 use klamm_metadata::controller::Decision;
 use klamm_metadata::image::{COPIED_SETTINGS, SUCCESSOR_SETTING};
-use klamm_metadata::{GroupHome, MetadataImage, MirrorPhase, TOPIC_SETTINGS};
+use klamm_metadata::{GroupHome, MetadataImage, MirrorPhase, NewTopic, TOPIC_SETTINGS};
+use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::{Definition, check_name, some_of};
-use klamm_source::{Source, SourceMetadata};
+use klamm_source::{Source, SourceError, SourceMetadata};
 
 use super::changes::stored;
 use super::copying::new_topic;
 use super::{Mirror, MirrorError, Mirrors, groups, with_timeout};
 
 /// How long the source may take to list its topics. A broker that has passed the request on waits longer.
-const SOURCE_TIME: Duration = Duration::from_secs(6);
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The topics of a source that a definition selects.
+struct Selection {
+    metadata: SourceMetadata,
+    settings: BTreeMap<String, Result<SourceSettings, SourceError>>,
+}
+
+/// The selected topics that do not belong to the mirror yet.
+#[derive(Default)]
+struct UnlinkedTopics {
+    new: Vec<NewTopic>,
+    /// The names that other topics of this cluster already have.
+    existing: Vec<String>,
+}
 
 impl Mirrors {
-    /// A mirror. Only the controller knows for sure that there is none.
+    /// Finds a mirror for a command. Fails on other brokers than the controller, whose metadata may be behind.
     pub(super) fn find(&self, name: &str) -> Result<Rc<Mirror>, MirrorError> {
         match self.context.shard.is_controller() {
             true => self
@@ -35,7 +51,7 @@ impl Mirrors {
             mirror
                 .topics(&image)
                 .iter()
-                .any(|one| one.link.phase.is_mirror())
+                .any(|linked| linked.link.phase.is_mirror())
         };
         self.all().iter().any(|mirror| {
             mirror.compiled().selector.has_topic(topic)
@@ -62,7 +78,7 @@ impl Mirrors {
             acls: true,
             ..Definition::default()
         };
-        self.apply(&options, &mut definition)?;
+        self.apply_options(&options, &mut definition)?;
         if let Some(existing) = existing.as_ref().map(|compiled| &compiled.definition) {
             definition.cluster_id.clone_from(&existing.cluster_id);
             return match definition.with_state_of(existing.clone()) == *existing {
@@ -76,7 +92,9 @@ impl Mirrors {
                 ))),
             };
         }
-        let change = self.check(&name, &mut definition, &options).await?;
+        let change = self
+            .check_against_source(&name, &mut definition, &options)
+            .await?;
         self.context
             .change(|decider| decider.replace_mirror(&name, None, Some(stored(&definition))))
             .await?;
@@ -92,17 +110,21 @@ impl Mirrors {
         let mirror = self.find(name)?;
         let before = mirror.compiled();
         let mut definition = before.readable_definition()?.clone();
-        self.apply(&options, &mut definition)?;
-        let selects_other =
+        self.apply_options(&options, &mut definition)?;
+        let changes_selection =
             options.source.is_some() || options.topics.is_some() || options.exclude.is_some();
-        let change = match selects_other {
-            true => self.check(name, &mut definition, &options).await?,
+        let change = match changes_selection {
+            true => {
+                self.check_against_source(name, &mut definition, &options)
+                    .await?
+            }
             false => MirrorChange {
                 name: name.to_owned(),
                 ..MirrorChange::default()
             },
         };
-        // The source replaces the others.
+        // A removed override of a copied setting needs no change here: the next round replaces it with the source's
+        // value.
         let removed = options
             .settings
             .iter()
@@ -113,14 +135,14 @@ impl Mirrors {
             .collect();
         let changed = self.context.change(|decider| {
             let mut records = Vec::new();
-            for one in mirror
+            for linked in mirror
                 .topics(decider.image)
                 .iter()
-                .filter(|one| one.link.phase.is_mirror())
+                .filter(|linked| linked.link.phase.is_mirror())
             {
                 records.extend(decider.configure_mirror_topic(
-                    one.topic.name.as_str(),
-                    &one.link,
+                    linked.topic.name.as_str(),
+                    &linked.link,
                     &changes,
                 )?);
             }
@@ -141,7 +163,8 @@ impl Mirrors {
         let mirror = self.find(name)?;
         let image = self.context.shard.image();
         let topics = mirror.topics(&image);
-        // The homes of groups end with the mirror, and only they tell which offsets still have to be lowered.
+        // After a failover, a group's home shows whether its offsets still have to be lowered. The homes are
+        // deleted with the mirror, so all groups move here first.
         if topics
             .iter()
             .all(|linked| linked.link.phase == MirrorPhase::Promoted)
@@ -164,7 +187,7 @@ impl Mirrors {
         })
     }
 
-    fn apply(
+    fn apply_options(
         &self,
         options: &MirrorOptions,
         definition: &mut Definition,
@@ -179,29 +202,18 @@ impl Mirrors {
                 .seal(&options.secrets)
                 .map_err(MirrorError::Request)?;
         }
-        let Definition {
-            topics,
-            exclude,
-            groups,
-            forward,
-            acls,
-            quotas,
-            ..
-        } = definition;
-        for (list, given) in [
-            (topics, options.topics),
-            (exclude, options.exclude),
-            (groups, options.groups),
-        ] {
-            *list = given.unwrap_or_else(|| std::mem::take(list));
+        if let Some(topics) = options.topics {
+            definition.topics = topics;
         }
-        for (flag, given) in [
-            (forward, options.forward),
-            (acls, options.acls),
-            (quotas, options.quotas),
-        ] {
-            *flag = given.unwrap_or(*flag);
+        if let Some(exclude) = options.exclude {
+            definition.exclude = exclude;
         }
+        if let Some(groups) = options.groups {
+            definition.groups = groups;
+        }
+        definition.forward = options.forward.unwrap_or(definition.forward);
+        definition.acls = options.acls.unwrap_or(definition.acls);
+        definition.quotas = options.quotas.unwrap_or(definition.quotas);
         definition.since = options.since.or(definition.since);
         if definition
             .since
@@ -212,18 +224,7 @@ impl Mirrors {
             ));
         }
         for (key, value) in options.settings {
-            match value {
-                Some(_) if key == SUCCESSOR_SETTING => {
-                    return Err(MirrorError::Request(format!("only a switch sets {key}")));
-                }
-                Some(value) => {
-                    TOPIC_SETTINGS
-                        .check("topic", &key, &value)
-                        .map_err(|error| MirrorError::Request(error.to_string()))?;
-                    definition.settings.insert(key, value);
-                }
-                None => drop(definition.settings.remove(&key)),
-            }
+            apply_setting(definition, key, value)?;
         }
         definition
             .selector()
@@ -231,94 +232,41 @@ impl Mirrors {
             .map_err(MirrorError::Request)
     }
 
-    /// Checks a definition against its source, and completes it. Returns the topics that it will add.
-    async fn check(
+    /// Checks a definition against its source, and fills in the source's cluster id. The reply lists the topics
+    /// that the mirror will create.
+    async fn check_against_source(
         &self,
         name: &str,
         definition: &mut Definition,
         options: &MirrorOptions,
     ) -> Result<MirrorChange, MirrorError> {
-        let (context, selector) = (
-            &self.context,
-            definition.selector().map_err(MirrorError::Request)?,
-        );
-        let secrets = context
-            .secrets_of(definition)
-            .map_err(MirrorError::Request)?;
-        let known_id = Some(definition.cluster_id.clone()).filter(|id| !id.is_empty());
-        let source = Source::new(
-            &definition.source,
-            &secrets,
-            known_id,
-            context.environment(),
-        )
-        .map_err(MirrorError::Request)?;
-        let surveying = async {
-            let SourceMetadata {
-                cluster_id,
-                mut topics,
-                ..
-            } = source.metadata(None).await?;
-            topics.retain(|topic, _| selector.has_topic(topic));
-            let settings = source
-                .settings(None, &Vec::from_iter(topics.keys().cloned()))
-                .await?;
-            Ok::<_, klamm_source::SourceError>((cluster_id, topics, settings))
-        };
-        let (cluster_id, topics, mut settings) = with_timeout(SOURCE_TIME, surveying)
-            .await
-            .map_err(MirrorError::Source)?;
-        let own_id = context.shard.cluster_id();
-        if cluster_id == own_id {
+        let context = &self.context;
+        let selection = self.read_selection(definition).await?;
+        if selection.metadata.cluster_id == context.shard.cluster_id() {
             return Err(MirrorError::Request(
                 "the source is this cluster".to_owned(),
             ));
         }
-        definition.cluster_id = cluster_id;
-        if topics.is_empty() {
+        definition
+            .cluster_id
+            .clone_from(&selection.metadata.cluster_id);
+        if selection.metadata.topics.is_empty() {
             return Err(MirrorError::Request(format!(
                 "the source has no topic that matches {}, or its user may not see any; \
                     patterns match whole names, and `|` separates them",
                 definition.topics.join(", ")
             )));
         }
-        let (image, defaults) = (
-            context.shard.image(),
-            context.shard.config().topic_defaults.clone(),
-        );
-        let (mut new, mut existing) = (Vec::new(), Vec::new());
-        for (topic, found) in topics
-            .iter()
-            .filter(|(topic, _)| image.link_of(topic).is_none_or(|link| link.mirror != name))
-        {
-            let refused = |error| MirrorError::Source(format!("topic {topic}: {error}"));
-            let (found, settings) = (
-                found.clone().map_err(refused)?,
-                settings
-                    .remove(topic)
-                    .expect("each has a result")
-                    .map_err(refused)?,
-            );
-            self.check_overlap(&image, name, topic)?;
-            match image.topic(topic) {
-                _ if settings.follows(&own_id) => {}
-                Some(_) => existing.push(topic),
-                None => new.push(new_topic(
-                    &context.shard,
-                    topic,
-                    &found,
-                    settings.changes(&defaults, &definition.settings),
-                )),
-            }
-        }
+        let UnlinkedTopics { new, existing } = self.unlinked_topics(name, definition, selection)?;
         if !existing.is_empty() && !options.skip_existing {
             return Err(MirrorError::Conflict(format!(
                 "these topics exist here; delete them, or use --exclude or --skip-existing: {}",
                 some_of(existing)
             )));
         }
+        let validate_only = true;
         for (topic, outcome) in context
-            .change(|decider| Ok(decider.create_topics(&new, true)))
+            .change(|decider| Ok(decider.create_topics(&new, validate_only)))
             .await?
         {
             outcome
@@ -337,6 +285,75 @@ impl Mirrors {
         })
     }
 
+    /// Connects to the source of a definition that is not stored yet, and reads the topics that it selects.
+    async fn read_selection(&self, definition: &Definition) -> Result<Selection, MirrorError> {
+        let context = &self.context;
+        let selector = definition.selector().map_err(MirrorError::Request)?;
+        let secrets = context
+            .secrets_of(definition)
+            .map_err(MirrorError::Request)?;
+        let known_id = Some(definition.cluster_id.clone()).filter(|id| !id.is_empty());
+        let source = Source::new(
+            &definition.source,
+            &secrets,
+            known_id,
+            context.environment(),
+        )
+        .map_err(MirrorError::Request)?;
+        let reading = async {
+            let mut metadata = source.metadata(None).await?;
+            metadata.topics.retain(|topic, _| selector.has_topic(topic));
+            let names = Vec::from_iter(metadata.topics.keys().cloned());
+            let settings = source.settings(None, &names).await?;
+            Ok::<_, SourceError>(Selection { metadata, settings })
+        };
+        with_timeout(SOURCE_TIMEOUT, reading)
+            .await
+            .map_err(MirrorError::Source)
+    }
+
+    fn unlinked_topics(
+        &self,
+        mirror: &str,
+        definition: &Definition,
+        mut selection: Selection,
+    ) -> Result<UnlinkedTopics, MirrorError> {
+        let shard = &self.context.shard;
+        let image = shard.image();
+        let defaults = shard.config().topic_defaults.clone();
+        let mut unlinked = UnlinkedTopics::default();
+        for (topic, at_source) in selection.metadata.topics {
+            if image
+                .link_of(&topic)
+                .is_some_and(|link| link.mirror == mirror)
+            {
+                continue;
+            }
+            let refused = |error| MirrorError::Source(format!("topic {topic}: {error}"));
+            let at_source = at_source.map_err(refused)?;
+            let settings = selection
+                .settings
+                .remove(&topic)
+                .expect("each has a result")
+                .map_err(refused)?;
+            self.check_overlap(&image, mirror, &topic)?;
+            // A topic that the source copies from this cluster is not copied back in a circle.
+            if settings.follows(&shard.cluster_id()) {
+                continue;
+            }
+            if image.topic(&topic).is_some() {
+                unlinked.existing.push(topic);
+            } else {
+                let changes = settings.changes(&defaults, &definition.settings);
+                unlinked
+                    .new
+                    .push(new_topic(shard, &topic, &at_source, changes));
+            }
+        }
+        Ok(unlinked)
+    }
+
+    /// Fails if another mirror copies the topic, or would create it.
     fn check_overlap(
         &self,
         image: &MetadataImage,
@@ -359,4 +376,24 @@ impl Mirrors {
             None => Ok(()),
         }
     }
+}
+
+/// Sets a topic setting that overrides the source's, or removes it if `value` is `None`.
+fn apply_setting(
+    definition: &mut Definition,
+    key: String,
+    value: Option<String>,
+) -> Result<(), MirrorError> {
+    let Some(value) = value else {
+        definition.settings.remove(&key);
+        return Ok(());
+    };
+    if key == SUCCESSOR_SETTING {
+        return Err(MirrorError::Request(format!("only a switch sets {key}")));
+    }
+    TOPIC_SETTINGS
+        .check("topic", &key, &value)
+        .map_err(|error| MirrorError::Request(error.to_string()))?;
+    definition.settings.insert(key, value);
+    Ok(())
 }

@@ -76,7 +76,7 @@ impl Mirrors {
     /// Returns true while a write has to wait to learn whether it is appended here or forwarded.
     pub(crate) fn must_hold_writes(&self, partition: &Partition) -> bool {
         let has_fresh_metadata = || {
-            self.of(partition)
+            self.mirror_of(partition)
                 .and_then(|mirror| mirror.leading.get(partition))
                 .is_some_and(|led| led.has_fresh_metadata.get())
         };
@@ -139,7 +139,7 @@ impl Mirrors {
         batch: &RecordBatch,
     ) -> Result<(Rc<Mirror>, Rc<LedPartition>), ForwardError> {
         let found = self
-            .of(partition)
+            .mirror_of(partition)
             .and_then(|mirror| Some((mirror.leading.get(partition)?, partition.link()?, mirror)));
         let Some((led, link, mirror)) = found else {
             let error = if partition.driver().is_leader() {

@@ -18,7 +18,7 @@ pub(super) struct Rounds {
 }
 
 impl Rounds {
-    /// Waits for a whole new round. Returns why it has ended early; `None` after `limit`.
+    /// Asks for a round that starts after this call, and waits for its result. Returns `None` after `limit`.
     pub(super) async fn request(&self, limit: Duration) -> Option<Result<(), String>> {
         let (sender, ended) = oneshot::channel();
         self.waiting.borrow_mut().push(sender);
@@ -26,7 +26,7 @@ impl Rounds {
         tokio::time::timeout(limit, ended).await.ok()?.ok()
     }
 
-    /// Runs one round. It collects what it cannot copy, and fails if it cannot go on.
+    /// Runs one round. `round` adds a problem for each item that it cannot copy, and fails if it cannot continue.
     pub(super) async fn run(
         &self,
         mirror: &str,
@@ -47,7 +47,7 @@ impl Rounds {
         result
     }
 
-    /// What the last round could not copy.
+    /// The problems of the last round.
     pub(super) fn problems(&self) -> Vec<String> {
         self.problems.borrow().clone()
     }

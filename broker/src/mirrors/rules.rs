@@ -19,10 +19,10 @@ use super::{Mirror, MirrorError};
 /// How often the rules are compared, and how soon again after a failure.
 const INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// How often to look whether the mirror has new topics or groups, which need their rules at once.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often to check for new topics or groups, which need their rules at once.
+const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a command waits for a round.
-const ROUND_TIME: Duration = Duration::from_secs(4);
+const ROUND_TIMEOUT: Duration = Duration::from_secs(4);
 /// The quotas that mean the same here.
 const COPIED_QUOTAS: [&str; 2] = ["producer_byte_rate", "consumer_byte_rate"];
 
@@ -33,7 +33,7 @@ pub(super) struct RuleCopier {
     removed_acls: RefCell<BTreeMap<Acl, Instant>>,
 }
 
-/// The numbers whose change starts a round.
+/// The numbers of a mirror's topics and groups. A change of either starts a round.
 #[derive(PartialEq, Eq)]
 struct MirrorSize {
     following_topics: usize,
@@ -41,7 +41,7 @@ struct MirrorSize {
 }
 
 /// `None` unless this broker is the controller.
-fn extent(mirror: &Mirror) -> Option<MirrorSize> {
+fn mirror_size(mirror: &Mirror) -> Option<MirrorSize> {
     let image = mirror.shard().image();
     mirror.shard().is_controller().then(|| MirrorSize {
         following_topics: image
@@ -57,7 +57,7 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
     let rounds = &mirror.rules.rounds;
     let clock = mirror.shard().clock;
     while !mirror.is_deleted.get() {
-        let known = extent(&mirror);
+        let size_before = mirror_size(&mirror);
         mirror.rules.forget_old_removals(clock.now());
         let copied = rounds
             .run(&mirror.name, async |problems| {
@@ -71,31 +71,32 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
                 RETRY_INTERVAL
             };
         while clock.now() < due && !mirror.is_deleted.get() {
-            let is_wanted = tokio::time::timeout(LOOK_INTERVAL, rounds.wanted.wait())
+            let is_wanted = tokio::time::timeout(SIZE_CHECK_INTERVAL, rounds.wanted.wait())
                 .await
                 .is_ok();
-            if is_wanted || extent(&mirror) != known {
+            if is_wanted || mirror_size(&mirror) != size_before {
                 break;
             }
         }
     }
 }
 
-/// Waits for a new round. A topic changes sides only after that: later, a revoked permission would stay.
+/// Waits for a complete new round. Topics change sides only after one, because a permission that the source has
+/// revoked would otherwise stay.
 pub(super) async fn copy_now(mirror: &Mirror) -> Result<(), String> {
-    match mirror.rules.rounds.request(ROUND_TIME).await {
+    match mirror.rules.rounds.request(ROUND_TIMEOUT).await {
         Some(copied) => copied,
         None if mirror.compiled().definition.acls => Err(format!(
-            "the ACLs were not copied within {ROUND_TIME:?}: try again, or see --no-acls"
+            "the ACLs were not copied within {ROUND_TIMEOUT:?}: try again, or see --no-acls"
         )),
         None => Ok(()),
     }
 }
 
-/// Fails only if the ACLs are not copied.
+/// Runs one round. Only a failure to copy ACLs is an error, which blocks commands; others are added to `problems`.
 async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(), String> {
     // The task that copies topics reports why there is no source.
-    let (Some(extent), Ok(source)) = (extent(mirror), mirror.source()) else {
+    let (Some(size), Ok(source)) = (mirror_size(mirror), mirror.source()) else {
         return Ok(());
     };
     let compiled = mirror.compiled();
@@ -103,13 +104,13 @@ async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(),
         true => acls::copy(mirror, &source, problems).await,
         false => Ok(()),
     };
-    if extent.following_topics > 0
+    if size.following_topics > 0
         && compiled.definition.quotas
         && let Err(reason) = copy_quotas(mirror, &source, problems).await
     {
         problems.push(format!("quotas are not copied: {reason}"));
     }
-    if (extent.following_topics > 0 || is_in_pair(mirror))
+    if (size.following_topics > 0 || is_in_pair(mirror))
         && let Err(reason) = group_settings::copy(mirror, &source, problems).await
     {
         problems.push(format!("the settings of groups are not copied: {reason}"));

@@ -12,7 +12,7 @@ use super::{Mirror, Mirrors, groups, reports};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) bytes: u64,
-    /// By their kind.
+    /// The number of retriable errors of each kind.
     pub(crate) errors: BTreeMap<&'static str, u64>,
     pub(crate) forwarded_records: u64,
     pub(crate) foreign_records: u64,
@@ -29,9 +29,9 @@ pub(crate) struct MirrorSurvey {
     pub(crate) lags: BTreeMap<String, (f64, u64)>,
     pub(crate) partitions: Vec<TopicState>,
     pub(crate) groups: Vec<GroupPlace>,
-    /// Of the group whose offsets were copied longest ago.
+    /// The age of the copied offsets, for the group that was copied longest ago.
     pub(crate) offsets_age_seconds: f64,
-    /// By topic. Only the controller knows them.
+    /// By topic, the records that the source has got after the promotion. Only the controller knows them.
     pub(crate) late_records: BTreeMap<String, i64>,
 }
 
@@ -69,7 +69,7 @@ fn survey(mirror: &Mirror) -> MirrorSurvey {
     }
     for (report, home) in groups::reports(mirror)
         .iter()
-        .filter_map(|one| Some((one, image.home_of(&mirror.name, &one.group)?)))
+        .filter_map(|report| Some((report, image.home_of(&mirror.name, &report.group)?)))
     {
         survey.groups.push(place(report, home));
         let copied_at = report.copied_at.filter(|_| home == GroupHome::Source);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{Acl, Fence};
+use klamm_mirror::Selector;
 use klamm_mirror::acls::{AclChanges, AclEntry, AclScope};
 use klamm_mirror::report::{GroupOffsets, Question};
 use klamm_model::Instant;
@@ -21,7 +22,8 @@ const REMOVAL_TIME: Duration = Duration::from_secs(120);
 const GROUPS_TIME: Duration = Duration::from_secs(1);
 
 impl Mirrors {
-    /// Somebody has removed an ACL of this cluster.
+    /// Notes that an ACL of this cluster was removed, so that it is not copied back from a cluster that follows
+    /// this one.
     pub(crate) fn acl_removed(&self, acl: &Acl) {
         for mirror in self.all() {
             mirror
@@ -67,7 +69,8 @@ pub(super) async fn copy(
         return Ok(());
     }
     let listed = match source.acls(None).await {
-        // Without any copied ACL, a closed cluster allows too little, never too much. So this holds nothing up.
+        // If no ACL was ever copied and access is denied by default, this cluster can only allow too little. So the
+        // refusal does not block commands.
         Err(error @ SourceError::Refused(ErrorCode::ClusterAuthorizationFailed, _))
             if !mirror.is_open_by_default() && compiled.definition.copied_acls.is_empty() =>
         {
@@ -77,9 +80,9 @@ pub(super) async fn copy(
         listed => listed?,
     };
     let Some(listed) = listed else { return Ok(()) };
-    let all = BTreeSet::from_iter(&listed);
+    let at_source = BTreeSet::from_iter(&listed);
     fences::reconcile(mirror, source, Fence::Acl, &topics, |topic| {
-        all.contains(&AclEntry::fence(topic))
+        at_source.contains(&AclEntry::fence(topic))
     })
     .await?;
     if !scope.is_active() {
@@ -91,6 +94,33 @@ pub(super) async fn copy(
         );
     }
     let own_groups = readers_of(mirror, &scope.own_topics).await;
+    let inputs = AclInputs {
+        selector: &compiled.selector,
+        at_source: &listed,
+        followed: &followed,
+        new_topics: &new_topics,
+        own_groups: &own_groups,
+    };
+    let changes = apply_changes(mirror, &inputs).await?;
+    problems.extend(changes.problems);
+    Ok(())
+}
+
+/// The facts that a round gathers before it changes ACLs.
+struct AclInputs<'a> {
+    selector: &'a Selector,
+    at_source: &'a [AclEntry],
+    /// The topics that the source copies from this cluster.
+    followed: &'a BTreeSet<String>,
+    /// The topics that the mirror is about to create.
+    new_topics: &'a [String],
+    /// The groups that read topics outside the mirror.
+    own_groups: &'a [String],
+}
+
+/// Changes the ACLs and the list of shared ones together. The scope is built within the change, because phases and
+/// ACLs may have changed while the inputs were gathered.
+async fn apply_changes(mirror: &Mirror, inputs: &AclInputs<'_>) -> Result<AclChanges, MirrorError> {
     let changed = mirror.context.change(|decider| {
         let image = decider.image;
         let removed = mirror.rules.removed_acls.borrow();
@@ -100,13 +130,13 @@ pub(super) async fn copy(
                 image,
                 &mirror.name,
                 definition,
-                &compiled.selector,
-                &followed,
+                inputs.selector,
+                inputs.followed,
             );
-            scope.add_own_groups(&own_groups);
-            scope.add_new_topics(&new_topics);
+            scope.add_own_groups(inputs.own_groups);
+            scope.add_new_topics(inputs.new_topics);
             scope.is_open_by_default = mirror.is_open_by_default();
-            changes = AclChanges::of(&scope, &listed, |acl| removed.contains_key(acl));
+            changes = AclChanges::of(&scope, inputs.at_source, |acl| removed.contains_key(acl));
             definition.copied_acls = std::mem::take(&mut changes.shared);
             definition.has_scoped_acls = true;
         })?;
@@ -117,14 +147,13 @@ pub(super) async fn copy(
         })
     });
     let changes = changed.await?;
-    // These removals are the source's, so it may grant the same again at once.
+    // `acl_removed` has also noted the removals that were just copied. The source may grant those again at once.
     mirror
         .rules
         .removed_acls
         .borrow_mut()
         .retain(|acl, _| !changes.removed.contains(acl));
-    problems.extend(changes.problems);
-    Ok(())
+    Ok(changes)
 }
 
 /// The groups with offsets in these topics. Those of a broker that is down have other coordinators.

@@ -21,7 +21,7 @@ pub(super) async fn copy(
 ) -> Result<(), MirrorError> {
     let at_source = read(mirror, source, problems).await?;
     let compiled = mirror.compiled();
-    let mut noted = compiled.definition.group_settings.clone();
+    let mut last_seen = compiled.definition.group_settings.clone();
     if at_source.is_empty() {
         return Ok(());
     }
@@ -32,24 +32,24 @@ pub(super) async fn copy(
             .iter()
             .any(|linked| linked.link.phase.fetches());
         let mut records = Vec::new();
-        for (id, now) in at_source {
-            let before = noted.get(&id).cloned().unwrap_or_default();
+        for (id, current) in at_source {
+            let before = last_seen.get(&id).cloned().unwrap_or_default();
             let here = image.configs(ResourceKind::Group, &id);
-            // A primary only notes what both sides agree on, for the next switch.
-            if !is_following && *here != now {
+            // A primary copies nothing. It only records the settings on which both sides agree, for the next switch.
+            if !is_following && *here != current {
                 continue;
             }
-            // Operators clean up the source after a group has moved.
+            // Operators clean up the source after a group has moved, so later changes there are not copied.
             let has_left = image.home_of(&mirror.name, &id) == Some(GroupHome::Here)
                 && !compiled.definition.is_standby;
             if before.is_empty() || !has_left {
-                // A former primary follows also in those settings that it has had first.
+                // On a standby, the primary's values also replace the settings that were first made here.
                 let before = if before.is_empty() && compiled.definition.is_standby {
                     here
                 } else {
                     &before
                 };
-                let changes = group_changes(here, before, &now);
+                let changes = group_changes(here, before, &current);
                 let refusal = alter(decider, &id, changes, &mut records).err();
                 if let Some(refusal) = refusal {
                     problems.push(format!(
@@ -58,12 +58,12 @@ pub(super) async fn copy(
                     continue;
                 }
             }
-            noted.insert(id, now);
+            last_seen.insert(id, current);
         }
-        noted.retain(|_, settings| !settings.is_empty());
+        last_seen.retain(|_, settings| !settings.is_empty());
         records.extend(
             mirror
-                .decide_edit(decider, |definition| definition.group_settings = noted)?
+                .decide_edit(decider, |definition| definition.group_settings = last_seen)?
                 .records,
         );
         Ok(Decision { records, reply: () })
@@ -71,7 +71,7 @@ pub(super) async fn copy(
     changed.await
 }
 
-/// The own settings of the mirror's groups, and of those that have not run yet.
+/// Reads the explicit settings of the mirror's groups, including groups that have not run yet.
 async fn read(
     mirror: &Mirror,
     source: &Source,
@@ -92,17 +92,17 @@ async fn read(
     };
     let is_pair = is_in_pair(mirror);
     // Groups that read only other topics are left out. A group of this cluster may have the same id.
-    for stranger in listed
+    for unmirrored in listed
         .iter()
         .filter(|group| image.home_of(&mirror.name, &group.id).is_none() && !is_pair)
     {
-        if ids.contains(&stranger.id)
+        if ids.contains(&unmirrored.id)
             && !source
-                .group(&stranger.id, Some(stranger))
+                .group(&unmirrored.id, Some(unmirrored))
                 .await
                 .is_ok_and(|group| group.topics().is_empty())
         {
-            ids.remove(&stranger.id);
+            ids.remove(&unmirrored.id);
         }
     }
     ids.extend(compiled.definition.group_settings.keys().cloned());

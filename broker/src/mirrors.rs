@@ -174,9 +174,9 @@ impl Mirrors {
         for (name, stored) in image.mirrors() {
             match running.get(name) {
                 Some(mirror) => mirror.redefine(stored),
-                None => drop(
-                    running.insert(name.to_owned(), Mirror::start(&self.context, name, stored)),
-                ),
+                None => {
+                    running.insert(name.to_owned(), Mirror::start(&self.context, name, stored));
+                }
             }
         }
         running.retain(|name, mirror| {

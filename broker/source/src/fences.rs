@@ -54,7 +54,9 @@ impl Source {
         for (name, settings) in self.settings(None, topics).await? {
             match settings {
                 Err(SourceError::Refused(ErrorCode::UnknownTopicOrPartition, _)) => {}
-                settings => drop(existing.insert(name, settings?)),
+                settings => {
+                    existing.insert(name, settings?);
+                }
             }
         }
         Ok(existing)

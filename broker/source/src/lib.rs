@@ -180,7 +180,9 @@ impl Source {
                     attempt.has_answered = true;
                     return answer;
                 }
-                Err(error) => drop(first_error.get_or_insert(error)),
+                Err(error) => {
+                    first_error.get_or_insert(error);
+                }
             }
         }
         Err(first_error.expect("there is a bootstrap address"))

@@ -213,8 +213,12 @@ impl Source {
         let mut unknown = BTreeSet::new();
         for (name, _) in partitions {
             match self.topics.borrow().get(name) {
-                Some(topic) => drop(topics.insert(name.clone(), Ok(topic.clone()))),
-                None => drop(unknown.insert(name.clone())),
+                Some(topic) => {
+                    topics.insert(name.clone(), Ok(topic.clone()));
+                }
+                None => {
+                    unknown.insert(name.clone());
+                }
             }
         }
         let unknown = Vec::from_iter(unknown);

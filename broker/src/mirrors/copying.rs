@@ -274,7 +274,9 @@ impl Round<'_> {
                 .is_some_and(|link| link.mirror == self.mirror.name);
             match topic {
                 _ if !is_linked && !self.compiled.selector.has_topic(&name) => {}
-                Ok(topic) => drop(selected.insert(name, topic)),
+                Ok(topic) => {
+                    selected.insert(name, topic);
+                }
                 Err(error) => self.problems.push(format!("topic {name}: {error}")),
             }
         }
@@ -448,7 +450,8 @@ impl Round<'_> {
         } else if origin != linked.link.origin || at_source.id != linked.link.source_id {
             context
                 .update_links(std::slice::from_ref(linked), |_, link| {
-                    (link.origin, link.source_id) = (origin.clone(), at_source.id)
+                    link.origin = origin.clone();
+                    link.source_id = at_source.id;
                 })
                 .await?;
         }

@@ -196,7 +196,8 @@ impl Mirrors {
         if let Some(source) = options.source {
             Source::new(&source, &options.secrets, None, self.context.environment())
                 .map_err(MirrorError::Request)?;
-            (definition.source, definition.lacks_secrets) = (source, false);
+            definition.source = source;
+            definition.lacks_secrets = false;
             definition.sealed = self
                 .context
                 .seal(&options.secrets)

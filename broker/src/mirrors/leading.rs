@@ -237,7 +237,8 @@ impl LedPartition {
         {
             tracing::info!(mirror = mirror.name, partition = %self.partition.id(), "the partition is copied again");
         }
-        (state.failures, state.stopped_in) = (0, None);
+        state.failures = 0;
+        state.stopped_in = None;
     }
 
     /// Ends a task's work on the partition. [`run`] starts another task when one is due.
@@ -261,7 +262,8 @@ impl LedPartition {
                     mirror.shard().clock.now()
                         + RETRY_MAX.min(RETRY_MIN * (1 << state.failures.min(10))),
                 );
-                (state.failures, state.problem) = (state.failures.saturating_add(1), Some(reason));
+                state.failures = state.failures.saturating_add(1);
+                state.problem = Some(reason);
             }
             Some(CopyError::Fatal(reason)) => self.stop(mirror, &mut state, reason),
             Some(CopyError::ForeignWrites) => {

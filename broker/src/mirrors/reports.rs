@@ -179,7 +179,9 @@ pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], kind: ReportK
     {
         match report {
             Ok(report) => reports.add(broker.0, report.on_clock(now)),
-            Err(reason) => drop(reports.missing.insert(broker.0, reason)),
+            Err(reason) => {
+                reports.missing.insert(broker.0, reason);
+            }
         }
     }
     reports

@@ -94,7 +94,8 @@ async fn compare(
     let start = source_start
         .max(partition.driver().earliest_offset())
         .min(end);
-    (result.start, result.end) = (start.get(), end.get());
+    result.start = start.get();
+    result.end = end.get();
     if source_end < end {
         return Err(format!("the source ends at offset {source_end}"));
     }

@@ -184,10 +184,12 @@ impl Comparison {
                 }
                 Some(_) => return Err(format!("the records at offset {offset} differ")),
                 // The key is copied, so that the response's buffer can be freed.
-                None if record.value.is_some() => drop(self.unmatched.insert(
-                    Bytes::copy_from_slice(key),
-                    UnmatchedRecord { offset, side },
-                )),
+                None if record.value.is_some() => {
+                    self.unmatched.insert(
+                        Bytes::copy_from_slice(key),
+                        UnmatchedRecord { offset, side },
+                    );
+                }
                 None => {}
             }
         }

@@ -119,8 +119,12 @@ impl WriterTracker {
                 .iter()
                 .rposition(|header| header.base_offset() == offset)
             {
-                Some(at) => drop(self.awaiting_response.remove(at)),
-                None => drop(self.awaiting_fetch.insert(offset)),
+                Some(at) => {
+                    self.awaiting_response.remove(at);
+                }
+                None => {
+                    self.awaiting_fetch.insert(offset);
+                }
             }
             if self.awaiting_fetch.len() > UNMATCHED_MAX {
                 self.awaiting_fetch.pop_first();

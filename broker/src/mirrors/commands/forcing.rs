@@ -50,11 +50,14 @@ impl CommandHandler<'_> {
             );
         }
         let forcing = |link: &mut MirrorLink| {
-            (link.phase, link.is_forced, link.translates) = (MirrorPhase::Forcing, true, false);
+            link.phase = MirrorPhase::Forcing;
+            link.is_forced = true;
+            link.translates = false;
             // If an earlier promotion may have set a fence, the link keeps that kind, so that it can be lifted
             // later. An unfinished switch is abandoned.
             if link.fence_state == FenceState::Absent || link.fence == Fence::Switch {
-                (link.fence, link.fence_state) = (fence, FenceState::Absent);
+                link.fence = fence;
+                link.fence_state = FenceState::Absent;
             }
         };
         self.start_operation(topics, forcing).await

@@ -126,10 +126,8 @@ impl Round<'_> {
         };
         topics.retain(|linked| complete_at(linked).is_some_and(|at| is_due(linked, at)));
         let noted = self.mirror.context.update_links(&topics, |linked, link| {
-            (link.complete_at, link.accepts_gap) = (
-                complete_at(linked).map_or(link.complete_at, Timestamp),
-                false,
-            );
+            link.complete_at = complete_at(linked).map_or(link.complete_at, Timestamp);
+            link.accepts_gap = false;
         });
         noted.await
     }

@@ -192,10 +192,8 @@ impl FollowedPartition {
             // The source may have no records left, and a backlog request would wait long for some.
             self.mode = FetchMode::Live;
             // The source has deleted the last copied batch, so it cannot be compared.
-            (self.confirmed_end, self.source_start) = (
-                Some(tail.end),
-                Some(start).filter(|start| *start > tail.end),
-            );
+            self.confirmed_end = Some(tail.end);
+            self.source_start = Some(start).filter(|start| *start > tail.end);
             return Ok(());
         }
         self.check_not_truncated(source, tail).await?;

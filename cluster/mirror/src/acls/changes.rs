@@ -108,7 +108,9 @@ impl AclChanges {
                     (Authority::Here | Authority::Both, true) => {}
                     (Authority::Here, false) => continue,
                     (Authority::Both, false) if was_just_removed(&acl) => continue,
-                    (Authority::Source | Authority::Both, _) => drop(self.added.insert(acl)),
+                    (Authority::Source | Authority::Both, _) => {
+                        self.added.insert(acl);
+                    }
                 }
             }
             self.shared.insert(entry.clone());
@@ -174,10 +176,14 @@ impl AclChanges {
                 .filter(|original| !wanted.contains(original))
             {
                 match scope.authority(copy) {
-                    Authority::Here => drop(self.shared.insert(copy.clone())),
+                    Authority::Here => {
+                        self.shared.insert(copy.clone());
+                    }
                     // The copy has ended with its topic or group.
                     _ if scope.mirrored_names(copy).next().is_none() => {}
-                    _ => drop(revoked.entry(original).or_default().insert(&copy.name)),
+                    _ => {
+                        revoked.entry(original).or_default().insert(&copy.name);
+                    }
                 }
             }
         }

@@ -90,56 +90,25 @@ impl Login {
             .user
             .clone()
             .zip(secrets.password.clone().map(Secret::new));
-        let require = |description| {
-            credentials
-                .clone()
-                .ok_or_else(|| format!("the login with {mechanism} needs {description}"))
-        };
-        let bearer = |request| {
-            Self::Bearer(BearerLogin {
-                request,
-                issuer: environment.issuer,
-                last_token: RefCell::default(),
-            })
-        };
-        Ok(Some(
-            match (mechanism, ScramMechanism::from_name(mechanism)) {
-                ("PLAIN", _) => require("a user and a password")
-                    .map(|(user, password)| Self::Plain { user, password })?,
-                (_, Some(scram)) => {
-                    let (user, password) = require("a user and a password")?;
-                    Self::Scram(ScramLogin {
-                        mechanism: scram,
-                        user,
-                        password,
-                        is_delegation_token: access.is_delegation_token,
-                    })
-                }
-                ("OAUTHBEARER", _) => bearer(TokenRequest::OAuth {
-                    url: access.token_url.clone().ok_or(
-                        "the login with OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url",
-                    )?,
-                    client: require("the id and the secret of a client")?,
-                    scope: access.scope.clone(),
-                }),
-                ("AWS_MSK_IAM", _) => {
-                    if credentials.is_none() {
-                        check_role(access, environment)?;
-                    }
-                    bearer(TokenRequest::Msk {
-                        region: region(access)?,
-                        keys: credentials,
-                    })
-                }
-                _ => {
-                    return Err(format!(
-                        "mirrors log in with PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
-                            OAUTHBEARER or AWS_MSK_IAM, not with {}",
-                        printable(mechanism)
-                    ));
-                }
-            },
-        ))
+        let missing = || format!("the login with {mechanism} needs a user and a password");
+        if let Some(scram) = ScramMechanism::from_name(mechanism) {
+            let (user, password) = credentials.ok_or_else(missing)?;
+            return Ok(Some(Self::Scram(ScramLogin {
+                mechanism: scram,
+                user,
+                password,
+                is_delegation_token: access.is_delegation_token,
+            })));
+        }
+        if mechanism == "PLAIN" {
+            let (user, password) = credentials.ok_or_else(missing)?;
+            return Ok(Some(Self::Plain { user, password }));
+        }
+        Ok(Some(Self::Bearer(BearerLogin {
+            request: token_request(mechanism, access, credentials, environment)?,
+            issuer: environment.issuer,
+            last_token: RefCell::default(),
+        })))
     }
 
     /// Logs in. Returns the lifetime of the session, if the broker limits it.
@@ -281,6 +250,40 @@ async fn authenticate(
 
 fn login_error(connection: &Connection, reason: &str) -> SourceError {
     SourceError::Login(connection.address().clone(), printable(reason))
+}
+
+/// The request for a mechanism's bearer tokens. Fails if the mechanism is not one that uses them.
+fn token_request(
+    mechanism: &str,
+    access: &SourceAccess,
+    credentials: Option<(String, Secret)>,
+    environment: Environment,
+) -> Result<TokenRequest, String> {
+    match mechanism {
+        "OAUTHBEARER" => Ok(TokenRequest::OAuth {
+            url: access
+                .token_url
+                .clone()
+                .ok_or("the login with OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url")?,
+            client: credentials
+                .ok_or("the login with OAUTHBEARER needs the id and the secret of a client")?,
+            scope: access.scope.clone(),
+        }),
+        "AWS_MSK_IAM" => {
+            if credentials.is_none() {
+                check_role(access, environment)?;
+            }
+            Ok(TokenRequest::Msk {
+                region: region(access)?,
+                keys: credentials,
+            })
+        }
+        _ => Err(format!(
+            "mirrors log in with PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
+             OAUTHBEARER or AWS_MSK_IAM, not with {}",
+            printable(mechanism)
+        )),
+    }
 }
 
 /// Checks that the process's own AWS role may be used. The recipient of a token can use it for 15 minutes, so the

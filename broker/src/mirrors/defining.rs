@@ -123,16 +123,7 @@ impl Mirrors {
                 ..MirrorChange::default()
             },
         };
-        // A removed override of a copied setting needs no change here: the next round replaces it with the source's
-        // value.
-        let removed = options
-            .settings
-            .iter()
-            .filter(|(key, value)| value.is_none() && !COPIED_SETTINGS.contains(&key.as_str()));
-        let changes: Vec<_> = removed
-            .chain(options.settings.iter().filter(|(_, value)| value.is_some()))
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect();
+        let changes = setting_changes(&options);
         let changed = self.context.change(|decider| {
             let mut records = Vec::new();
             for linked in mirror
@@ -397,4 +388,18 @@ fn apply_setting(
         .map_err(|error| MirrorError::Request(error.to_string()))?;
     definition.settings.insert(key, value);
     Ok(())
+}
+
+/// The changes that new options make to the settings of existing mirror topics.
+fn setting_changes(options: &MirrorOptions) -> Vec<(String, Option<String>)> {
+    // A removed override of a copied setting needs no change here: the next round replaces it with the source's
+    // value.
+    let removed = options
+        .settings
+        .iter()
+        .filter(|(key, value)| value.is_none() && !COPIED_SETTINGS.contains(&key.as_str()));
+    removed
+        .chain(options.settings.iter().filter(|(_, value)| value.is_some()))
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
 }

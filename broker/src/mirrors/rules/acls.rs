@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{Acl, Fence};
-use klamm_mirror::Selector;
 use klamm_mirror::acls::{AclChanges, AclEntry, AclScope};
 use klamm_mirror::report::{GroupOffsets, Question};
+use klamm_mirror::{Definition, Selector};
 use klamm_model::Instant;
 use klamm_protocol::ErrorCode;
 use klamm_source::{Source, SourceError};
@@ -68,18 +68,9 @@ pub(super) async fn copy(
     if !scope.is_active() && topics.iter().all(|linked| linked.link.fence != Fence::Acl) {
         return Ok(());
     }
-    let listed = match source.acls(None).await {
-        // If no ACL was ever copied and access is denied by default, this cluster can only allow too little. So the
-        // refusal does not block commands.
-        Err(error @ SourceError::Refused(ErrorCode::ClusterAuthorizationFailed, _))
-            if !mirror.is_open_by_default() && compiled.definition.copied_acls.is_empty() =>
-        {
-            problems.push(format!("ACLs are not copied, see --no-acls: {error}"));
-            return Ok(());
-        }
-        listed => listed?,
+    let Some(listed) = list_acls(mirror, source, &compiled.definition, problems).await? else {
+        return Ok(());
     };
-    let Some(listed) = listed else { return Ok(()) };
     let at_source = BTreeSet::from_iter(&listed);
     fences::reconcile(mirror, source, Fence::Acl, &topics, |topic| {
         at_source.contains(&AclEntry::fence(topic))
@@ -104,6 +95,26 @@ pub(super) async fn copy(
     let changes = apply_changes(mirror, &inputs).await?;
     problems.extend(changes.problems);
     Ok(())
+}
+
+/// The source's ACLs; `None` if it has no authorizer, or if the mirror can do without them.
+async fn list_acls(
+    mirror: &Mirror,
+    source: &Source,
+    definition: &Definition,
+    problems: &mut Vec<String>,
+) -> Result<Option<Vec<AclEntry>>, SourceError> {
+    match source.acls(None).await {
+        // If no ACL was ever copied and access is denied by default, this cluster can only allow too little. So the
+        // refusal does not block commands.
+        Err(error @ SourceError::Refused(ErrorCode::ClusterAuthorizationFailed, _))
+            if !mirror.is_open_by_default() && definition.copied_acls.is_empty() =>
+        {
+            problems.push(format!("ACLs are not copied, see --no-acls: {error}"));
+            Ok(None)
+        }
+        listed => listed,
+    }
 }
 
 /// The facts that a round gathers before it changes ACLs.

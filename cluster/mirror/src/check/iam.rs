@@ -57,37 +57,40 @@ pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec
         }
     };
     for (user, statements) in &by_user {
-        let translation = Translation::of(statements, &cluster);
-        for gap in &translation.gaps {
-            findings.add(
-                Verdict::Differs,
-                SUBJECT,
-                format!("user {user}: {}", gap.finding),
-                gap.remedy,
-            );
-        }
-        if translation.acls.is_empty() {
-            let finding = format!("user {user}: the policies result in no ACL");
-            findings.add(
-                Verdict::Differs,
-                SUBJECT,
-                finding,
-                "give all policies of the role, each as USER=FILE",
-            );
-            continue;
-        }
-        let acls = translation.acls.iter();
-        findings.0.push(Finding {
-            verdict: Verdict::Differs,
-            subject: SUBJECT,
-            finding: format!("user {user}: the policies become these ACLs"),
-            remedy: "give the user a login on Klamm, and run the commands in this order".to_owned(),
-            commands: acls
-                .map(|(target, operations)| command(user, target, operations))
-                .collect(),
-        });
+        report_user(user, &Translation::of(statements, &cluster), &mut findings);
     }
     Ok(findings.0)
+}
+
+fn report_user(user: &str, translation: &Translation, findings: &mut Findings) {
+    for gap in &translation.gaps {
+        findings.add(
+            Verdict::Differs,
+            SUBJECT,
+            format!("user {user}: {}", gap.finding),
+            gap.remedy,
+        );
+    }
+    if translation.acls.is_empty() {
+        let finding = format!("user {user}: the policies result in no ACL");
+        findings.add(
+            Verdict::Differs,
+            SUBJECT,
+            finding,
+            "give all policies of the role, each as USER=FILE",
+        );
+        return;
+    }
+    let acls = translation.acls.iter();
+    findings.0.push(Finding {
+        verdict: Verdict::Differs,
+        subject: SUBJECT,
+        finding: format!("user {user}: the policies become these ACLs"),
+        remedy: "give the user a login on Klamm, and run the commands in this order".to_owned(),
+        commands: acls
+            .map(|(target, operations)| command(user, target, operations))
+            .collect(),
+    });
 }
 
 fn user_of(policy: &IamPolicy, document: &Document) -> Result<String, String> {

@@ -57,7 +57,7 @@ fn check(change: impl FnOnce(&mut Survey)) -> Vec<(Verdict, String)> {
 fn assert_finds(verdict: Verdict, part: &str, change: impl FnOnce(&mut Survey)) {
     let found = check(change);
     assert!(
-        matches!(&found[..], [(one, text)] if *one == verdict && text.contains(part)),
+        matches!(&found[..], [(actual, text)] if *actual == verdict && text.contains(part)),
         "{found:?}"
     );
 }

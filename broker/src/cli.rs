@@ -5,11 +5,13 @@
 //!
 //! Part of the binary, because the library does not depend on librdkafka.
 
+mod help;
+
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use klamm_broker::server::{self, BinaryHooks, ServeError};
 use klamm_cli::EXIT_CODES;
 use klamm_settings::logging;
@@ -112,6 +114,20 @@ pub(crate) enum CliError {
 }
 
 impl Cli {
+    /// Parses the arguments of the process. Exits after printing the help or a usage error.
+    pub(crate) fn from_arguments() -> Self {
+        let mut command_line = Self::command_line();
+        let mut matches = command_line.get_matches_mut();
+        Self::from_arg_matches_mut(&mut matches)
+            .unwrap_or_else(|error| error.format(&mut command_line).exit())
+    }
+
+    fn command_line() -> clap::Command {
+        let root = Self::command();
+        let template = help::template(&root);
+        root.help_template(template)
+    }
+
     /// Runs the command; `serve` runs until the broker is told to stop. Errors are printed to
     /// standard error and set the exit code.
     pub(crate) fn run(self) -> ExitCode {

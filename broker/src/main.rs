@@ -11,8 +11,6 @@ mod tokens;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 use crate::cli::Cli;
 
 fn main() -> ExitCode {
@@ -22,5 +20,5 @@ fn main() -> ExitCode {
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     klamm_cli::use_builtin_name_services();
-    Cli::parse().run()
+    Cli::from_arguments().run()
 }

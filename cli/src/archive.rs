@@ -1,11 +1,12 @@
-//! `klamm archive`: checks archives for damage.
+//! `klamm archive`: shows the state of the archive, and checks it for damage.
+
+mod status;
+mod verify;
 
 use clap::{Args, Subcommand};
-use klamm_admin_api::job::{PartitionResult, Verification};
 
-use crate::admin::{Admin, BrokerResponse};
+use crate::admin::Admin;
 use crate::error::CliError;
-use crate::output::{Printer, TypedColumn, cell, note};
 
 /// `klamm archive`.
 #[derive(Debug, Args)]
@@ -18,13 +19,19 @@ pub struct Archive {
 }
 
 const EXAMPLES: &str = "Examples:\n  \
-    klamm archive verify orders\n  \
-    klamm archive verify orders -b broker1:9092\n\n\
-    Each broker checks the partitions that it leads: use -b, or name all ports in --admin. This\n\
-    reads the whole archive of the topic from the object store.";
+    klamm archive status\n  \
+    klamm archive status orders -b broker1:9092\n  \
+    klamm archive verify orders\n\n\
+    Each broker covers the partitions that it leads: use -b, or name all ports in --admin.";
 
 #[derive(Debug, Subcommand)]
 enum Action {
+    /// Shows how far each partition is archived and written to its table, and what delays it. Counts
+    /// the rows and errors of tables.
+    Status {
+        /// Show only these topics
+        topics: Vec<String>,
+    },
     /// Reads the whole archive of a topic and its table, and reports damaged or missing objects.
     Verify {
         /// The topic
@@ -32,45 +39,11 @@ enum Action {
     },
 }
 
-type Row = PartitionResult<Verification>;
-
-const COLUMNS: &[TypedColumn<Row>] = &[
-    ("PARTITION", |it| cell(it.partition)),
-    ("FROM", |it| cell(it.result.start)),
-    ("TO", |it| cell(it.result.end)),
-    ("BYTES", |it| cell(it.result.bytes)),
-    ("TABLE", |it| cell(&it.result.table)),
-    ("DAMAGES", |it| cell(it.result.damages.len())),
-];
-
 impl Archive {
     pub(crate) fn run(self) -> Result<(), CliError> {
-        let Action::Verify { topic } = &self.action;
-        let report = |rows| self.report(topic, rows);
-        self.admin
-            .run_on_leaders("/archive/verification", topic, report)
-    }
-
-    fn report(&self, topic: &str, mut rows: Vec<BrokerResponse<Row>>) -> Result<(), CliError> {
-        let total: usize = rows.iter().map(|row| row.result.damages.len()).sum();
-        for row in &mut rows {
-            row.json["count"] = row.result.damages.len().into();
-            for damage in &row.result.damages {
-                note(&format!("{topic}-{}: {damage}", row.partition));
-            }
-        }
-        let mut printer = Printer::new(self.admin.options.output);
-        printer.rows(
-            COLUMNS,
-            &rows,
-            "these brokers lead no partition of the topic",
-        )?;
-        match total {
-            0 => Ok(()),
-            total => Err(CliError::Refused {
-                what: format!("the archive of {topic} is damaged"),
-                why: format!("{total} problems found"),
-            }),
+        match &self.action {
+            Action::Status { topics } => status::run(&self.admin, topics),
+            Action::Verify { topic } => verify::run(&self.admin, topic),
         }
     }
 }

@@ -57,7 +57,6 @@ mod search;
 mod secure;
 mod table;
 mod text;
-mod tier;
 mod topic;
 mod user;
 
@@ -78,7 +77,7 @@ pub use crate::native::name_service::use_builtin_name_services;
 pub enum Command {
     /// Lists, describes, creates and deletes topics, and adds partitions to them.
     Topic(topic::Topic),
-    /// Writes records to a topic, from lines of text or JSON, read from standard input or a file.
+    /// Writes lines of text or JSON to a topic, from standard input or a file.
     Produce(produce::Produce),
     /// Reads records from a topic and prints them as text or JSON.
     Consume(consume::Consume),
@@ -102,26 +101,24 @@ pub enum Command {
     Push(push::Push),
     /// Reports what would change if a Kafka cluster moved to Klamm.
     Migrate(migrate::Migrate),
-    /// Copies the topics of another cluster with the same offsets, and moves them here or back (Klamm only).
+    /// Copies topics from another cluster with the same offsets (Klamm only).
     Mirror(mirror::Mirror),
-    /// Shows the ports at which devices write over HTTP and MQTT, with their counts (Klamm only).
+    /// Shows the HTTP and MQTT ports for devices, and their traffic (Klamm only).
     Devices(devices::Devices),
     /// Restores a cluster that has lost all its disks from its archive (Klamm only).
     Recover(recover::Recover),
     /// Restores a deleted topic from the archive (Klamm only).
     Undelete(recover::Undelete),
-    /// Creates tables, prints their definitions for query engines, and retries records that failed to become
-    /// rows (Klamm only).
+    /// Creates and manages tables for query engines (Klamm only).
     Table(table::Table),
     /// Erases records from the disks, the archive and the table of a topic (Klamm only).
     Erase(erase::Erase),
-    /// Checks the archive of a topic for damage (Klamm only).
+    /// Shows how far topics are archived, and checks the archive for damage (Klamm only).
+    #[command(alias = "tier")]
     Archive(archive::Archive),
-    /// Shows how far topics are archived, what is waiting, and what it costs (Klamm only).
-    Tier(tier::Tier),
-    /// Puts load on a cluster and measures its latency, counted from when each message was due.
+    /// Puts load on a cluster and measures its latency.
     Bench(Box<bench::Bench>),
-    /// Starts three brokers on this machine, kills one under load, and shows what clients notice.
+    /// Starts three local brokers, kills one under load, and shows what clients notice.
     Demo(demo::Demo),
     /// Shows the contents of a log directory's files, and checks them for damage.
     Dump(dump::Dump),
@@ -129,6 +126,7 @@ pub enum Command {
     #[command(subcommand)]
     Secure(secure::Secure),
     /// Writes a label of a Kubernetes node into a file, such as its zone for broker.rack. Runs in a pod.
+    #[command(hide = true)]
     NodeLabel(node_label::NodeLabel),
     /// Prints a completion script for a shell.
     #[command(after_help = COMPLETIONS)]
@@ -186,7 +184,6 @@ impl Command {
             Self::Table(table) => table.run(outside.import_firehose),
             Self::Erase(erase) => erase.run(),
             Self::Archive(archive) => archive.run(),
-            Self::Tier(tier) => tier.run(),
             Self::Bench(bench) => bench.run(),
             Self::Demo(demo) => demo.run(),
             Self::Dump(dump) => return dump.run(),

@@ -1,9 +1,8 @@
-//! `klamm tier`: shows how far topics are archived.
+//! `klamm archive status`: shows how far topics are archived.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
 use klamm_admin_api::archive::{
     ArchiveStatus, Bill, DiskPressure, PartitionStatus, RowCounts, TaskProgress,
 };
@@ -12,31 +11,6 @@ use serde_json::{Value, json};
 use crate::admin::{Admin, BrokerResponse, parse, verdict};
 use crate::error::CliError;
 use crate::output::{Column, Printer, TypedColumn, cell};
-
-/// `klamm tier`.
-#[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
-pub struct Tier {
-    #[command(flatten)]
-    admin: Admin,
-    #[command(subcommand)]
-    action: Action,
-}
-
-const EXAMPLES: &str = "Examples:\n  \
-    klamm tier status\n  \
-    klamm tier status orders -b broker1:9092\n\n\
-    Each broker reports the partitions that it leads: use -b, or name all ports in --admin.";
-
-#[derive(Debug, Subcommand)]
-enum Action {
-    /// Shows how far each partition is archived and written to its table, and what delays it. Counts
-    /// the rows and errors of tables.
-    Status {
-        /// Show only these topics
-        topics: Vec<String>,
-    },
-}
 
 const COLUMNS: &[TypedColumn<PartitionStatus>] = &[
     ("TOPIC", |it| cell(&it.topic)),
@@ -66,53 +40,50 @@ const COSTS: &[Column] = &[
     ("DOLLARS A MONTH", "dollars"),
 ];
 
-impl Tier {
-    pub(crate) fn run(self) -> Result<(), CliError> {
-        let Action::Status { topics } = &self.action;
-        let mut printer = Printer::new(self.admin.options.output);
-        let (mut partitions, mut costs, mut silent) = (Vec::new(), Vec::new(), Vec::new());
-        let ports = self.admin.ports()?;
-        for port in &ports {
-            let answer = match self.admin.get_from(port, "/archive") {
-                Err(error @ CliError::Unreachable { .. }) => {
-                    silent.push(error);
-                    continue;
-                }
-                answer => answer?,
-            };
-            let mut status = parse(&answer)?;
-            if !topics.is_empty() {
-                leave_out_others(&mut status, topics);
-            }
-            if printer.is_json() {
-                printer.say(&status, "")?;
+pub(super) fn run(admin: &Admin, topics: &[String]) -> Result<(), CliError> {
+    let mut printer = Printer::new(admin.options.output);
+    let (mut partitions, mut costs, mut silent) = (Vec::new(), Vec::new(), Vec::new());
+    let ports = admin.ports()?;
+    for port in &ports {
+        let answer = match admin.get_from(port, "/archive") {
+            Err(error @ CliError::Unreachable { .. }) => {
+                silent.push(error);
                 continue;
             }
-            let status = BrokerResponse::<ArchiveStatus>::of(status)?.into_fields();
-            printer.title(&headline(&status))?;
-            costs.extend(status.topics.iter().map(|bill| cost(status.broker, bill)));
-            partitions.extend(status.partitions);
+            answer => answer?,
+        };
+        let mut status = parse(&answer)?;
+        if !topics.is_empty() {
+            leave_out_others(&mut status, topics);
         }
-        let total = ports.len();
-        let is_whole = silent.len() < total && self.admin.covers_cluster() && silent.is_empty();
-        if silent.len() < total && !printer.is_json() {
-            let none = match (is_whole, topics.is_empty()) {
-                (true, true) => "no partition that has a leader is archived",
-                (true, false) => "no partition of these topics is archived and has a leader",
-                (false, _) => "the brokers that have answered lead no such partition",
-            };
-            printer.rows(COLUMNS, &partitions, none)?;
-            let tables = tables(&partitions, silent.is_empty());
-            if !tables.is_empty() {
-                printer.title("tables, in these partitions:")?;
-                printer.rows(TABLES, &tables, "")?;
-            }
-            if !costs.is_empty() {
-                printer.rows(COSTS, &costs, "")?;
-            }
+        if printer.is_json() {
+            printer.say(&status, "")?;
+            continue;
         }
-        verdict(silent, total)
+        let status = BrokerResponse::<ArchiveStatus>::of(status)?.into_fields();
+        printer.title(&headline(&status))?;
+        costs.extend(status.topics.iter().map(|bill| cost(status.broker, bill)));
+        partitions.extend(status.partitions);
     }
+    let total = ports.len();
+    let is_whole = silent.len() < total && admin.covers_cluster() && silent.is_empty();
+    if silent.len() < total && !printer.is_json() {
+        let none = match (is_whole, topics.is_empty()) {
+            (true, true) => "no partition that has a leader is archived",
+            (true, false) => "no partition of these topics is archived and has a leader",
+            (false, _) => "the brokers that have answered lead no such partition",
+        };
+        printer.rows(COLUMNS, &partitions, none)?;
+        let tables = tables(&partitions, silent.is_empty());
+        if !tables.is_empty() {
+            printer.title("tables, in these partitions:")?;
+            printer.rows(TABLES, &tables, "")?;
+        }
+        if !costs.is_empty() {
+            printer.rows(COSTS, &costs, "")?;
+        }
+    }
+    verdict(silent, total)
 }
 
 /// Removes the partitions and costs of all other topics. Fields about the whole broker stay.

@@ -24,7 +24,7 @@ pub(super) struct Promote {
     dry_run: bool,
     /// Do without the source. Records that were not copied yet are left behind, and open transactions are
     /// aborted. If the source answers and is in use, --fence has to be given
-    #[arg(long, conflicts_with_all = ["quiet", "hold"])]
+    #[arg(long, conflicts_with_all = ["idle_for", "hold"])]
     force: bool,
     /// With --force: do not ask at a terminal
     #[arg(long, requires = "force")]
@@ -33,9 +33,9 @@ pub(super) struct Promote {
     /// makes a Klamm cluster follow this one [default: size]
     #[arg(long, value_parser = ["size", "acl", "switch", "none"])]
     fence: Option<String>,
-    /// How long nobody must have written or committed at the source [default: 10s]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
-    quiet: Option<Duration>,
+    /// How long the source must have had no writes or commits [default: 10s]
+    #[arg(long, visible_alias = "quiet", value_name = "TIME", value_parser = humantime::parse_duration)]
+    idle_for: Option<Duration>,
     /// How long producers may wait before the promotion is given up [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     hold: Option<Duration>,
@@ -122,7 +122,7 @@ impl Promote {
             dry_run: self.dry_run,
             force,
             fence: self.fence,
-            quiet_ms: millis(self.quiet),
+            quiet_ms: millis(self.idle_for),
             hold_ms: millis(self.hold),
             ..MirrorCommand::default()
         };

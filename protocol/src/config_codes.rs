@@ -4,6 +4,8 @@
 pub const TOPIC_RESOURCE: i8 = 2;
 /// The resource type of a broker.
 pub const BROKER_RESOURCE: i8 = 4;
+/// The resource type of a broker's log levels.
+pub const LOGGER_RESOURCE: i8 = 8;
 /// The resource type of a group.
 pub const GROUP_RESOURCE: i8 = 32;
 

@@ -6,10 +6,11 @@
 mod shapes;
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages as kafka;
-pub use kafka_protocol::messages::api_versions_request;
+pub use kafka_protocol::messages::{api_versions_request, write_txn_markers_request};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
 use crate::ApiKey;
@@ -64,6 +65,16 @@ pub trait ForeignRequest: Request + 'static {
     }
 }
 
+/// An open, authenticated connection to one broker, for callers without an asynchronous runtime.
+pub trait BlockingConnection {
+    /// The versions in which the broker serves an API.
+    fn versions(&self, api: ApiKey) -> Option<RangeInclusive<i16>>;
+
+    /// Sends a frame with its length, and returns the response without its length. The error is the reason why
+    /// there is no response; the connection is then closed.
+    fn exchange(&mut self, frame: Bytes, timeout: Duration) -> Result<Bytes, String>;
+}
+
 fn checked_body(
     frame: Bytes,
     (api, version): (ApiKey, i16),
@@ -115,6 +126,7 @@ macro_rules! versions {
 }
 
 versions! {
+    AlterClientQuotas AlterClientQuotasRequest 0..=0;
     AlterShareGroupOffsets AlterShareGroupOffsetsRequest 0..=0;
     ApiVersions ApiVersionsRequest 0..=0;
     ConsumerGroupDescribe ConsumerGroupDescribeRequest 0..=0;
@@ -127,10 +139,13 @@ versions! {
     DescribeLogDirs DescribeLogDirsRequest 1..=1;
     DescribeProducers DescribeProducersRequest 0..=0;
     DescribeShareGroupOffsets DescribeShareGroupOffsetsRequest 0..=0;
+    DescribeTransactions DescribeTransactionsRequest 0..=0;
     DescribeUserScramCredentials DescribeUserScramCredentialsRequest 0..=0;
+    ElectLeaders ElectLeadersRequest 1..=1;
     Fetch FetchRequest 4..=11;
     FindCoordinator FindCoordinatorRequest 1..=2;
     IncrementalAlterConfigs IncrementalAlterConfigsRequest 0..=0;
+    InitProducerId InitProducerIdRequest 0..=1;
     ListConfigResources ListConfigResourcesRequest 1..=1;
     ListGroups ListGroupsRequest 0..=5;
     ListOffsets ListOffsetsRequest 1..=5;
@@ -141,6 +156,7 @@ versions! {
     Produce ProduceRequest 3..=8;
     SaslAuthenticate SaslAuthenticateRequest 0..=1;
     SaslHandshake SaslHandshakeRequest 1..=1;
+    WriteTxnMarkers WriteTxnMarkersRequest 1..=1;
 }
 
 #[test]

@@ -3,14 +3,15 @@
 //! Source: the schemas of Kafka 4.4 (`clients/src/main/resources/common/message/*Response.json`).
 
 use kafka_protocol::messages::{
-    alter_share_group_offsets_response, api_versions_response, consumer_group_describe_response,
-    create_acls_response, delete_acls_response, describe_acls_response,
-    describe_client_quotas_response, describe_configs_response, describe_groups_response,
-    describe_log_dirs_response, describe_producers_response, describe_share_group_offsets_response,
-    describe_user_scram_credentials_response, fetch_response, incremental_alter_configs_response,
-    list_config_resources_response, list_groups_response, list_offsets_response,
-    list_transactions_response, metadata_response, offset_commit_response, offset_fetch_response,
-    produce_response,
+    alter_client_quotas_response, alter_share_group_offsets_response, api_versions_response,
+    consumer_group_describe_response, create_acls_response, delete_acls_response,
+    describe_acls_response, describe_client_quotas_response, describe_configs_response,
+    describe_groups_response, describe_log_dirs_response, describe_producers_response,
+    describe_share_group_offsets_response, describe_transactions_response,
+    describe_user_scram_credentials_response, elect_leaders_response, fetch_response,
+    incremental_alter_configs_response, list_config_resources_response, list_groups_response,
+    list_offsets_response, list_transactions_response, metadata_response, offset_commit_response,
+    offset_fetch_response, produce_response, write_txn_markers_response,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -21,6 +22,7 @@ use crate::request::shape::{Field, between, field, list, structs};
 /// The fields of an API's response; none if it is never asked for.
 pub(super) fn fields(api: ApiKey) -> &'static [Field] {
     match api {
+        ApiKey::AlterClientQuotas => ALTER_QUOTAS,
         ApiKey::AlterShareGroupOffsets => ALTER_SHARE_OFFSETS,
         ApiKey::ApiVersions => API_VERSIONS,
         ApiKey::ConsumerGroupDescribe => DESCRIBE_CONSUMER_GROUPS,
@@ -33,10 +35,13 @@ pub(super) fn fields(api: ApiKey) -> &'static [Field] {
         ApiKey::DescribeLogDirs => DESCRIBE_LOG_DIRS,
         ApiKey::DescribeProducers => DESCRIBE_PRODUCERS,
         ApiKey::DescribeShareGroupOffsets => DESCRIBE_SHARE_OFFSETS,
+        ApiKey::DescribeTransactions => DESCRIBE_TRANSACTIONS,
         ApiKey::DescribeUserScramCredentials => DESCRIBE_USERS,
+        ApiKey::ElectLeaders => ELECT_LEADERS,
         ApiKey::Fetch => FETCH,
         ApiKey::FindCoordinator => FIND_COORDINATOR,
         ApiKey::IncrementalAlterConfigs => ALTER_CONFIGS,
+        ApiKey::InitProducerId => INIT_PRODUCER_ID,
         ApiKey::ListConfigResources => LIST_CONFIG_RESOURCES,
         ApiKey::ListGroups => LIST_GROUPS,
         ApiKey::ListOffsets => LIST_OFFSETS,
@@ -47,12 +52,14 @@ pub(super) fn fields(api: ApiKey) -> &'static [Field] {
         ApiKey::Produce => PRODUCE,
         ApiKey::SaslAuthenticate => SASL_AUTHENTICATE,
         ApiKey::SaslHandshake => SASL_HANDSHAKE,
+        ApiKey::WriteTxnMarkers => WRITE_MARKERS,
         _ => &[],
     }
 }
 
 const THROTTLE: Field = field(0, Fixed(4));
 const ERROR: Field = field(0, Fixed(2));
+const PRODUCER_EPOCH: Field = field(0, Fixed(2));
 const TEXT: Field = field(0, Text);
 const INDEX: Field = field(0, Fixed(4));
 const BYTE: Field = field(0, Fixed(1));
@@ -467,6 +474,81 @@ const QUOTA_ENTRY: &[Field] = &[
         structs::<describe_client_quotas_response::ValueData>(&[TEXT, LONG]),
     ),
 ];
+
+const ALTER_QUOTAS: &[Field] = &[
+    THROTTLE,
+    field(
+        0,
+        structs::<alter_client_quotas_response::EntryData>(ALTERED_QUOTA),
+    ),
+];
+const ALTERED_QUOTA: &[Field] = &[
+    ERROR,
+    TEXT,
+    field(
+        0,
+        structs::<alter_client_quotas_response::EntityData>(&[TEXT, TEXT]),
+    ),
+];
+
+const ELECT_LEADERS: &[Field] = &[
+    THROTTLE,
+    ERROR,
+    field(
+        0,
+        structs::<elect_leaders_response::ReplicaElectionResult>(ELECTION_TOPIC),
+    ),
+];
+const ELECTION_TOPIC: &[Field] = &[
+    TEXT,
+    field(
+        0,
+        structs::<elect_leaders_response::PartitionResult>(&[INDEX, ERROR, TEXT]),
+    ),
+];
+
+const INIT_PRODUCER_ID: &[Field] = &[THROTTLE, ERROR, LONG, PRODUCER_EPOCH];
+
+const WRITE_MARKERS: &[Field] = &[field(
+    0,
+    structs::<write_txn_markers_response::WritableTxnMarkerResult>(MARKER),
+)];
+const MARKER: &[Field] = &[
+    LONG,
+    field(
+        0,
+        structs::<write_txn_markers_response::WritableTxnMarkerTopicResult>(MARKER_TOPIC),
+    ),
+];
+const MARKER_TOPIC: &[Field] = &[
+    TEXT,
+    field(
+        0,
+        structs::<write_txn_markers_response::WritableTxnMarkerPartitionResult>(&[INDEX, ERROR]),
+    ),
+];
+
+const DESCRIBE_TRANSACTIONS: &[Field] = &[
+    THROTTLE,
+    field(
+        0,
+        structs::<describe_transactions_response::TransactionState>(TRANSACTION),
+    ),
+];
+const TRANSACTION: &[Field] = &[
+    ERROR,
+    TEXT,
+    TEXT,
+    INDEX,
+    LONG,
+    LONG,
+    PRODUCER_EPOCH,
+    field(
+        0,
+        structs::<describe_transactions_response::TopicData>(TRANSACTION_TOPIC),
+    ),
+];
+const TRANSACTION_TOPIC: &[Field] = &[TEXT, field(0, list::<i32>(&Fixed(4)))];
 
 const LIST_TRANSACTIONS: &[Field] = &[
     THROTTLE,

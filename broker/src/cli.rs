@@ -146,6 +146,14 @@ impl Cli {
                 return command.run(klamm_cli::BinaryHooks {
                     command_line: Self::command(),
                     import_firehose,
+                    connect_broker: |access, secrets, address| {
+                        klamm_source::connect_blocking(
+                            access,
+                            secrets,
+                            address,
+                            crate::tokens::issue,
+                        )
+                    },
                     check_source: |request| klamm_source::check(request, crate::tokens::issue),
                     unfence_source: |request| klamm_source::unfence(request, crate::tokens::issue),
                 });

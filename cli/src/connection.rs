@@ -1,5 +1,6 @@
 //! Options for connecting to a cluster, common to all client commands.
 
+pub(crate) mod access;
 mod file;
 mod java;
 mod stores;
@@ -8,6 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use klamm_admin_api::mirror::{SourceAccess, SourceSecrets};
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 
@@ -18,6 +20,9 @@ use crate::output::Output;
 
 /// The default address of a broker.
 const BOOTSTRAP: &str = "127.0.0.1:9092";
+
+/// librdkafka's value of `ssl.ca.location` for the usual places.
+const SYSTEM_CERTIFICATES: &str = "probe";
 
 /// The names of `--bootstrap` in Kafka's tools.
 pub(crate) const BOOTSTRAP_ALIASES: [&str; 2] = ["bootstrap-server", "broker-list"];
@@ -112,6 +117,15 @@ impl Connection {
         Ok(pairs.collect())
     }
 
+    /// The same TLS settings and login, for [`WireClient`](crate::wire::WireClient).
+    pub(crate) fn access(&self) -> Result<(SourceAccess, SourceSecrets), CliError> {
+        let mut properties: file::Properties = self.property_pairs()?.into_iter().collect();
+        // That client trusts the system's certificates unless it is given others.
+        properties.retain(|key, value| key != "ssl.ca.location" || value != SYSTEM_CERTIFICATES);
+        stores::convert(&mut properties).map_err(CliError::Usage)?;
+        access::convert(&properties)
+    }
+
     /// A connection with exactly these properties, which another process has determined.
     pub(crate) fn of(property: Vec<(String, String)>, timeout: Duration) -> Self {
         Self {
@@ -156,7 +170,7 @@ fn look_for_certificates(config: &mut ClientConfig) {
     let uses_tls = protocol.to_lowercase().ends_with("ssl");
     let given = ["ssl.ca.location", "ssl.ca.pem"];
     if uses_tls && given.iter().all(|key| config.get(key).is_none()) {
-        config.set("ssl.ca.location", "probe");
+        config.set("ssl.ca.location", SYSTEM_CERTIFICATES);
     }
 }
 

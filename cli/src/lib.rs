@@ -1,21 +1,19 @@
-//! The command line for operators of a Kafka-compatible cluster: Klamm, Apache Kafka or any other.
-//! It manages topics, settings, consumer groups, records, permissions and users, and includes a load
-//! generator that measures a cluster.
+//! All commands of the `klamm` binary except those that run a broker.
 //!
-//! It is an ordinary client built on librdkafka and knows nothing of Klamm's internals: everything
-//! it shows comes over the wire protocol, or over HTTP from Klamm's brokers (`admin`, `search`).
-//! Only `demo` knows how to start brokers, and only `dump` and `secure` know their files. The `klamm` binary offers these [`Command`]s beside its
-//! own, and passes in the functions of other crates that they need ([`BinaryHooks`]).
+//! Start with [`Command::run`]. Each command has a module, and reaches a cluster in one of three ways:
 //!
-//! Start with [`Command::run`]. Each command has a module. `cluster` is a cluster that has
-//! answered, `output` prints, `error` maps failures to exit codes. `bench` is a small program of
-//! its own: when messages are due (`bench::schedule`), their contents (`bench::payload`), the
-//! measurements (`bench::outcome`) and the reports (`bench::report`, `bench::html`).
+//! | module | talks to | used for |
+//! |---|---|---|
+//! | `cluster`, `native` | any Kafka-compatible cluster, through librdkafka | topics, records, groups, ACLs, users, replays, load |
+//! | `wire` | the same, with requests that librdkafka lacks | quotas, transactions, elections, some settings |
+//! | `admin` | the admin and HTTP ports of Klamm | operations, archive, tables, mirrors, push, devices, search |
+//!
+//! `dump` and `secure` work on a broker's files, and `demo` starts brokers. This crate uses none of the server's
+//! crates: the binary passes in the few functions that commands need from them ([`BinaryHooks`]).
 //!
 //! Invariants:
-//! - Commands print only through `output`.
+//! - Commands print only through `output`, and `error` maps their failures to exit codes.
 //! - The clock is read only in `clock`, files only in `files`.
-//! - If librdkafka cannot do something properly, there is no command for it.
 #![deny(unsafe_code)]
 
 mod acl;
@@ -50,6 +48,7 @@ mod position;
 mod produce;
 mod properties;
 mod push;
+mod quota;
 mod reassign;
 mod record;
 mod recover;
@@ -59,6 +58,7 @@ mod table;
 mod text;
 mod topic;
 mod user;
+mod wire;
 
 use std::process::ExitCode;
 
@@ -91,6 +91,8 @@ pub enum Command {
     Acl(acl::Acl),
     /// Creates and deletes users that log in with a password (SCRAM).
     User(user::User),
+    /// Limits the throughput of users, client ids and addresses.
+    Quota(quota::Quota),
     /// Shows what is wrong with a cluster; drains, removes and balances brokers (Klamm only).
     Cluster(operate::Operate),
     /// Moves a topic to other brokers, or changes its replication factor (Klamm only).
@@ -146,7 +148,7 @@ const COMPLETIONS: &str = "Examples:\n  \
     klamm completions zsh > ~/.zfunc/_klamm\n  \
     klamm completions fish > ~/.config/fish/completions/klamm.fish";
 
-/// Functions that the binary passes in, so that this crate does not depend on Klamm's other crates.
+/// Functions that the binary passes in, so that this crate does not depend on the server's crates.
 #[derive(Debug)]
 pub struct BinaryHooks {
     /// The complete command line that these commands are part of, needed to generate completions.
@@ -158,11 +160,13 @@ pub struct BinaryHooks {
     pub check_source: migrate::SourceCheck,
     /// Lifts fences for `klamm mirror unfence --from`.
     pub unfence_source: mirror::SourceUnfence,
+    /// Opens a connection for the requests that librdkafka lacks.
+    pub connect_broker: wire::ConnectBroker,
 }
 
 impl Command {
     /// Runs the command, and prints its error, if any, to standard error.
-    pub fn run(self, outside: BinaryHooks) -> ExitCode {
+    pub fn run(self, hooks: BinaryHooks) -> ExitCode {
         let done = match self {
             Self::Topic(topic) => topic.run(),
             Self::Produce(produce) => produce.run(),
@@ -172,16 +176,17 @@ impl Command {
             Self::Config(config) => config.run(),
             Self::Acl(acl) => acl.run(),
             Self::User(user) => user.run(),
+            Self::Quota(quota) => quota.run(hooks.connect_broker),
             Self::Cluster(operate) => operate.run(),
             Self::Reassign(reassign) => reassign.run(),
             Self::Replay(replay) => replay.run(),
             Self::Push(push) => push.run(),
-            Self::Migrate(migrate) => migrate.run(outside.check_source),
-            Self::Mirror(mirror) => mirror.run(outside.unfence_source),
+            Self::Migrate(migrate) => migrate.run(hooks.check_source),
+            Self::Mirror(mirror) => mirror.run(hooks.unfence_source),
             Self::Devices(devices) => devices.run(),
             Self::Recover(recover) => recover.run(),
             Self::Undelete(undelete) => undelete.run(),
-            Self::Table(table) => table.run(outside.import_firehose),
+            Self::Table(table) => table.run(hooks.import_firehose),
             Self::Erase(erase) => erase.run(),
             Self::Archive(archive) => archive.run(),
             Self::Bench(bench) => bench.run(),
@@ -189,7 +194,7 @@ impl Command {
             Self::Dump(dump) => return dump.run(),
             Self::Secure(secure) => secure.run(),
             Self::NodeLabel(label) => label.run(),
-            Self::Completions { shell } => completions(shell, outside.command_line),
+            Self::Completions { shell } => completions(shell, hooks.command_line),
         };
         match done {
             Ok(()) => ExitCode::SUCCESS,

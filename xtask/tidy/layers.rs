@@ -45,7 +45,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tiering/s3", "identity model tiering"),
     ("tiering/table", "model schema tiering"),
     // A Kafka client. Only `dump` and `secure` use the formats of a broker's files.
-    ("cli", "admin-api coordinator identity model properties storage view"),
+    ("cli", "admin-api coordinator identity model properties protocol storage view"),
     ("cli/push", "admin-api delivery identity model s3 view"),
     // A setting may name an object store; the rules for topic settings are metadata.
     ("broker/settings", "delivery identity metadata model mqtt properties tiering"),

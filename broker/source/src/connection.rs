@@ -7,10 +7,12 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use klamm_admin_api::mirror::{SourceAccess, SourceSecrets};
 use klamm_identity::secret::Secret;
 use klamm_identity::stores::{KeySource, TrustSource};
 use klamm_identity::tls::ClientTls;
+use klamm_protocol::ApiKey;
 use klamm_protocol::foreign::ForeignRequest;
 use klamm_protocol::foreign::api_versions_request::ApiVersionsRequest;
 use rustls::ClientConfig;
@@ -196,7 +198,7 @@ impl Connection {
 
     /// The highest version that both sides have.
     pub(crate) fn version<R: ForeignRequest>(&self) -> Result<i16, SourceError> {
-        let supported = self.versions.get(&R::API.code());
+        let supported = self.versions(R::API);
         let common = supported
             .and_then(|supported| R::SENT.rev().find(|version| supported.contains(version)));
         common.ok_or(SourceError::Unsupported(R::API))
@@ -234,22 +236,39 @@ impl Connection {
         } else {
             frames.concat().into()
         };
+        let decode = move |response| {
+            let decoded = R::checked_response(response, version, id);
+            decoded
+                .map(read)
+                .map_err(|error| SourceError::Malformed(format!("{} {version}: {error}", R::API)))
+        };
+        self.exchange(frame, RESPONSE_TIMEOUT, decode).await
+    }
+
+    /// The versions in which the broker serves an API.
+    pub(crate) fn versions(&self, api: ApiKey) -> Option<RangeInclusive<i16>> {
+        self.versions.get(&api.code()).cloned()
+    }
+
+    /// Sends a frame, and lets `decode` work on the response on the sockets' thread.
+    pub(crate) async fn exchange<T: Send + 'static>(
+        &mut self,
+        frame: Bytes,
+        time_limit: Duration,
+        decode: impl FnOnce(Bytes) -> Result<T, SourceError> + Send + 'static,
+    ) -> Result<T, SourceError> {
         let interrupted = |reason: String| SourceError::Interrupted(self.address.clone(), reason);
         // The socket is put back only after a complete response, so no later request can read this one's.
         let socket = self
             .socket
             .take()
             .ok_or_else(|| interrupted("the connection is closed".to_owned()))?;
-        let exchange = socket.exchange(frame, move |response| {
-            R::checked_response(response, version, id).map(read)
-        });
-        let exchanged = timeout(RESPONSE_TIMEOUT, exchange)
+        let exchanged = timeout(time_limit, socket.exchange(frame, decode))
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        let (socket, result) = exchanged.map_err(|error| interrupted(error.to_string()))?;
-        let result = result
-            .map_err(|error| SourceError::Malformed(format!("{} {version}: {error}", R::API)))?;
+        let (socket, decoded) = exchanged.map_err(|error| interrupted(error.to_string()))?;
+        let response = decoded?;
         self.socket = Some(socket);
-        Ok(result)
+        Ok(response)
     }
 }

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+mod blocking;
 mod connection;
 mod error;
 mod fences;
@@ -28,6 +29,7 @@ use klamm_admin_api::mirror::{SourceAccess, SourceSecrets};
 use klamm_protocol::foreign::ForeignRequest;
 use tokio::time::Instant;
 
+pub use self::blocking::connect_blocking;
 use self::connection::Dialer;
 pub use self::connection::{CLIENT_ID, Connection};
 pub use self::error::SourceError;

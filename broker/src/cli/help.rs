@@ -20,7 +20,7 @@ const GROUPS: &[CommandGroup] = &[
     },
     CommandGroup {
         heading: "Users",
-        commands: &["user", "acl"],
+        commands: &["user", "acl", "quota"],
     },
     CommandGroup {
         heading: "Operate a cluster",

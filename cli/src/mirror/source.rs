@@ -3,16 +3,13 @@
 //! Files are read here, and brokers get only values. A broker that opened paths for its callers would
 //! send them its own keys.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use klamm_admin_api::mirror::{SourceAccess, SourceSecrets};
-use klamm_identity::jaas::Module;
 
-use crate::connection::ClientFile;
+use crate::connection::{ClientFile, access};
 use crate::error::CliError;
-use crate::files;
 
 /// Options that name a source.
 #[derive(Debug, Args)]
@@ -27,8 +24,6 @@ pub(crate) struct SourceOptions {
     from_config: Option<PathBuf>,
 }
 
-type Properties = BTreeMap<String, String>;
-
 impl SourceOptions {
     /// `None` if no source is named.
     pub(crate) fn read(&self) -> Result<Option<(SourceAccess, SourceSecrets)>, CliError> {
@@ -41,7 +36,7 @@ impl SourceOptions {
                 .clone()
                 .map(|from| ("bootstrap.servers".to_owned(), from)),
         );
-        let (access, secrets) = convert(&file.properties)?;
+        let (access, secrets) = access::convert(&file.properties)?;
         file.require(false, access.tls)?;
         Ok(Some((access, secrets)))
     }
@@ -49,196 +44,5 @@ impl SourceOptions {
     pub(crate) fn require(&self) -> Result<(SourceAccess, SourceSecrets), CliError> {
         self.read()?
             .ok_or_else(|| CliError::Usage("name the other cluster with --from".to_owned()))
-    }
-}
-
-fn convert(properties: &Properties) -> Result<(SourceAccess, SourceSecrets), CliError> {
-    let get = |key: &str| {
-        properties
-            .get(key)
-            .filter(|value| !value.is_empty())
-            .cloned()
-    };
-    let servers = get("bootstrap.servers")
-        .ok_or_else(|| CliError::Usage("name the other cluster with --from".to_owned()))?;
-    let addresses = servers
-        .split(',')
-        .map(|address| address.trim().rsplit("://").next().unwrap_or_default());
-    let mut access = SourceAccess {
-        bootstrap: addresses
-            .filter(|one| !one.is_empty())
-            .map(str::to_owned)
-            .collect(),
-        ..SourceAccess::default()
-    };
-    let mut secrets = SourceSecrets::default();
-    let protocol = get("security.protocol")
-        .unwrap_or_else(|| "plaintext".to_owned())
-        .to_lowercase();
-    if !["plaintext", "ssl", "sasl_plaintext", "sasl_ssl"].contains(&protocol.as_str()) {
-        return Err(CliError::Usage(
-            "security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL".to_owned(),
-        ));
-    }
-    if protocol.ends_with("ssl") {
-        let pem = |name: &str| match (
-            get(&format!("ssl.{name}.pem")),
-            get(&format!("ssl.{name}.location")),
-        ) {
-            (None, Some(path)) => files::read_text(Path::new(&path)).map(Some),
-            (text, _) => Ok(text),
-        };
-        if get("ssl.keystore.location").is_some() {
-            return Err(CliError::Usage(
-                "the keystore's encryption is not supported: convert it to PEM".to_owned(),
-            ));
-        }
-        (access.tls, access.trusted, access.certificate) = (true, pem("ca")?, pem("certificate")?);
-        access.accepts_any_host =
-            get("ssl.endpoint.identification.algorithm").is_some_and(|name| name == "none");
-        (secrets.key, secrets.key_password) = (pem("key")?, get("ssl.key.password"));
-        // A certificate is shown to others, and may share its file with the key.
-        access.certificate = access.certificate.map(|text| certificates_in(&text));
-        access.trusted = access.trusted.map(|text| certificates_in(&text));
-    }
-    if protocol.starts_with("sasl") {
-        add_login(properties, &mut access, &mut secrets).map_err(CliError::Usage)?;
-    }
-    Ok((access, secrets))
-}
-
-fn certificates_in(pem: &str) -> String {
-    const END: &str = "-----END CERTIFICATE-----";
-    let blocks = pem
-        .split_inclusive(END)
-        .filter(|block| block.ends_with(END));
-    blocks
-        .filter_map(|block| {
-            Some(format!(
-                "{}\n",
-                &block[block.rfind("-----BEGIN CERTIFICATE-----")?..]
-            ))
-        })
-        .collect()
-}
-
-fn add_login(
-    properties: &Properties,
-    access: &mut SourceAccess,
-    secrets: &mut SourceSecrets,
-) -> Result<(), String> {
-    let jaas = properties
-        .get("sasl.jaas.config")
-        .filter(|config| !config.is_empty());
-    let module = jaas
-        .map(|config| Module::parse(config))
-        .transpose()
-        .map_err(|error| format!("sasl.jaas.config: {error}"))?;
-    let options = module.map(|module| module.options).unwrap_or_default();
-    let first = |keys: &[&str]| {
-        keys.iter()
-            .find_map(|key| options.get(*key).or(properties.get(*key)))
-            .cloned()
-    };
-    let mechanism = first(&["sasl.mechanism", "sasl.mechanisms"])
-        .ok_or("sasl.mechanism is missing")?
-        .to_uppercase();
-    let is_of_msk = first(&["sasl.login.callback.handler.class"])
-        .is_some_and(|class| class.starts_with("software.amazon.msk."));
-    let mechanism = if is_of_msk {
-        "AWS_MSK_IAM".to_owned()
-    } else {
-        mechanism
-    };
-    (access.user, secrets.password) = match mechanism.as_str() {
-        "OAUTHBEARER" => (
-            first(&[
-                "sasl.oauthbearer.client.credentials.client.id",
-                "clientId",
-                "sasl.oauthbearer.client.id",
-            ]),
-            first(&[
-                "sasl.oauthbearer.client.credentials.client.secret",
-                "clientSecret",
-                "sasl.oauthbearer.client.secret",
-            ]),
-        ),
-        "AWS_MSK_IAM" if first(&["awsRoleArn", "awsProfileName"]).is_some() => {
-            return Err(
-                "mirrors assume no roles and read no profiles: give awsAccessKeyId and \
-                awsSecretAccessKey, or use the brokers' own role"
-                    .to_owned(),
-            );
-        }
-        "AWS_MSK_IAM" => (first(&["awsAccessKeyId"]), first(&["awsSecretAccessKey"])),
-        _ => (
-            first(&["username", "sasl.username"]),
-            first(&["password", "sasl.password"]),
-        ),
-    };
-    access.is_delegation_token =
-        first(&["tokenauth"]).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    (access.token_url, access.scope) = (
-        first(&["sasl.oauthbearer.token.endpoint.url"]),
-        first(&["sasl.oauthbearer.scope", "scope"]),
-    );
-    (access.mechanism, access.region) = (Some(mechanism), first(&["awsRegion"]));
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn converted(pairs: &[(&str, &str)]) -> (SourceAccess, SourceSecrets) {
-        let pairs = [
-            ("bootstrap.servers", "SASL_SSL://a:1, b:2"),
-            ("security.protocol", "SASL_SSL"),
-        ]
-        .iter()
-        .chain(pairs);
-        convert(
-            &pairs
-                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-                .collect(),
-        )
-        .unwrap()
-    }
-
-    #[test]
-    fn logins_of_java_and_librdkafka_give_the_same_values() {
-        let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required clientId=\"id\" clientSecret=\"s\" scope=\"all\";";
-        let common = [
-            ("sasl.mechanism", "OAUTHBEARER"),
-            ("sasl.oauthbearer.token.endpoint.url", "https://t"),
-        ];
-        let of_librdkafka = [
-            ("sasl.oauthbearer.client.id", "id"),
-            ("sasl.oauthbearer.client.secret", "s"),
-            ("sasl.oauthbearer.scope", "all"),
-        ];
-        let (access, secrets) = converted(&[&common[..], &[("sasl.jaas.config", module)]].concat());
-        assert_eq!(
-            (access.user.as_deref(), secrets.password.as_deref()),
-            (Some("id"), Some("s"))
-        );
-        assert_eq!(access.bootstrap, ["a:1", "b:2"]);
-        assert_eq!(
-            (access, secrets),
-            converted(&[&common[..], &of_librdkafka].concat())
-        );
-    }
-
-    #[test]
-    fn a_key_in_the_file_of_a_certificate_stays_secret() {
-        let certificate = "-----BEGIN CERTIFICATE-----\nYQ==\n-----END CERTIFICATE-----\n";
-        let both =
-            format!("-----BEGIN PRIVATE KEY-----\nYg==\n-----END PRIVATE KEY-----\n{certificate}");
-        let (access, _) = converted(&[
-            ("sasl.mechanism", "PLAIN"),
-            ("ssl.certificate.pem", &both),
-            ("ssl.key.pem", &both),
-        ]);
-        assert_eq!(access.certificate.as_deref(), Some(certificate));
     }
 }

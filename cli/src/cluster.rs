@@ -9,7 +9,7 @@ use rdkafka::admin::{AdminClient, AdminOptions};
 use rdkafka::config::FromClientConfigAndContext;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::metadata::{Metadata, MetadataTopic};
+use rdkafka::metadata::{Metadata, MetadataPartition, MetadataTopic};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
 pub(crate) use self::watch::Watch;
@@ -123,6 +123,19 @@ impl Cluster {
             what: format!("topic {name}"),
             why: "there is no such topic, or this client may not see it: see `klamm topic list`"
                 .to_owned(),
+        })
+    }
+
+    /// The metadata of a partition.
+    pub(crate) fn partition(&self, topic: &str, id: i32) -> Result<&MetadataPartition, CliError> {
+        let found = self
+            .topic(topic)?
+            .partitions()
+            .iter()
+            .find(|partition| partition.id() == id);
+        found.ok_or_else(|| CliError::Refused {
+            what: format!("topic {topic}"),
+            why: format!("there is no partition {id}"),
         })
     }
 

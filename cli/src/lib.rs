@@ -57,6 +57,7 @@ mod secure;
 mod table;
 mod text;
 mod topic;
+mod transaction;
 mod user;
 mod wire;
 
@@ -85,6 +86,8 @@ pub enum Command {
     Search(Box<search::Search>),
     /// Lists and describes consumer groups, resets their offsets, deletes them.
     Group(group::Group),
+    /// Finds and aborts open transactions.
+    Transaction(transaction::Transaction),
     /// Shows and changes the settings of topics and brokers.
     Config(config::Config),
     /// Lists, adds and removes access control lists: who may do what.
@@ -173,6 +176,7 @@ impl Command {
             Self::Consume(consume) => consume.run(),
             Self::Search(search) => search.run(),
             Self::Group(group) => group.run(),
+            Self::Transaction(transaction) => transaction.run(hooks.connect_broker),
             Self::Config(config) => config.run(),
             Self::Acl(acl) => acl.run(),
             Self::User(user) => user.run(),

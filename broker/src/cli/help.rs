@@ -16,7 +16,15 @@ const GROUPS: &[CommandGroup] = &[
     },
     CommandGroup {
         heading: "Topics and records",
-        commands: &["topic", "produce", "consume", "search", "group", "config"],
+        commands: &[
+            "topic",
+            "produce",
+            "consume",
+            "search",
+            "group",
+            "transaction",
+            "config",
+        ],
     },
     CommandGroup {
         heading: "Users",

@@ -171,7 +171,7 @@ impl Command {
     /// Runs the command, and prints its error, if any, to standard error.
     pub fn run(self, hooks: BinaryHooks) -> ExitCode {
         let done = match self {
-            Self::Topic(topic) => topic.run(),
+            Self::Topic(topic) => topic.run(hooks.connect_broker),
             Self::Produce(produce) => produce.run(),
             Self::Consume(consume) => consume.run(),
             Self::Search(search) => search.run(),

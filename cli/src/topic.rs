@@ -1,11 +1,13 @@
 //! `klamm topic`: lists, describes and changes topics.
 
+mod elect;
+mod records;
+
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use rdkafka::metadata::MetadataTopic;
 use rdkafka::types::RDKafkaErrorCode;
-use rdkafka::{Offset, TopicPartitionList};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -16,6 +18,7 @@ use crate::error::{CliError, reason};
 use crate::native::topics::{self, Answer, NewTopic, Refusal};
 use crate::output::{Column, Printer, TypedColumn, cell, note};
 use crate::properties;
+use crate::wire::{ConnectBroker, WireClient};
 
 /// The warning for a command that gives partitions two replicas.
 pub(crate) const TWO_REPLICAS: &str =
@@ -76,6 +79,10 @@ enum Action {
         #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
         total: u32,
     },
+    /// Deletes the records of a partition before an offset.
+    DeleteRecords(records::DeleteRecords),
+    /// Moves leadership back to the preferred replicas, or forces an unclean election.
+    ElectLeaders(elect::ElectLeaders),
 }
 
 /// The topics of a command. Kafka's tools name them with an option.
@@ -133,7 +140,7 @@ const PARTITIONS: &[Column] = &[
 const CONFIGS: &[Column] = &[("SETTING", "name"), ("VALUE", "value"), ("FROM", "source")];
 
 impl Topic {
-    pub(crate) fn run(self) -> Result<(), CliError> {
+    pub(crate) fn run(self, connect: ConnectBroker) -> Result<(), CliError> {
         let cluster = match self.action {
             Action::Describe { .. } => Cluster::connect_to_describe(&self.connection)?,
             _ => Cluster::connect(&self.connection)?,
@@ -146,34 +153,15 @@ impl Topic {
             Action::Delete { topics, if_exists } => {
                 delete(&cluster, &topics.all(), if_exists, &mut printer)
             }
-            Action::Empty { topic } => empty(&cluster, &topic, &mut printer),
+            Action::Empty { topic } => records::empty(&cluster, &topic, &mut printer),
             Action::Partitions { topic, total } => grow(&cluster, &topic, total, &mut printer),
+            Action::DeleteRecords(deletion) => deletion.run(&cluster, &mut printer),
+            Action::ElectLeaders(election) => {
+                let mut client = WireClient::new(&cluster, &self.connection, connect)?;
+                election.run(&mut client, &mut printer)
+            }
         }
     }
-}
-
-fn empty(cluster: &Cluster, topic: &str, printer: &mut Printer) -> Result<(), CliError> {
-    let failed = |error| cluster.failed(format!("topic {topic} is not emptied"), &error);
-    let mut ends = TopicPartitionList::new();
-    for partition in Cluster::partitions(cluster.topic(topic)?) {
-        ends.add_partition_offset(topic, partition, Offset::End)
-            .map_err(failed)?;
-    }
-    let admin = cluster.admin()?;
-    let begins = pollster::block_on(admin.delete_records(&ends, &cluster.admin_options()));
-    for partition in begins.map_err(failed)?.elements() {
-        let what = format!("{topic}-{} is not emptied", partition.partition());
-        partition
-            .error()
-            .map_err(|error| cluster.failed(what, &error))?;
-    }
-    tell(
-        printer,
-        "topic",
-        vec![Ok(topic.to_owned())],
-        "emptied",
-        None,
-    )
 }
 
 /// Recognizes internal topics by name, since librdkafka does not pass on the protocol's flag.

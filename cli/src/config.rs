@@ -1,18 +1,23 @@
-//! `klamm config`: shows and changes the settings of topics and brokers.
+//! `klamm config`: shows and changes the settings of topics, groups and brokers.
+
+mod over_wire;
 
 use std::fmt;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use rdkafka::admin::{ConfigEntry, ConfigSource, ResourceSpecifier};
+use serde::Serialize;
 use serde_json::{Value, json};
 
+use self::over_wire::WireResource;
 use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
 use crate::native::settings::{Change, alter};
 use crate::output::{Column, Printer};
 use crate::properties;
+use crate::wire::{ConnectBroker, WireClient};
 
 /// `klamm config`.
 #[derive(Debug, Args)]
@@ -30,6 +35,9 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm config get topic orders retention.ms --output json\n  \
     klamm config set topic orders retention.ms=3600000 max.message.bytes=2097152\n  \
     klamm config set topic orders --file orders.properties\n  \
+    klamm config set group workers share.auto.offset.reset=earliest\n  \
+    klamm config set broker default log.retention.ms=86400000\n  \
+    klamm config set logger 1 klamm_broker=DEBUG\n  \
     klamm config unset topic orders retention.ms\n\n\
     Only the named settings change (IncrementalAlterConfigs); all others keep their values.";
 
@@ -68,16 +76,18 @@ enum Action {
 
 #[derive(Debug, Args)]
 struct Target {
-    /// Whether the settings are those of a topic or of a broker
+    /// What the settings belong to. A logger has the log levels of one broker
     kind: Kind,
-    /// Name of the topic, or id of the broker
+    /// The name of the topic or group, the id of the broker, or `default` for all brokers
     name: String,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Kind {
     Topic,
+    Group,
     Broker,
+    Logger,
 }
 
 /// A topic or broker that has settings.
@@ -87,17 +97,37 @@ pub(crate) enum Resource {
     Broker(i32),
 }
 
+/// Anything that has settings, by the client that can reach them.
+enum AnyResource {
+    Native(Resource),
+    Wire(WireResource),
+}
+
 impl Target {
-    fn resource(self) -> Result<Resource, CliError> {
-        match self.kind {
-            Kind::Topic => Ok(Resource::Topic(self.name)),
-            Kind::Broker => match self.name.parse() {
-                Ok(id) => Ok(Resource::Broker(id)),
-                Err(_) => Err(CliError::Usage(format!(
-                    "a broker is named by its number, and {} is not a number",
-                    self.name
-                ))),
-            },
+    fn resource(&self) -> Result<AnyResource, CliError> {
+        let name = &self.name;
+        let broker = || {
+            name.parse().map_err(|_| {
+                CliError::Usage(format!(
+                    "a broker is named by its number, and {name} is not a number"
+                ))
+            })
+        };
+        Ok(match self.kind {
+            Kind::Topic => AnyResource::Native(Resource::Topic(name.clone())),
+            Kind::Group => AnyResource::Wire(WireResource::Group(name.clone())),
+            Kind::Broker if name == "default" => AnyResource::Wire(WireResource::AllBrokers),
+            Kind::Broker => AnyResource::Native(Resource::Broker(broker()?)),
+            Kind::Logger => AnyResource::Wire(WireResource::Logger(broker()?)),
+        })
+    }
+}
+
+impl fmt::Display for AnyResource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Native(resource) => resource.fmt(f),
+            Self::Wire(resource) => resource.fmt(f),
         }
     }
 }
@@ -111,6 +141,16 @@ impl fmt::Display for Resource {
     }
 }
 
+#[derive(Serialize)]
+struct SettingRow {
+    name: String,
+    value: Option<String>,
+    source: &'static str,
+    default: bool,
+    read_only: bool,
+    sensitive: bool,
+}
+
 const COLUMNS: &[Column] = &[
     ("SETTING", "name"),
     ("VALUE", "value"),
@@ -119,40 +159,91 @@ const COLUMNS: &[Column] = &[
 ];
 
 impl Config {
-    pub(crate) fn run(self) -> Result<(), CliError> {
-        let mut printer = Printer::new(self.connection.output);
-        match self.action {
+    pub(crate) fn run(self, connect: ConnectBroker) -> Result<(), CliError> {
+        match &self.action {
             Action::Get { target, keys, all } => {
                 let resource = target.resource()?;
-                let cluster = Cluster::connect(&self.connection)?;
-                get(&cluster, &resource, &keys, all, &mut printer)
+                let mut settings = self.describe(&resource, connect)?;
+                if keys.is_empty() {
+                    settings.retain(|setting| *all || !setting.default);
+                } else {
+                    check_exist(&resource, keys, &settings)?;
+                    settings.retain(|setting| keys.contains(&setting.name));
+                }
+                let rows: Vec<_> = settings.iter().map(|setting| json!(setting)).collect();
+                let none = match resource {
+                    AnyResource::Wire(WireResource::AllBrokers) => "nothing is set for all brokers",
+                    _ => "all settings are defaults; --all shows them",
+                };
+                Printer::new(self.connection.output).rows(COLUMNS, &rows, none)
             }
             Action::Set {
                 target,
                 settings,
                 file,
             } => {
-                let changes: Vec<_> = properties::with(file.as_deref(), &settings)?
+                let settings = properties::with(file.as_deref(), settings)?;
+                let changes: Vec<_> = settings
                     .into_iter()
                     .map(|(key, value)| Change::Set { key, value })
                     .collect();
-                change(
-                    &self.connection,
-                    &target.resource()?,
-                    &changes,
-                    &mut printer,
-                )
+                self.change(&target.resource()?, &changes, connect)
             }
             Action::Unset { target, keys } => {
-                let changes: Vec<_> = keys.into_iter().map(|key| Change::Unset { key }).collect();
-                change(
-                    &self.connection,
-                    &target.resource()?,
-                    &changes,
-                    &mut printer,
-                )
+                let changes: Vec<_> = keys
+                    .iter()
+                    .cloned()
+                    .map(|key| Change::Unset { key })
+                    .collect();
+                self.change(&target.resource()?, &changes, connect)
             }
         }
+    }
+
+    fn describe(
+        &self,
+        resource: &AnyResource,
+        connect: ConnectBroker,
+    ) -> Result<Vec<SettingRow>, CliError> {
+        let cluster = Cluster::connect(&self.connection)?;
+        match resource {
+            AnyResource::Native(resource) => describe_native(&cluster, resource),
+            AnyResource::Wire(resource) => {
+                resource.describe(&mut WireClient::new(&cluster, &self.connection, connect)?)
+            }
+        }
+    }
+
+    fn change(
+        &self,
+        resource: &AnyResource,
+        changes: &[Change],
+        connect: ConnectBroker,
+    ) -> Result<(), CliError> {
+        let cluster = Cluster::connect(&self.connection)?;
+        match resource {
+            AnyResource::Native(resource) => alter(&cluster, resource, changes)?,
+            AnyResource::Wire(resource) => resource.alter(
+                &mut WireClient::new(&cluster, &self.connection, connect)?,
+                changes,
+            )?,
+        }
+        let mut printer = Printer::new(self.connection.output);
+        let object =
+            |key, value| json!({"resource": resource.to_string(), "name": key, "value": value});
+        for change in changes {
+            match change {
+                Change::Set { key, value } => printer.say(
+                    &object(key, Some(value)),
+                    &format!("{resource}: {key}={value}"),
+                )?,
+                Change::Unset { key } => printer.say(
+                    &object(key, None),
+                    &format!("{resource}: {key} is no longer set here"),
+                )?,
+            }
+        }
+        Ok(())
     }
 }
 
@@ -202,14 +293,20 @@ pub(crate) fn is_default(entry: &ConfigEntry) -> bool {
 
 /// A setting as a JSON object, which is also a row of the table.
 pub(crate) fn row(entry: &ConfigEntry) -> Value {
-    json!({
-        "name": entry.name,
-        "value": entry.value,
-        "source": source(&entry.source),
-        "default": is_default(entry),
-        "read_only": entry.is_read_only,
-        "sensitive": entry.is_sensitive,
-    })
+    json!(SettingRow::from(entry))
+}
+
+impl From<&ConfigEntry> for SettingRow {
+    fn from(entry: &ConfigEntry) -> Self {
+        Self {
+            name: entry.name.clone(),
+            value: entry.value.clone(),
+            source: source(&entry.source),
+            default: is_default(entry),
+            read_only: entry.is_read_only,
+            sensitive: entry.is_sensitive,
+        }
+    }
 }
 
 fn source(source: &ConfigSource) -> &'static str {
@@ -223,13 +320,7 @@ fn source(source: &ConfigSource) -> &'static str {
     }
 }
 
-fn get(
-    cluster: &Cluster,
-    resource: &Resource,
-    keys: &[String],
-    all: bool,
-    printer: &mut Printer,
-) -> Result<(), CliError> {
+fn describe_native(cluster: &Cluster, resource: &Resource) -> Result<Vec<SettingRow>, CliError> {
     // For an unknown topic, librdkafka returns neither settings nor an error.
     if let Resource::Topic(name) = resource {
         cluster.topic(name)?;
@@ -241,46 +332,25 @@ fn get(
             why: HIDDEN.to_owned(),
         });
     }
-    if let Some(unknown) = keys
-        .iter()
-        .find(|key| !entries.iter().any(|entry| entry.name == **key))
-    {
-        return Err(CliError::Refused {
-            what: format!("settings of {resource}"),
-            why: format!("there is no setting {unknown}; `--all` lists all settings"),
-        });
-    }
-    let shown = entries.iter().filter(|entry| match keys {
-        [] => all || !is_default(entry),
-        keys => keys.contains(&entry.name),
-    });
-    let rows: Vec<_> = shown.map(row).collect();
-    printer.rows(
-        COLUMNS,
-        &rows,
-        "all settings are defaults; --all shows them",
-    )
+    Ok(entries.iter().map(SettingRow::from).collect())
 }
 
-fn change(
-    connection: &Connection,
-    resource: &Resource,
-    changes: &[Change],
-    printer: &mut Printer,
+fn check_exist(
+    resource: &AnyResource,
+    keys: &[String],
+    settings: &[SettingRow],
 ) -> Result<(), CliError> {
-    let cluster = Cluster::connect(connection)?;
-    alter(&cluster, resource, changes)?;
-    for change in changes {
-        let (key, value, sentence) = match change {
-            Change::Set { key, value } => (key, Some(value), format!("{resource}: {key}={value}")),
-            Change::Unset { key } => (
-                key,
-                None,
-                format!("{resource}: {key} is no longer set here"),
-            ),
-        };
-        let object = json!({"resource": resource.to_string(), "name": key, "value": value});
-        printer.say(&object, &sentence)?;
-    }
-    Ok(())
+    let exists = |key: &String| settings.iter().any(|setting| setting.name == *key);
+    let Some(unknown) = keys.iter().find(|key| !exists(key)) else {
+        return Ok(());
+    };
+    let why = match resource {
+        // Brokers list only the cluster-wide defaults that are set.
+        AnyResource::Wire(WireResource::AllBrokers) => format!("{unknown} is not set"),
+        _ => format!("there is no setting {unknown}; `--all` lists all settings"),
+    };
+    Err(CliError::Refused {
+        what: format!("settings of {resource}"),
+        why,
+    })
 }

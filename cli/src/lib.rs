@@ -88,7 +88,7 @@ pub enum Command {
     Group(group::Group),
     /// Finds and aborts open transactions.
     Transaction(transaction::Transaction),
-    /// Shows and changes the settings of topics and brokers.
+    /// Shows and changes the settings of topics, groups and brokers.
     Config(config::Config),
     /// Lists, adds and removes access control lists: who may do what.
     Acl(acl::Acl),
@@ -177,7 +177,7 @@ impl Command {
             Self::Search(search) => search.run(),
             Self::Group(group) => group.run(),
             Self::Transaction(transaction) => transaction.run(hooks.connect_broker),
-            Self::Config(config) => config.run(),
+            Self::Config(config) => config.run(hooks.connect_broker),
             Self::Acl(acl) => acl.run(),
             Self::User(user) => user.run(),
             Self::Quota(quota) => quota.run(hooks.connect_broker),

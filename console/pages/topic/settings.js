@@ -44,7 +44,7 @@ export function Settings({ topic }) {
   const columns = [
     {
       name: 'Setting',
-      cell: ({ name, description }) => html`<code>${name}</code><p class="about">${describe(description, 1)}</p>`,
+      cell: ({ name, description }) => html`<code>${name}</code><p class="about">${describe(description)}</p>`,
     },
     {
       name: 'Value',
@@ -66,11 +66,9 @@ export function Settings({ topic }) {
 /**
  * The broker's description of a setting, which has names in backticks and may have links to the manual.
  * @param {string?} description
- * @param {number} [sentences] How many to show; by default all.
  */
-function describe(description, sentences) {
-  const shown = (description ?? '').split(/(?<=\.) /).slice(0, sentences).join(' ');
-  return shown.replace(/\[(.*?)\]\(.*?\)/g, '$1').replaceAll('`', '');
+function describe(description) {
+  return (description ?? '').replace(/\[(.*?)\]\(.*?\)/g, '$1').replaceAll('`', '');
 }
 
 /** @param {{topic: string, config: Config}} props */

@@ -7,7 +7,7 @@ import { useResource } from '../lib/resource.js';
 import { Command } from '../parts/copy.js';
 import { LoadState } from '../parts/notices.js';
 import { Page, Section } from '../parts/page.js';
-import { Chart, scaleOf } from './latency/chart.js';
+import { Chart, scaleOf, spanMinutes } from './latency/chart.js';
 
 /** @import { Latency } from '../lib/types.js' */
 
@@ -23,12 +23,14 @@ export default function LatencyPage() {
   /** @type {import('../lib/resource.js').Resource<{brokers: Latency[]}>} */
   const resource = useResource('/v1/latency', 10);
   const brokers = resource.data?.brokers;
+  const minutes = spanMinutes(brokers ?? []);
+  const legend = brokers && html`<small>Last ${minutes} minutes · logarithmic scales · times in ${zone()}</small>`;
   return html`
-    <${Page} title="Latency" actions=${html`<small>Last hour · logarithmic scales · times in ${zone()}</small>`}>
+    <${Page} title="Latency" actions=${legend}>
       <${LoadState} of=${resource} />
       ${brokers && SERIES.map(([name, title, meaning]) => {
-        const charts = brokers.flatMap(({ broker, now, series }) => (
-          series.filter((one) => one.name === name).map((one) => ({ broker, now, series: one }))
+        const charts = brokers.flatMap(({ broker, now, series: all }) => (
+          all.filter((series) => series.name === name).map((series) => ({ broker, now, minutes, series }))
         ));
         // All brokers share a scale, so that a slow one stands out.
         const scale = scaleOf(charts.map(({ series }) => series));

@@ -5,11 +5,14 @@ import { UNKNOWN, decimal, plural, time } from '../../lib/format.js';
 import { Table, numbers } from '../../parts/table.js';
 
 /**
- * @import { Series } from '../../lib/types.js'
+ * @import { Latency, Series } from '../../lib/types.js'
  * @typedef {{low: number, high: number}} Scale The powers of ten at the bottom and the top, in milliseconds.
  */
 
-const HOUR = 3_600_000;
+const MINUTE = 60_000;
+
+/** The times that a chart can span, in minutes. Each is even, so that the label in the middle is a whole minute. */
+const SPANS = [2, 4, 10, 20, 30, 60];
 
 /** The percentiles, and the classes of their lines. */
 const LINES = /** @type {const} */ ([['p50', 'median'], ['p99', 'high'], ['p99.9', 'highest']]);
@@ -33,13 +36,25 @@ export function scaleOf(all) {
   return { low, high: Math.max(low + 1, Math.ceil(Math.max(...powers))) };
 }
 
-/** @param {{title: string, broker: number, now: number, series: Series, scale: Scale}} props */
-export function Chart({ title, broker, now, series: { hour, points }, scale: { low, high } }) {
+/**
+ * The shortest span that shows all measurements, so that the charts of a new cluster are not mostly empty.
+ * @param {Latency[]} brokers
+ */
+export function spanMinutes(brokers) {
+  const ages = brokers.flatMap(({ now, series }) => (
+    series.map(({ points }) => now - (points.find((point) => point.count > 0)?.time ?? now))
+  ));
+  return SPANS.find((minutes) => minutes * MINUTE >= Math.max(...ages)) ?? Math.max(...SPANS);
+}
+
+/** @param {{title: string, broker: number, now: number, minutes: number, series: Series, scale: Scale}} props */
+export function Chart({ title, broker, now, minutes, series: { hour, points }, scale: { low, high } }) {
   const [showsTable, setShowsTable] = useState(false);
   const label = `${title} latency of broker ${broker}`;
+  const span = minutes * MINUTE;
   const powers = Array.from({ length: high - low + 1 }, (_, index) => low + index);
   // Both coordinates are percentages.
-  const x = (/** @type {number} */ millis) => Math.max(0, 100 - (100 * (now - millis)) / HOUR).toFixed(2);
+  const x = (/** @type {number} */ millis) => Math.max(0, 100 - (100 * (now - millis)) / span).toFixed(2);
   const y = (/** @type {number} */ power) => Math.min(100, (100 * (high - power)) / (high - low)).toFixed(2);
 
   // A step without requests leaves a gap. `h0` draws a point that has no neighbours.
@@ -61,13 +76,13 @@ export function Chart({ title, broker, now, series: { hour, points }, scale: { l
             </small>`)}
         </div>
       </div>
-      <div class="chart" role="img" aria-label="${label} in the last hour; the table below has the figures">
+      <div class="chart" role="img" aria-label="${label} in the last ${minutes} minutes; the table below has the figures">
         <div class="levels">${powers.map((power) => html`<span>${latency(10 ** power)}</span>`)}</div>
         <svg viewBox="0 0 100 100" preserveAspectRatio="none">
           <path class="grid" d=${powers.map((power) => `M0 ${y(power)}H100`).join('')} />
           ${LINES.map(([name, kind]) => html`<path class=${kind} d=${path(name)} />`)}
         </svg>
-        <div class="times">${[1, 0.5, 0].map((ago) => html`<span>${time(now - ago * HOUR).slice(11, 16)}</span>`)}</div>
+        <div class="times">${[1, 0.5, 0].map((ago) => html`<span>${time(now - ago * span).slice(11, 16)}</span>`)}</div>
       </div>
       <details onToggle=${(/** @type {{target: HTMLDetailsElement}} */ event) => setShowsTable(event.target.open)}>
         <summary>Table of ${plural(hour.count, 'measurement')}<span class="unseen">: ${label}</span></summary>

@@ -9,13 +9,14 @@ import { Footer, Header } from './parts/frame.js';
 import { ConnectionNotice, Notice, Toast } from './parts/notices.js';
 import { Empty, Page } from './parts/page.js';
 import { SignIn } from './parts/sign-in.js';
-import Topics from './pages/topics.js';
+import Overview from './pages/overview.js';
 
 /**
  * The other pages by their path, with `*` for a name. Each is loaded on its first visit.
  * @type {Map<string, () => Promise<{default: Function}>>}
  */
 const PAGES = new Map(Object.entries({
+  'topics': () => import('./pages/topics.js'),
   'topics/*': () => import('./pages/topic.js'),
   'groups': () => import('./pages/groups.js'),
   'groups/*': () => import('./pages/group.js'),
@@ -25,7 +26,7 @@ const PAGES = new Map(Object.entries({
   'push': () => import('./pages/push.js'),
   'mirrors': () => import('./pages/mirrors.js'),
   'replays': () => import('./pages/replays.js'),
-  'tables': () => import('./pages/tables.js'),
+  'archive': () => import('./pages/archive.js'),
   'permissions': () => import('./pages/permissions.js'),
 }));
 
@@ -62,9 +63,9 @@ function Outlet({ path, name }) {
         <p><button onClick=${() => location.reload()}>Reload</button></p>
       <//>`;
   }
-  if (path === 'topics') return html`<${Topics} />`;
+  if (path === 'overview') return html`<${Overview} />`;
   if (PAGES.has(path)) return loaded.default && html`<${loaded.default} name=${name} />`;
-  return html`<${Page} title="No such page"><${Empty}><a href="#/topics">Go to the topics</a><//><//>`;
+  return html`<${Page} title="No such page"><${Empty}><a href="#/">Go to the overview</a><//><//>`;
 }
 
 loadSession();

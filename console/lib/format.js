@@ -42,6 +42,11 @@ export function size(bytes) {
   return `${decimal(bytes / 1000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB', 'PB'][power]}`;
 }
 
+/** @param {Quantity} bytes */
+export function perSecond(bytes) {
+  return bytes == null ? UNKNOWN : `${size(bytes)}/s`;
+}
+
 /** @param {Quantity} seconds */
 export function duration(seconds) {
   if (seconds == null) return UNKNOWN;

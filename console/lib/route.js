@@ -5,6 +5,9 @@ import { Store } from './store.js';
 
 /** @import { Params } from './api.js' */
 
+/** Other names of sections. Bookmarks from earlier releases have `tables`. */
+const ALIASES = new Map([['', 'overview'], ['tables', 'archive']]);
+
 export const route = new Store(parse());
 
 addEventListener('hashchange', () => route.set(parse()));
@@ -14,7 +17,7 @@ function parse() {
   const [section, name, tab] = path.split('/').map(decode);
   return {
     path,
-    section: section || 'topics',
+    section: ALIASES.get(section) ?? section,
     name: /** @type {string | undefined} */ (name),
     tab: tab ?? '',
     query: Object.fromEntries(new URLSearchParams(query.join('?'))),

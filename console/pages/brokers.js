@@ -1,13 +1,13 @@
 // The brokers of the cluster, its problems and the replicas that are moving.
 
 import { html } from '../vendor/preact.js';
-import { UNKNOWN, count, duration, plural, sentence, size, total } from '../lib/format.js';
+import { UNKNOWN, count, duration, perSecond, plural, size, total } from '../lib/format.js';
 import { useEarlier, useResource } from '../lib/resource.js';
 import { useClusterDenial } from '../lib/session.js';
 import { Button } from '../parts/controls.js';
 import { Command } from '../parts/copy.js';
 import { openDialog } from '../parts/dialog.js';
-import { LoadState, Notice } from '../parts/notices.js';
+import { LoadState, Notice, advice } from '../parts/notices.js';
 import { Facts, Page, Section } from '../parts/page.js';
 import { Table, numbers } from '../parts/table.js';
 import { badge, text } from '../parts/text.js';
@@ -15,7 +15,7 @@ import { Balance, StopBalancing } from './brokers/balance.js';
 import { Drain, Undrain } from './brokers/drain.js';
 
 /**
- * @import { Broker, Cluster, Moves, Reason } from '../lib/types.js'
+ * @import { Broker, Cluster, Moves } from '../lib/types.js'
  * @typedef {{data: Cluster, seconds: number}} Earlier
  */
 
@@ -74,20 +74,6 @@ function facts({ brokers, votes, controller, balance, balancing, well, reasons }
     'Balancer': balancing ? 'running' : balance,
     'Health': well ? badge('healthy', 'good') : badge(plural(reasons.length, 'problem'), 'warn'),
   };
-}
-
-/**
- * A problem and its next step. The broker puts commands in backticks.
- * @param {Reason} reason
- */
-function advice(reason) {
-  const parts = sentence(reason.text).split('`');
-  return html`<p>${parts.map((part, index) => (index % 2 ? html`<code>${text(part)}</code>` : text(part)))}</p>`;
-}
-
-/** @param {number | null | undefined} bytes */
-function perSecond(bytes) {
-  return bytes == null ? UNKNOWN : `${size(bytes)}/s`;
 }
 
 /**

@@ -1,4 +1,4 @@
-// The list of topics, which is the first page.
+// The list of topics.
 
 import { html } from '../vendor/preact.js';
 import { klamm } from '../lib/command.js';
@@ -10,10 +10,11 @@ import { Checkbox } from '../parts/controls.js';
 import { Command } from '../parts/copy.js';
 import { openDialog } from '../parts/dialog.js';
 import { LoadState } from '../parts/notices.js';
-import { Empty, Page, useListFilter } from '../parts/page.js';
+import { Page, useListFilter } from '../parts/page.js';
 import { Table, compare, numbers } from '../parts/table.js';
 import { badge, text } from '../parts/text.js';
 import { CreateTopic } from './topic/create.js';
+import { FirstSteps } from './topic/first-steps.js';
 import { health, rate } from './topic/health.js';
 
 /**
@@ -74,19 +75,5 @@ export default function Topics() {
           empty="No topic matches the filter." />
         <${Command} line=${klamm('topic list', [], { internal })} />`}
       ${resource.data && !listed.length && html`<${FirstSteps} />`}
-    <//>`;
-}
-
-function FirstSteps() {
-  return html`
-    <${Empty} title="No topics yet">
-      <p>
-        A topic is a log of records. Create one with the button above, or connect any Kafka client. Topics that you
-        have no permission for are not listed.
-      </p>
-      <p>From a terminal, create a topic, write a record and read it:</p>
-      <${Command} line="klamm topic create greetings" />
-      <${Command} line="echo hello | klamm produce greetings" />
-      <${Command} line="klamm consume greetings --from beginning" />
     <//>`;
 }

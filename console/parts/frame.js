@@ -8,7 +8,9 @@ import { useStore } from '../lib/store.js';
 import { announce } from './notices.js';
 import { text } from './text.js';
 
-const SECTIONS = ['Topics', 'Groups', 'Brokers', 'Latency', 'Devices', 'Push', 'Mirrors', 'Replays', 'Tables', 'Permissions'];
+const SECTIONS = [
+  'Overview', 'Topics', 'Groups', 'Brokers', 'Latency', 'Devices', 'Push', 'Mirrors', 'Replays', 'Archive', 'Permissions',
+];
 const THEME_KEY = 'klamm.theme';
 
 export function Header() {
@@ -20,7 +22,7 @@ export function Header() {
   return html`
     <header>
       <a class="skip" href="#/" onClick=${skip}>Skip to content</a>
-      <a class="brand" href="#/topics"><img src="console/icon.svg" alt="" width="22" height="22" />Klamm</a>
+      <a class="brand" href="#/overview"><img src="console/icon.svg" alt="" width="22" height="22" />Klamm</a>
       <nav class="tabs" aria-label="Main">
         ${SECTIONS.map((label) => {
           const path = label.toLowerCase();

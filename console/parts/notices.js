@@ -35,6 +35,15 @@ export function Notice({ tone = 'plain', role, children }) {
   return html`<div class="notice ${tone}" role=${role}>${children}</div>`;
 }
 
+/**
+ * A problem and its next step. The broker puts commands in backticks.
+ * @param {{text: string}} reason
+ */
+export function advice(reason) {
+  const parts = sentence(reason.text).split('`');
+  return html`<p>${parts.map((part, index) => (index % 2 ? html`<code>${text(part)}</code>` : text(part)))}</p>`;
+}
+
 /** @param {{error?: Error}} props */
 export function Failure({ error }) {
   if (!error) return null;

@@ -10,11 +10,12 @@ import { names, options } from "./bed/options.js";
 import { launchBrowser } from "./bed/browser.js";
 import { RESULTS } from "./bed/places.js";
 import { runTests, tests } from "./bed/suite.js";
-import { writeReadmePicture } from "./readme.js";
+import { writeManualPictures } from "./manual.js";
 
 // Worlds start in the order of their first tests, so the slow ones come first.
 import "./checks/appearance.js";
 import "./checks/million.js";
+import "./checks/overview.js";
 import "./checks/messages.js";
 import "./checks/topics.js";
 import "./checks/groups.js";
@@ -42,8 +43,8 @@ if (options.list) {
 
 const browser = await launchBrowser();
 let failed = 0;
-if (options.readme) {
-  console.log(`wrote ${await writeReadmePicture(browser)}`);
+if (options.manual) {
+  await writeManualPictures(browser);
 } else {
   fs.rmSync(RESULTS, { recursive: true, force: true });
   console.log(`running ${selected.length} tests in Chromium ${browser.version()}`);

@@ -17,7 +17,7 @@ import { badge, text } from '../../parts/text.js';
 const TOPICS_SHOWN = 3;
 
 /** @type {import('../../parts/table.js').Column<GroupSummary>[]} */
-const COLUMNS = [
+export const GROUP_AND_LAG = [
   {
     name: 'Group',
     sort: ({ group }) => group,
@@ -25,6 +25,11 @@ const COLUMNS = [
   },
   { name: 'Lag in records', kind: 'number', sort: (row) => row.lag_at_least, cell: lagInRecords },
   { name: 'Lag in time', kind: 'number', sort: (row) => row.lag_seconds_at_least, cell: lagInTime },
+];
+
+/** @type {import('../../parts/table.js').Column<GroupSummary>[]} */
+const COLUMNS = [
+  ...GROUP_AND_LAG,
   { name: 'State', sort: ({ state }) => state, cell: groupState },
   numbers('Members', (row) => row.members),
   {

@@ -6,7 +6,7 @@ const USAGE = `usage: node tests/console/run.js [OPTION…] [PART OF A TEST'S NA
 
   --list      print the names of the tests
   --accept    make the screenshots of this run the references
-  --readme    write docs/images/console.png, and run no test
+  --manual    write the screenshots in docs/images, and run no test
 
   KLAMM_BINARY=FILE             the broker; by default target/release/klamm
   CONSOLE_PAGES=sources         serve the pages from console/ instead of the binary
@@ -17,7 +17,7 @@ export const { values: options, positionals: names } = parse();
 function parse() {
   const flag = /** @type {const} */ ({ type: "boolean", multiple: false });
   try {
-    const flags = { list: flag, accept: flag, readme: flag, help: flag };
+    const flags = { list: flag, accept: flag, manual: flag, help: flag };
     const parsed = parseArgs({ options: flags, allowPositionals: true });
     if (!parsed.values.help) return parsed;
     console.log(USAGE);

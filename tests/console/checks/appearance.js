@@ -38,13 +38,17 @@ test("the sign-in dialog is accessible, and looks as before", showcase, async ({
 });
 
 test("the page of an empty broker is accessible, and looks as before", own(1), (given) => {
-  const view = { name: "first-visit", address: "/", reach: (page) => heading(page, "No topics yet").waitFor() };
+  const reach = async (page) => {
+    await heading(page, "No topics yet").waitFor();
+    await page.getByText("Nothing needs attention.").waitFor();
+  };
+  const view = { name: "first-visit", address: "/", reach };
   return tour(given, [view], { hasPictures: true });
 });
 
 test("a chosen theme overrides the system's, also after a reload", showcase, async ({ page, cluster }) => {
   const textColour = () => page.evaluate(() => getComputedStyle(document.body).color);
-  await openConsole(page, cluster, "/", ADMIN);
+  await openConsole(page, cluster, "/topics", ADMIN);
   await table(page, "Topics").waitFor();
   const light = await textColour();
   await page.emulateMedia({ colorScheme: "dark" });

@@ -39,7 +39,7 @@ test("a table has the same DDL as from klamm table ddl", connected, async ({ pag
   await cluster.archived("trips", ({ log, table }) => log?.end === 25 && table?.end === 25);
 
   await openConsole(page, cluster, "/");
-  await goTo(page, "Tables");
+  await goTo(page, "Archive");
   const listed = () => rows(page, "Archived topics", "Topic", "Archived records", "Table");
   await becomes(async () => (await listed()).find(([name]) => name === "trips"), ["trips", "25", "up to date"]);
   await button(page, "Show DDL of trips").click();

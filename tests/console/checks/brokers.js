@@ -55,7 +55,7 @@ test("the time for a drain follows from its progress", own(1), async ({ page, cl
 });
 
 test("a broker that is down is named, and the rest is shown", degraded, async ({ page, cluster }) => {
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   await becomes(() => rows(page, "Topics", "Topic", "Health"), [
     ["fragile", "1 partition without a leader"],
     ["orders", "3 partitions under-replicated"],
@@ -92,7 +92,7 @@ test("a search names the partition that is down, and shows the others", degraded
 
 test("the page says when its own broker is gone, and keeps the data", own(1), async ({ page, cluster }) => {
   await cluster.create("orders");
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   await becomes(() => rows(page, "Topics", "Topic"), [["orders"]]);
   await cluster.brokers[0].server.kill();
   await shows(page.getByRole("alert"), new RegExp(`${new URL(cluster.url).host} does not answer`));

@@ -109,7 +109,7 @@ test("a value that is a web page is saved, and not opened", laptop, async ({ pag
   await cluster.create("pages");
   const value = `<!doctype html>${MARKUP.join("")}`;
   await cluster.produce("pages", [{ value }]);
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   const visit = { click: () => page.evaluate(() => location.assign("/v1/topics/pages/partitions/0/records/0/value")) };
   assert.equal((await download(page, visit)).toString(), value);
 });

@@ -20,7 +20,7 @@ test("a record is found, opened and resent, and the focus is always visible", la
     await keyboard.press("Enter");
   };
 
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   await press(link(page, "Skip to content"));
   await getsFocus(heading(page, "Topics"));
   await press(link(page, "typed"));

@@ -24,7 +24,7 @@ test("order 4711 from last night is found, although it is only in S3", connected
   await cluster.archived("orders", ({ local_start, log_end }) => local_start === log_end);
   await cluster.produce("orders", orders({ first: 5000, count: 9, start: Date.now(), stepMs: 1, partitions: 3 }));
 
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   await link(page, "orders").click();
   const range = { Range: "Between times", "From (UTC)": typedTime(from), "Until (UTC)": typedTime(until) };
   await search(page, { Filter: "value.id == 4711", ...range, "Late records": "Up to 1 hour" });

@@ -13,7 +13,7 @@ const test = group("permissions");
 
 test("nothing is shown before a login, or after signing out", secured, async ({ page, cluster }) => {
   await cluster.create("secret-plans");
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   const form = dialog(page, "Sign in");
   await fill(form, { User: ADMIN.user, Password: "wrong" });
   await button(form, "Sign in").click();
@@ -35,7 +35,7 @@ test("nothing is shown before a login, or after signing out", secured, async ({ 
 test("a token signs its user in, unless it has expired", secured, async ({ page, cluster }) => {
   await cluster.create("invoices");
   await cluster.klamm(["acl", "add", "--user", "billing", "--topic", "invoices", "--allow", "read"]);
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   const form = dialog(page, "Sign in");
   await form.getByRole("checkbox", { name: "Use a token" }).check();
   await fill(form, { Token: token("billing", -600) });
@@ -96,7 +96,7 @@ test("a reader sees only her topics, and cannot press what she may not do", secu
   ]);
   const isDenied = async (scope, name) => assert(await button(scope, name).isDisabled(), `"${name}" is enabled`);
 
-  await openConsole(page, cluster, "/", alice);
+  await openConsole(page, cluster, "/topics", alice);
   await becomes(() => rows(page, "Topics", "Topic"), [["menus"]]);
   await link(page, "menus").click();
   await isDenied(page, "Produce record");

@@ -74,7 +74,7 @@ async function browse({ page, cluster }, edit = undefined) {
   const url = await nginxFromManual(cluster, edit);
   await page.context().setHTTPCredentials(OPERATOR);
   await page.setExtraHTTPHeaders(FROM_AFAR);
-  await openConsole(page, { url }, "/");
+  await openConsole(page, { url }, "/topics");
   await signIn(page, ADMIN);
   const cookies = (await page.context().cookies()).map(({ path, secure }) => ({ path, secure }));
   assert.deepEqual(cookies, [{ path: "/kafka/v1", secure: true }]);

@@ -15,7 +15,7 @@ test("a topic is created, written to, emptied, configured, enlarged and deleted"
     const changed = (await cluster.json("config", "get", "topic", "visits")).filter(({ source }) => source === "topic");
     return changed.map(({ name, value }) => `${name}=${value}`);
   };
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   await button(page, "Create topic").click();
   await submit(page, "Create topic", { Name: "visits", Partitions: "2", Settings: "retention.ms = 1d" });
   await heading(page, "visits").waitFor();
@@ -55,7 +55,7 @@ test("a topic is created, written to, emptied, configured, enlarged and deleted"
 
 test("a refused topic says why, and the form keeps its values", laptop, async ({ page, cluster }) => {
   await cluster.create("taken");
-  await openConsole(page, cluster, "/");
+  await openConsole(page, cluster, "/topics");
   await button(page, "Create topic").click();
   const form = dialog(page, "Create topic");
   const check = async (values, reason) => {

@@ -13,6 +13,14 @@ const hasTables = (...captions) => (page) => Promise.all(captions.map((caption) 
 
 /** @type {View[]} */
 export const PAGES = [
+  {
+    name: "overview",
+    address: "/",
+    reach: async (page) => {
+      await hasTables("Busiest topics", "Groups with the longest lag")(page);
+      for (const label of ["Brokers ready", "Archived topics"]) await page.getByText(label).waitFor();
+    },
+  },
   { name: "topics", address: "/topics", reach: hasTables("Topics") },
   { name: "messages", address: "/topics/orders?last=15m", reach: (page) => status(page, /21 records found/) },
   {
@@ -35,7 +43,7 @@ export const PAGES = [
   { name: "push", address: "/push", reach: hasTables("Subscriptions") },
   { name: "mirrors", address: "/mirrors", reach: (page) => heading(page, "No mirrors").waitFor() },
   { name: "replays", address: "/replays", reach: (page) => link(page, "orders.again").waitFor() },
-  { name: "tables", address: "/tables", reach: hasTables("Archived topics") },
+  { name: "archive", address: "/archive", reach: hasTables("Archived topics") },
   { name: "permissions", address: "/permissions", reach: hasTables("ACLs", "Users") },
 ];
 
@@ -60,7 +68,7 @@ export const DIALOGS = [
   opened("/brokers", "Drain broker 2", (form) => fill(form, { Extent: "leaves" })),
   opened("/push", "Create subscription"),
   opened("/replays", "Create replay"),
-  opened("/tables", "Show DDL of orders", (form) => block(form, "DDL").waitFor()),
+  opened("/archive", "Show DDL of orders", (form) => block(form, "DDL").waitFor()),
   opened("/permissions", "Add ACL"),
   {
     name: "Edit and resend",

@@ -3,7 +3,7 @@
 import { html } from '../vendor/preact.js';
 import { pathOf, queryString } from '../lib/api.js';
 import { klamm } from '../lib/command.js';
-import { UNKNOWN, atLeast, count, duration, size, sum } from '../lib/format.js';
+import { UNKNOWN, atLeast, count, sum } from '../lib/format.js';
 import { useResource } from '../lib/resource.js';
 import { link } from '../lib/route.js';
 import { Button, Checkbox, Field, useFields } from '../parts/controls.js';
@@ -13,7 +13,8 @@ import { LoadState, Notice } from '../parts/notices.js';
 import { Empty, Facts, Page } from '../parts/page.js';
 import { Table, numbers } from '../parts/table.js';
 import { badge, text } from '../parts/text.js';
-import { CreateTable } from './tables/create.js';
+import { CreateTable } from './archive/create.js';
+import { freshness } from './archive/freshness.js';
 
 /**
  * @import { Archive, ArchiveTask, ArchivedPartition } from '../lib/types.js'
@@ -53,7 +54,7 @@ const COLUMNS = [
   },
 ];
 
-export default function Tables() {
+export default function ArchivePage() {
   /** @type {import('../lib/resource.js').Resource<{brokers: Archive[], unreachable: unknown[]}>} */
   const resource = useResource('/v1/archive');
   const brokers = resource.data?.brokers ?? [];
@@ -63,7 +64,7 @@ export default function Tables() {
   const create = html`
     <${Button} kind="primary" onClick=${() => openDialog(CreateTable, { taken })}>Create table<//>`;
   return html`
-    <${Page} title="Tables" actions=${create}>
+    <${Page} title="Archive and tables" actions=${create}>
       <${LoadState} of=${resource} />
       ${brokers.map(({ broker, trouble }) => trouble && html`
         <${Notice} tone="bad"><b>Broker ${broker} cannot use the archive:</b> ${text(trouble)}<//>`)}
@@ -71,12 +72,12 @@ export default function Tables() {
         <${Facts} of=${{
           'Archived topics': count(rows.length),
           'Tables': count(taken.length),
-          "Requests at S3's prices": `$${sum(brokers, (one) => one.requests.dollars_per_month).toFixed(2)} a month`,
+          "Requests at S3's prices": `$${sum(brokers, ({ requests }) => requests.dollars_per_month).toFixed(2)} a month`,
           'Archive': text(place ?? 'none'),
         }} />
         <${Table} caption="Archived topics" columns=${COLUMNS} rows=${rows}
           id=${(/** @type {Row} */ row) => row.topic} />
-        <${Command} line="klamm tier status" />`}
+        <${Command} line="klamm archive status" />`}
       ${resource.data && !rows.length && html`
         <${Empty} title="No archived topics">
           <p>
@@ -99,14 +100,6 @@ function byTopic(all, isWhole) {
       topic, partitions, isWhole, tables: partitions.flatMap(({ table }) => table ?? []),
     }))
     .sort((a, b) => (a.topic < b.topic ? -1 : 1));
-}
-
-/** @param {ArchiveTask[]} tasks */
-function freshness(tasks) {
-  const backlog = sum(tasks, (task) => task.backlog_bytes);
-  if (!backlog) return badge('up to date', 'good');
-  const waits = Math.max(...tasks.map((task) => task.waits_ms));
-  return html`${duration(waits / 1000)} behind <small>${size(backlog)}</small>`;
 }
 
 /**

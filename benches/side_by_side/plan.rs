@@ -227,6 +227,7 @@ const REPLICATED_RATES: [(u64, f64); 10] = [
 ];
 
 pub(crate) const MEMORY_AT_REST: &str = "resident memory at rest, MiB";
+pub(crate) const MEMORY_AFTER_LOAD: &str = "resident memory after the load, MiB";
 /// How long a broker is idle before its memory is measured.
 const REST: Duration = Duration::from_secs(10);
 
@@ -348,8 +349,10 @@ impl Plan {
                 latency::warm_up(contestant, &broker, "warm-up")?;
                 let mut record = |name, value| record(Part::Latency, name, value);
                 self.measure_latency(&broker, setting, &mut record)?;
-                let name = "resident memory after the load, MiB";
-                record(name.into(), machine::resident_mib(broker.pid())?);
+                record(
+                    MEMORY_AFTER_LOAD.into(),
+                    machine::resident_mib(broker.pid())?,
+                );
             }
         }
         for &part in &self.parts {

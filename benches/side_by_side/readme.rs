@@ -27,54 +27,65 @@ pub(crate) fn select(plan: &mut Plan) {
     plan.kills = 5;
 }
 
-/// A row of the table: some figures with the same unit.
 struct Row {
     title: &'static str,
-    figures: Vec<String>,
+    /// The figure's name in the report.
+    figure: String,
     unit: &'static str,
 }
 
-fn rows() -> [Row; 7] {
+fn rows() -> [Row; 10] {
     let at = |rate, figure| plan::figure_name(rate, Client::Librdkafka, figure);
-    let row = |title, figures, unit| Row {
+    let row = |title, figure, unit| Row {
         title,
-        figures,
+        figure,
         unit,
     };
     [
         row(
-            "producer to consumer at 1,000 messages/s: p50, p99",
-            vec![at(SINGLE, latency::P50), at(SINGLE, latency::P99)],
+            "end-to-end latency at 1,000 messages/s, median",
+            at(SINGLE, latency::P50),
             "ms",
         ),
         row(
-            "the same at 73,800 messages/s, linger 5 ms",
-            vec![at(BATCHED, latency::P50), at(BATCHED, latency::P99)],
+            "end-to-end latency at 1,000 messages/s, p99",
+            at(SINGLE, latency::P99),
             "ms",
         ),
         row(
-            "broker CPU per message at these rates",
-            vec![at(SINGLE, latency::CPU), at(BATCHED, latency::CPU)],
+            "end-to-end latency at 73,800 messages/s with `linger.ms=5`, median",
+            at(BATCHED, latency::P50),
+            "ms",
+        ),
+        row(
+            "end-to-end latency at 73,800 messages/s with `linger.ms=5`, p99",
+            at(BATCHED, latency::P99),
+            "ms",
+        ),
+        row(
+            "broker CPU per message at 73,800 messages/s with `linger.ms=5`",
+            at(BATCHED, latency::CPU),
             "µs",
         ),
         row(
-            "reading 10 GiB of old records, per second of broker CPU",
-            vec![throughput::per_cpu_second(large_log::CONSUME)],
+            "old records read per second of broker CPU (higher is better)",
+            throughput::per_cpu_second(large_log::CONSUME),
             "MiB",
         ),
         row(
-            "three brokers, a leader is killed: its partitions accept records again after (median)",
-            vec![failover::outage_name(failover::LED, "p50")],
+            "median pause in writes when a leader is killed, with three brokers",
+            failover::outage_name(failover::LED, "p50"),
             "ms",
         ),
         row(
             "start after `kill -9` with 10 GiB of data",
-            vec![large_log::RESTART.to_owned()],
+            large_log::RESTART.to_owned(),
             "ms",
         ),
+        row("memory at rest", plan::MEMORY_AT_REST.to_owned(), "MiB"),
         row(
-            "memory at rest",
-            vec![plan::MEMORY_AT_REST.to_owned()],
+            "memory after the latency tests",
+            plan::MEMORY_AFTER_LOAD.to_owned(),
             "MiB",
         ),
     ]
@@ -93,20 +104,15 @@ pub(crate) fn table(report: &Report) -> Option<String> {
 }
 
 fn cell(report: &Report, contestant: Contestant, row: &Row) -> Option<String> {
-    let medians = row
-        .figures
-        .iter()
-        .map(|name| report.median(contestant, name));
-    let values = medians.map(|median| (!median.is_nan()).then(|| shown(median)));
-    let values: Vec<String> = values.collect::<Option<_>>()?;
-    Some(format!("{} {}", values.join(", "), row.unit))
+    let median = report.median(contestant, &row.figure);
+    (!median.is_nan()).then(|| format!("{} {}", shown(median), row.unit))
 }
 
 #[test]
 fn the_table_needs_all_figures_and_has_the_rows_of_the_readme() {
     let contestants = [Contestant::Klamm, Contestant::Kafka];
     let mut report = Report::new(contestants.to_vec());
-    for name in rows().into_iter().flat_map(|row| row.figures) {
+    for name in rows().map(|row| row.figure) {
         assert_eq!(table(&report), None);
         for (contestant, value) in contestants.into_iter().zip([0.5, 250.0]) {
             report.add(crate::report::Measurement {
@@ -118,10 +124,7 @@ fn the_table_needs_all_figures_and_has_the_rows_of_the_readme() {
         }
     }
     let table = table(&report).expect("it is complete");
-    assert!(
-        table.contains("p50, p99 | 0.50, 0.50 ms | 250, 250 ms |"),
-        "{table}"
-    );
+    assert!(table.contains("p99 | 0.50 ms | 250 ms |"), "{table}");
     let readme = include_str!("../../README.md");
     for row in rows() {
         assert!(

@@ -6,6 +6,7 @@ mod reset;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
+use klamm_model::wording::counted;
 use klamm_view::assignment;
 use klamm_view::group::{Description, Member};
 use klamm_view::lag::Total;
@@ -287,9 +288,12 @@ fn describe(
     let state = &group.state;
     let behind = match (in_words(total), in_words(seconds)) {
         (Some(total), Some(seconds)) if seconds != "0" => {
-            format!("{total} records behind, the oldest is {seconds} s old")
+            format!(
+                "{} behind, the oldest is {seconds} s old",
+                counted(total, "record")
+            )
         }
-        (Some(total), _) => format!("{total} records behind"),
+        (Some(total), _) => format!("{} behind", counted(total, "record")),
         (None, _) => "lag unknown".to_owned(),
     };
     printer.title(&format!("Group {name}: {state}, {behind}"))?;

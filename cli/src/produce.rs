@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use klamm_model::wording::{counted, counted_were};
 use klamm_view::record::Input;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
@@ -179,7 +180,8 @@ impl Produce {
         sent?;
         if interrupt.asked() {
             return Err(CliError::Interrupted(format!(
-                "{delivered} records were delivered"
+                "{} delivered",
+                counted_were(delivered, "record")
             )));
         }
         if let Some((_, why)) = producer.client().fatal_error() {
@@ -192,7 +194,7 @@ impl Produce {
         if unknown > 0
             && let Err(error) = flushed
         {
-            return Err(cluster.failed(format!("{unknown} records"), &error));
+            return Err(cluster.failed(counted(unknown, "record"), &error));
         }
         verdict(delivered, failed)
     }
@@ -275,7 +277,10 @@ impl Produce {
         match self.partition.map(usize::try_from) {
             Some(Ok(partition)) if partition >= count => Err(CliError::Refused {
                 what: format!("topic {}", self.topic),
-                why: format!("it has no partition {partition}, only {count} partitions"),
+                why: format!(
+                    "it has no partition {partition}, only {}",
+                    counted(count, "partition")
+                ),
             }),
             _ => Ok(()),
         }
@@ -360,8 +365,13 @@ impl Produce {
         let topic = &self.topic;
         let object = json!({"topic": topic, "delivered": delivered, "failed": failed});
         let mut sentence = match self.acks {
-            Acks::Nobody => format!("{delivered} records sent to {topic}, without confirmation"),
-            Acks::All | Acks::Leader => format!("{delivered} records delivered to {topic}"),
+            Acks::Nobody => format!(
+                "{} sent to {topic}, without confirmation",
+                counted(delivered, "record")
+            ),
+            Acks::All | Acks::Leader => {
+                format!("{} delivered to {topic}", counted(delivered, "record"))
+            }
         };
         if failed > 0 {
             sentence.push_str(&format!(", {failed} not"));
@@ -374,7 +384,7 @@ fn verdict(delivered: u64, failed: u64) -> Result<(), CliError> {
     match (delivered, failed) {
         (_, 0) => Ok(()),
         (0, failed) => Err(CliError::Refused {
-            what: format!("{failed} records"),
+            what: counted(failed, "record"),
             why: "none was delivered".to_owned(),
         }),
         (delivered, failed) => Err(CliError::Partly {

@@ -6,6 +6,7 @@ mod records;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use klamm_model::wording::counted;
 use rdkafka::metadata::MetadataTopic;
 use rdkafka::types::RDKafkaErrorCode;
 use serde::Serialize;
@@ -314,7 +315,10 @@ fn grow(cluster: &Cluster, topic: &str, total: u32, printer: &mut Printer) -> Re
     if total <= before {
         return Err(CliError::Refused {
             what: format!("topic {topic}"),
-            why: format!("it has {before} partitions already, and their number can only grow"),
+            why: format!(
+                "it has {} already, and their number can only grow",
+                counted(before, "partition")
+            ),
         });
     }
     let answers = topics::grow(cluster, topic, total)?;

@@ -1,6 +1,7 @@
 //! `klamm archive verify`: checks archives for damage.
 
 use klamm_admin_api::job::{PartitionResult, Verification};
+use klamm_model::wording::counted;
 
 use crate::admin::{Admin, BrokerResponse};
 use crate::error::CliError;
@@ -41,7 +42,7 @@ fn report(admin: &Admin, topic: &str, mut rows: Vec<BrokerResponse<Row>>) -> Res
         0 => Ok(()),
         total => Err(CliError::Refused {
             what: format!("the archive of {topic} is damaged"),
-            why: format!("{total} problems found"),
+            why: format!("{} found", counted(total, "problem")),
         }),
     }
 }

@@ -4,6 +4,7 @@
 //! consumer that joins meanwhile is safe.
 
 use clap::Args;
+use klamm_model::wording::counted;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::{Offset, TopicPartitionList};
 use serde_json::json;
@@ -108,7 +109,10 @@ impl Reset {
             0 => Ok(()),
             members => Err(CliError::Refused {
                 what: self.what(),
-                why: format!("the group has {members} members; stop its consumers first"),
+                why: format!(
+                    "the group has {}; stop its consumers first",
+                    counted(members, "member")
+                ),
             }),
         }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{DecimalBytes, ProgressBar, ProgressStyle};
 use klamm_admin_api::cluster::MovesLeft;
+use klamm_model::wording::counted;
 use serde::de::DeserializeOwned;
 
 use crate::admin::{Admin, BrokerResponse};
@@ -169,7 +170,11 @@ impl Progress {
         let all = self.bar.length().unwrap_or(0).max(left);
         self.bar.set_length(all);
         self.bar.set_position(all - left);
-        let message = format!("left: {partitions} partitions, {}", DecimalBytes(bytes));
+        let message = format!(
+            "left: {}, {}",
+            counted(partitions, "partition"),
+            DecimalBytes(bytes)
+        );
         self.bar.set_message(message);
     }
 

@@ -4,6 +4,7 @@ use std::io::{IsTerminal as _, stdin};
 
 use clap::Args;
 use klamm_admin_api::job::{PartitionResult, RebuildReport, RebuildRequest, RebuiltRows, RowRange};
+use klamm_model::wording::counted;
 use serde_json::json;
 
 use crate::admin::{Admin, BrokerResponse};
@@ -85,7 +86,11 @@ impl Rebuild {
             printer.rows(COLUMNS, &done.partitions, "")?;
         }
         let count: u64 = done.partitions.iter().map(|row| row.result.rebuilt).sum();
-        note(&format!("rebuilt {count} records of {}", self.topic));
+        note(&format!(
+            "rebuilt {} of {}",
+            counted(count, "record"),
+            self.topic
+        ));
         printer.flush()
     }
 

@@ -17,6 +17,7 @@ pub mod raft;
 pub mod record_batch;
 mod scram;
 pub mod time;
+pub mod wording;
 
 pub use byte_reader::{ByteReader, VarintError};
 pub use ids::{

@@ -37,7 +37,7 @@ fn a_denied_object_is_reported_to_consumers_and_operators() {
         String::from_utf8_lossy(&found.stderr).into_owned()
     };
     let said = verify();
-    assert!(said.contains("1 problems found"), "{said}");
+    assert!(said.contains("1 problem found"), "{said}");
     assert!(said.contains("InvalidObjectState"), "{said}");
 
     store.proxy.deny(&["GET "]);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use klamm_admin_api::replay::ReplayProgress;
 use klamm_admin_api::to_json;
+use klamm_model::wording::counted;
 
 use super::source::Span;
 use super::target::Target;
@@ -91,7 +92,7 @@ pub(super) fn records(progress: &ReplayProgress) -> Option<String> {
     } else {
         ""
     };
-    Some(format!("{doubt}{} records", progress.copied?))
+    Some(format!("{doubt}{}", counted(progress.copied?, "record")))
 }
 
 fn length(spans: &[Span]) -> u64 {

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use klamm_admin_api::to_json;
+use klamm_model::wording::{counted, counted_were};
 use rdkafka::message::BorrowedMessage;
 use serde_json::json;
 
@@ -148,7 +149,8 @@ impl Run {
                 format!(", with{window}")
             };
             return Err(CliError::Interrupted(format!(
-                "{delivered} records were copied; run the same command to continue{window}"
+                "{} copied; run the same command to continue{window}",
+                counted_were(delivered, "record")
             )));
         }
         Ok(delivered)
@@ -172,7 +174,7 @@ impl Run {
             in_all.trouble = Some(trouble);
             return printer.say(&to_json(&in_all), "");
         }
-        let mut sentence = format!("{delivered} records of {topic} copied to {to}");
+        let mut sentence = format!("{} of {topic} copied to {to}", counted(delivered, "record"));
         if let Some(all) = progress::records(&in_all).filter(|_| in_all.copied != Some(delivered)) {
             sentence += &format!("; {all} with those of earlier runs");
         }

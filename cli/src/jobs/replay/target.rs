@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use klamm_model::wording::counted;
 use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
@@ -71,7 +72,8 @@ impl Target {
             return Err(CliError::Refused {
                 what: format!("topic {}", options.to),
                 why: format!(
-                    "it has {there} partitions, and the source {partitions}: each needs a partition of the same number"
+                    "it has {}, and the source {partitions}: each needs a partition of the same number",
+                    counted(there, "partition")
                 ),
             });
         }

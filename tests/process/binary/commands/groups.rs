@@ -128,7 +128,7 @@ fn a_group_with_members_lists_them_and_cannot_be_reset() {
         "end",
         "--execute",
     ];
-    world.run(&reset).refused(1, &["has 1 members"]);
+    world.run(&reset).refused(1, &["has 1 member"]);
     world
         .run(&["group", "delete", "g"])
         .refused(1, &["group g: "]);

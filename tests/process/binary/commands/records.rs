@@ -208,7 +208,7 @@ fn a_record_that_is_refused_is_counted_and_reported() {
         &[b"a\n".as_slice(), &large].concat(),
     );
     partly.refused(4, &["1 of 2 records were not delivered"]);
-    assert_eq!(partly.out, "1 records delivered to t, 1 not\n");
+    assert_eq!(partly.out, "1 record delivered to t, 1 not\n");
     world
         .feed(&["produce", "t", "-p", "4"], b"a\n")
         .refused(1, &["no partition 4"]);

@@ -353,7 +353,7 @@ fn a_replay_copies_matching_records_and_refuses_invalid_targets() {
     world.out(&["topic", "create", "small", "--partitions", "1"]);
     world
         .run(&["replay", "run", "orders", "--to", "small", "--name", "x"])
-        .refused(1, &["it has 1 partitions, and the source 2"]);
+        .refused(1, &["it has 1 partition, and the source 2"]);
     world.out(&[
         "topic",
         "create",

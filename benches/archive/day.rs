@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use klamm_lake::{
-    Catalog, Host, Keeper, KeeperSettings, Lake, LakeConfig, NewFile, Progress, Side, data_prefix,
+    Catalog, Host, Lake, LakeConfig, MaintenanceSettings, NewFile, Progress, Side,
+    TableMaintenance, data_prefix,
 };
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
@@ -23,7 +24,7 @@ const PARTITIONS: i32 = 6;
 /// Records of each partition in a second.
 const RECORDS: i64 = 10;
 const DAY_SECONDS: i64 = 24 * 60 * 60;
-/// A broker's keeper looks this often.
+/// How often a broker maintains a table.
 const KEEPER_SECONDS: i64 = 5;
 const TOPIC_ID: TopicId = TopicId::from_bytes([7; 16]);
 /// In memory, because a million files would measure the disk's fsync.
@@ -79,17 +80,17 @@ impl Day {
     }
 
     async fn pass(&self) -> Result<(), Failure> {
-        let settings = KeeperSettings {
+        let settings = MaintenanceSettings {
             file_bytes: Some(128 << 20),
             // With the default of an hour, replaced files would take gigabytes of memory.
             delete_delay: Duration::from_secs(300),
             earlier_roots: Vec::new(),
-            turns: Arc::new(Semaphore::new(1)),
+            merge_permits: Arc::new(Semaphore::new(1)),
         };
         for partition in (0..PARTITIONS).map(PartitionIndex) {
             self.lake.reset(partition, None, position(0)).await?;
         }
-        let (mut keeper, mut most, mut merged_bytes) = (Keeper::default(), 0, 0);
+        let (mut maintenance, mut most, mut merged_bytes) = (TableMaintenance::default(), 0, 0);
         for second in 0..DAY_SECONDS {
             self.clock.seconds.store(second, Ordering::Relaxed);
             let written = try_join_all(
@@ -103,7 +104,7 @@ impl Day {
             try_join_all(written.into_iter().map(list)).await?;
             let mut has_work = second % KEEPER_SECONDS == 0;
             while has_work {
-                let report = keeper.tend(&self.lake, &settings).await?;
+                let report = maintenance.run(&self.lake, &settings).await?;
                 (most, merged_bytes) = (
                     most.max(report.live_files),
                     merged_bytes + report.merged_bytes,

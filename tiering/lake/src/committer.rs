@@ -44,7 +44,8 @@ pub(crate) enum Query {
     Expect {
         side: Side,
         partition: i32,
-        patience: Duration,
+        #[serde(rename = "patience")]
+        wait_max: Duration,
     },
     Append {
         side: Side,
@@ -81,20 +82,20 @@ impl Lake {
             Query::Expect {
                 side,
                 partition,
-                patience,
+                wait_max,
             } => self
                 .table(side)
                 .round
-                .expect(PartitionIndex(partition), patience),
+                .expect(PartitionIndex(partition), wait_max),
             Query::Append { side, append } => {
                 outcome = self
                     .table(side)
-                    .append_here(append)
+                    .append_locally(append)
                     .await
                     .map_err(|error| error.to_string())
             }
-            Query::Hold { lock, holder } => self.lock(lock).lend(holder).await,
-            Query::Release { lock, holder } => self.lock(lock).take_back(holder),
+            Query::Hold { lock, holder } => self.lock(lock).grant_lease(holder).await,
+            Query::Release { lock, holder } => self.lock(lock).end_lease(holder),
         }
         Some(wire::encode(&outcome))
     }

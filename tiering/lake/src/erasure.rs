@@ -4,8 +4,8 @@
 //! leave copies. Those of an Iceberg table are replaced by a commit and then deleted. All others are
 //! replaced under their own keys.
 
-mod descriptions;
 mod file_search;
+mod manifest_index;
 mod metadata;
 mod purging;
 mod searching;
@@ -22,7 +22,7 @@ use self::file_search::FileSearch;
 use crate::error::LakeError;
 use crate::lake::Lake;
 use crate::rewrite::RecordId;
-use crate::table::{Replacement, Table, blocking};
+use crate::table::{Replacement, Table, run_blocking};
 use crate::version::Version;
 
 type Keys = BTreeSet<ObjectKey>;
@@ -38,7 +38,7 @@ pub trait RowFilter: Send + Sync {
     fn selects(&self, record: RecordId, key: Option<&[u8]>) -> bool;
 
     /// Whether a row that an engine has added is selected. It may have the partition and offset of an unrelated record.
-    fn selects_other(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool;
+    fn selects_foreign(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool;
 
     /// Whether a record with a partition and an offset in these ranges may be selected.
     fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool;
@@ -60,11 +60,11 @@ pub struct RowSearch {
     /// The files that this erasure has taken out of their table.
     replaced: Keys,
     /// Records that only unused files show to be selected, because an engine has changed their keys.
-    masked: Arc<BTreeSet<RecordId>>,
+    with_changed_keys: Arc<BTreeSet<RecordId>>,
     /// The files with selected rows.
     pub found: BTreeMap<ObjectKey, FoundRows>,
     /// Sentences about places that may have selected rows, and could not be searched or erased.
-    pub remains: BTreeSet<String>,
+    pub unresolved: BTreeSet<String>,
 }
 
 /// The selected rows of one file.
@@ -74,12 +74,12 @@ pub struct FoundRows {
     /// The records from which the rows come.
     pub records: Vec<RecordId>,
     /// Number of rows that engines have added.
-    pub others: u64,
+    pub foreign_row_count: u64,
 }
 
 impl RowSearch {
-    /// `roots` are the starts of the keys of the topic's tables. `lake` is `None` unless it has Iceberg tables. Sends no
-    /// request yet.
+    /// `roots` are the starts of the keys of the topic's tables. `lake` is `None` unless it has Iceberg tables.
+    /// Sends no request yet.
     pub fn new(
         store: Arc<dyn ObjectStore>,
         topic_id: TopicId,
@@ -99,8 +99,8 @@ impl RowSearch {
             searched: BTreeSet::new(),
             found: BTreeMap::new(),
             replaced: BTreeSet::new(),
-            masked: Arc::default(),
-            remains: BTreeSet::new(),
+            with_changed_keys: Arc::default(),
+            unresolved: BTreeSet::new(),
         }
     }
 
@@ -116,14 +116,14 @@ impl RowSearch {
         let _rewrites = lake.lock_rewrites().await;
         // A rebuild that has lost the lock may have read the records while the archive had them.
         lake.fence_rewrites().await?;
-        self.select_masked(&lake.rows).await?;
+        self.select_rows_with_changed_keys(&lake.rows).await?;
         for _ in 0..ROUNDS_MAX {
             // A redrive moves records from the errors to the rows.
-            let errors = lake.errors.repaired().await?;
+            let errors = lake.errors.current_after_repair().await?;
             lake.complete_redrives(&errors).await?;
             let had_errors = self.replace_live_files(&lake.errors, &errors).await?;
             let had_rows = self
-                .replace_live_files(&lake.rows, &*lake.rows.repaired().await?)
+                .replace_live_files(&lake.rows, &*lake.rows.current_after_repair().await?)
                 .await?;
             // No commit can bring the rows back now: one that has read them fails, because its files are gone.
             if !had_errors && !had_rows {
@@ -142,7 +142,7 @@ impl RowSearch {
     ///
     /// # Errors
     /// The store or the catalogue fails.
-    pub async fn erase_traces(&mut self) -> Result<(), LakeError> {
+    pub async fn purge_leftovers(&mut self) -> Result<(), LakeError> {
         match self.lake.clone() {
             Some(lake) => {
                 let _rewrites = lake.lock_rewrites().await;
@@ -162,7 +162,7 @@ impl RowSearch {
             let tag = self.store.head(&key).await?.tag;
             let (mut input, rows) = self.file_search().await?.read(&key).await?;
             input.dropped = rows.positions;
-            let content = blocking(&key, move || input.without_dropped()).await?;
+            let content = run_blocking(&key, move || input.without_dropped()).await?;
             self.store.put_if_match(&key, &tag, content).await?;
             self.found.remove(&key);
         }
@@ -175,12 +175,12 @@ impl RowSearch {
         table: &Table,
         version: &Version,
     ) -> Result<bool, LakeError> {
-        let concerned = self.search_live_files(table, version).await?;
-        if concerned.is_empty() {
+        let affected = self.search_live_files(table, version).await?;
+        if affected.is_empty() {
             return Ok(false);
         }
         let deletes = table.deletes(version).await?;
-        for files in concerned.chunks(FILES_IN_COMMIT) {
+        for files in affected.chunks(FILES_IN_COMMIT) {
             let mut replacement = Replacement::new(table, version, &deletes);
             for file in files {
                 let key = table.key_of(file)?;
@@ -188,7 +188,7 @@ impl RowSearch {
                 self.replaced.insert(key);
                 let rest = table.with_input(version, &deletes, file, move |mut input| {
                     input.dropped |= positions;
-                    input.rest()
+                    input.remaining_rows()
                 });
                 replacement.replace(vec![file.clone()], rest.await?).await?;
             }
@@ -206,7 +206,7 @@ impl RowSearch {
             store: self.store.clone(),
             topic_id: self.topic_id,
             filter: self.filter.clone(),
-            masked: self.masked.clone(),
+            with_changed_keys: self.with_changed_keys.clone(),
             version,
         })
     }

@@ -37,13 +37,13 @@ pub enum LakeError {
         "the table is in another catalogue: set klamm.table.catalog back, or move the table with `klamm \
          table register` catalog={0:?}"
     )]
-    Elsewhere(String),
+    InOtherCatalog(String),
     /// The table refers to a file that the broker cannot reach.
     #[error(
         "the table refers to a file outside klamm.archive.url: all brokers need the URL that the table \
          was created with, and no engine may change its location file={0}"
     )]
-    Outside(String),
+    OutsideArchive(String),
     /// A column of new files does not fit the table's column with the same id.
     #[error(
         "a column does not fit the table: run `klamm table rebuild` for all days to get binary keys, or undo the change \
@@ -93,7 +93,7 @@ pub enum LakeError {
     #[error(
         "an erasure, a rollback, a recovery or a new committer has interrupted the rebuild: run it again"
     )]
-    Overtaken,
+    RebuildInterrupted,
     /// One of the other errors, as the committer has described it.
     #[error("{0}")]
     AtCommitter(String),

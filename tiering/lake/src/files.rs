@@ -23,7 +23,7 @@ pub(crate) const BYTES_MAX: u64 = 4 << 30;
 /// The end of a Parquet file that is read in the hope that it has the whole footer.
 const FOOTER_BYTES: u64 = 64 << 10;
 /// Requests that one operation sends at the same time.
-pub(crate) const AT_ONCE: usize = 16;
+pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 16;
 
 /// The clock and the random numbers of the broker.
 pub trait Host: Send + Sync {
@@ -47,7 +47,7 @@ impl Files {
     }
 
     /// Like [`get`](Self::get), for an object that may not exist.
-    pub(crate) async fn get_if_any(&self, key: &ObjectKey) -> Result<Option<Bytes>, StoreError> {
+    pub(crate) async fn get_if_exists(&self, key: &ObjectKey) -> Result<Option<Bytes>, StoreError> {
         match self.get(key).await {
             Err(StoreError::NotFound(_)) => Ok(None),
             read => read.map(Some),
@@ -107,8 +107,8 @@ impl Files {
         list_each(&*self.store, prefix, each).await
     }
 
-    /// Like the function [`for_all`], for work that needs these files.
-    pub(crate) async fn for_all<I, T: Send + 'static, F>(
+    /// Like the function [`map_concurrently`], for work that needs these files.
+    pub(crate) async fn map_concurrently<I, T: Send + 'static, F>(
         &self,
         items: impl IntoIterator<Item = I>,
         work: impl Fn(Self, I) -> F,
@@ -116,12 +116,12 @@ impl Files {
     where
         F: Future<Output = Result<T, LakeError>> + Send + 'static,
     {
-        for_all(items, |item| work(self.clone(), item)).await
+        map_concurrently(items, |item| work(self.clone(), item)).await
     }
 
     pub(crate) async fn delete_all(&self, keys: Vec<ObjectKey>) -> Result<(), LakeError> {
         let delete = |files: Self, key| async move { Ok(files.store.delete(&key).await?) };
-        self.for_all(keys, delete).await.map(drop)
+        self.map_concurrently(keys, delete).await.map(drop)
     }
 
     pub(crate) async fn metadata(&self, uri: &str) -> Result<Metadata, LakeError> {
@@ -157,18 +157,18 @@ impl Files {
     /// The files of a manifest that are part of the table.
     pub(crate) async fn entries(
         &self,
-        of: &ManifestFile,
+        manifest: &ManifestFile,
         metadata: &Metadata,
     ) -> Result<Vec<Entry>, LakeError> {
-        if of.live_files() == 0 {
+        if manifest.live_files() == 0 {
             return Ok(Vec::new());
         }
-        let key = self.folder.key_of(&of.path)?;
+        let key = self.folder.key_of(&manifest.path)?;
         let spec = metadata
-            .spec(of.spec_id)
+            .spec(manifest.spec_id)
             .ok_or("the table lacks its partition spec")
             .map_err(LakeError::damaged(&key))?;
-        let mut entries = manifest::read(&self.get_listed(&key).await?, of, spec)
+        let mut entries = manifest::read(&self.get_listed(&key).await?, manifest, spec)
             .map_err(LakeError::damaged(&key))?;
         entries.retain(|entry| entry.status != Status::Deleted);
         Ok(entries)
@@ -183,7 +183,7 @@ impl Files {
 }
 
 /// Runs `work` for each item, several at a time. Returns the results in the order of the items.
-pub(crate) async fn for_all<I, T: Send + 'static, F>(
+pub(crate) async fn map_concurrently<I, T: Send + 'static, F>(
     items: impl IntoIterator<Item = I>,
     work: impl Fn(I) -> F,
 ) -> Result<Vec<T>, LakeError>
@@ -194,7 +194,7 @@ where
     let mut results = Vec::new();
     let mut items = items.into_iter().enumerate();
     loop {
-        for (index, item) in items.by_ref().take(AT_ONCE - running.len()) {
+        for (index, item) in items.by_ref().take(CONCURRENT_REQUESTS_MAX - running.len()) {
             let work = work(item);
             running.spawn(async move { (index, work.await) });
         }

@@ -123,7 +123,7 @@ impl Folder {
         }
         let key = path(uri).strip_prefix(path(&self.archive));
         let key = key.and_then(|key| ObjectKey::new(key).ok());
-        key.ok_or_else(|| LakeError::Outside(uri.to_owned()))
+        key.ok_or_else(|| LakeError::OutsideArchive(uri.to_owned()))
     }
 
     /// Whether a URI is that of a file in this folder.
@@ -162,24 +162,24 @@ impl Folder {
     }
 
     /// The key of the catalogue's name. It is outside the folder, which other engines may clean up.
-    pub(crate) fn home_key(&self) -> ObjectKey {
+    pub(crate) fn catalog_note_key(&self) -> ObjectKey {
         let key = format!("schemas/iceberg/{}/{}", self.topic_id, self.side.name());
         ObjectKey::new(&key).expect("it is short")
     }
 
     /// The key of the URI of metadata that the catalogue has had.
     pub(crate) fn committed_key(&self) -> ObjectKey {
-        ObjectKey::new(&format!("{}.committed", self.home_key())).expect("it is short")
+        ObjectKey::new(&format!("{}.committed", self.catalog_note_key())).expect("it is short")
     }
 
     /// The key of the hashes of other engines' files that the table has had.
     pub(crate) fn foreign_files_key(&self) -> ObjectKey {
-        ObjectKey::new(&format!("{}.foreign", self.home_key())).expect("it is short")
+        ObjectKey::new(&format!("{}.foreign", self.catalog_note_key())).expect("it is short")
     }
 
     /// The key of the list of files that an erasure still has to delete.
     pub(crate) fn pending_key(&self) -> ObjectKey {
-        ObjectKey::new(&format!("{}.pending", self.home_key())).expect("it is short")
+        ObjectKey::new(&format!("{}.pending", self.catalog_note_key())).expect("it is short")
     }
 
     /// The start of the keys of all metadata files and manifests.

@@ -30,7 +30,7 @@ const REDRIVE_PROPERTY: &str = "klamm.redrive.";
 /// With a partition, in the table of rows: the number of the last redrive whose rows it has.
 const REDRIVEN_PROPERTY: &str = "klamm.redriven.";
 /// How long the errors of a plan wait for those of the plans that shared its commit of rows.
-const ERRORS_PATIENCE: Duration = Duration::from_secs(1);
+const ERRORS_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Where a topic's tables are.
 pub struct LakeConfig {
@@ -109,7 +109,7 @@ impl Lake {
     ) -> Result<bool, LakeError> {
         let (errors, rows): (Vec<_>, _) = files.into_iter().partition(NewFile::has_errors);
         if !errors.is_empty() {
-            self.errors.announce(partition, ERRORS_PATIENCE).await;
+            self.errors.announce(partition, ERRORS_WAIT_MAX).await;
         }
         let is_listed = self
             .list_rows(partition, Some(from), Progress::after(plan), rows)
@@ -331,7 +331,7 @@ impl Lake {
     }
 
     pub(crate) async fn raise_generation(&self, next: u64) -> Result<(), LakeError> {
-        let change = Change::default().setting(GENERATION_PROPERTY, next);
+        let change = Change::default().with_property(GENERATION_PROPERTY, next);
         for table in [&self.rows, &self.errors] {
             table
                 .commit(|base| (base.generation() < next).then(|| change.clone()))
@@ -372,13 +372,13 @@ impl Lake {
                     added,
                     ..Change::default()
                 }
-                .setting(&property, number);
+                .with_property(&property, number);
                 // An earlier version of Klamm has decided redrives without checking their keys.
                 let columns = change.added.iter().map(|new| &*new.columns);
                 if rows.metadata.schema_for(columns, &change.columns).is_err() {
                     change.columns.makes_keys_binary = true;
-                    change =
-                        change.setting(INCOMPLETE_PROPERTY, "a redrive has made its keys binary");
+                    change = change
+                        .with_property(INCOMPLETE_PROPERTY, "a redrive has made its keys binary");
                 }
                 self.rows
                     .commit(|base| is_due(base).then(|| change.clone()))

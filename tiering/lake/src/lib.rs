@@ -4,7 +4,7 @@
 //! stores how far each partition is listed ([`Progress`]), and the same commit updates that. So any broker
 //! may commit, even twice or late, and each record is in the table once.
 //!
-//! Start with [`Lake`], then [`Table`]. A [`Keeper`] merges small files and deletes unused ones,
+//! Start with [`Lake`], then [`Table`]. A [`TableMaintenance`] merges small files and deletes unused ones,
 //! a [`Rebuild`] makes rows again,
 //! and a [`RowSearch`] erases rows, also from tables that are only folders.
 //! `format` has Iceberg's files, versions 2 and 3 of its specification, and `rewrite` turns Parquet files into
@@ -21,7 +21,7 @@ mod error;
 mod files;
 mod folder;
 mod format;
-mod keeper;
+mod maintenance;
 mod progress;
 mod rebuild;
 mod rewrite;
@@ -34,8 +34,8 @@ pub use error::LakeError;
 pub use files::Host;
 pub use folder::{Side, data_prefix, folder_of};
 pub use format::data_file::{DataFile, NewFile};
-pub use keeper::{Keeper, KeeperReport, KeeperSettings};
 pub use lake::{Lake, LakeConfig};
+pub use maintenance::{MaintenanceReport, MaintenanceSettings, TableMaintenance};
 pub use progress::Progress;
 pub use rebuild::{
     BuildOrder, BuildOutput, OffsetSummary, PartitionOutcome, Rebuild, RebuildOptions,

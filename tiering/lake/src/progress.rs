@@ -45,11 +45,11 @@ impl TryFrom<String> for Progress {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        parse_one(&text).ok_or("this is not plan:epoch:end")
+        parse_progress(&text).ok_or("this is not plan:epoch:end")
     }
 }
 
-fn parse_one(text: &str) -> Option<Progress> {
+fn parse_progress(text: &str) -> Option<Progress> {
     let [plan, epoch, end] = text.split(':').collect::<Vec<_>>()[..] else {
         return None;
     };
@@ -62,18 +62,18 @@ fn parse_one(text: &str) -> Option<Progress> {
 
 /// Parses `partition:plan:epoch:end` for each partition, separated by commas.
 pub(crate) fn parse(text: &str) -> Option<BTreeMap<PartitionIndex, Progress>> {
-    let one = |text: &str| {
+    let parse_entry = |text: &str| {
         let (partition, progress) = text.split_once(':')?;
         Some((
             PartitionIndex(partition.parse().ok()?),
-            parse_one(progress)?,
+            parse_progress(progress)?,
         ))
     };
-    text.split_terminator(',').map(one).collect()
+    text.split_terminator(',').map(parse_entry).collect()
 }
 
-pub(crate) fn format(all: &BTreeMap<PartitionIndex, Progress>) -> String {
-    let texts = all
+pub(crate) fn format(positions: &BTreeMap<PartitionIndex, Progress>) -> String {
+    let texts = positions
         .iter()
         .map(|(partition, progress)| format!("{}:{}", partition.0, String::from(*progress)));
     Vec::from_iter(texts).join(",")

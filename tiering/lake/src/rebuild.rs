@@ -2,7 +2,8 @@
 //!
 //! 1. [`Rebuild::begin`] notes where each partition ends.
 //! 2. The leaders turn records into files, one [`BuildOrder`] after the other.
-//! 3. [`Rebuild::finish`] adds these files, and removes the other rows of the same records, in one commit for each table.
+//! 3. [`Rebuild::finish`] adds these files, and removes the other rows of the same records, in one commit for each
+//!    table.
 //!
 //! Only rows whose records were read are removed, so a rebuild loses nothing that the archive lacks.
 
@@ -70,7 +71,7 @@ pub struct Rebuild {
     /// Later records are left to the ordinary plans.
     ends: BTreeMap<PartitionIndex, Offset>,
     /// The records whose rows have one of the days now.
-    filed: RecordSet,
+    in_selected_days: RecordSet,
     rebuilt: RecordSet,
     /// The rebuilt records that are errors now.
     errors: RecordSet,
@@ -105,7 +106,7 @@ impl Rebuild {
                 .iter()
                 .map(|(partition, at)| (*partition, at.end))
                 .collect(),
-            filed: RecordSet::default(),
+            in_selected_days: RecordSet::default(),
             rebuilt: RecordSet::default(),
             errors: RecordSet::default(),
             files: Vec::new(),
@@ -125,7 +126,7 @@ impl Rebuild {
         if rebuild.options.days.is_some() {
             for side in rebuild.readable.clone() {
                 let survey = rebuild.survey(side, &Arc::default()).await?;
-                rebuild.filed.extend(survey.kept);
+                rebuild.in_selected_days.extend(survey.kept);
             }
         }
         Ok(rebuild)
@@ -183,7 +184,7 @@ impl Rebuild {
         Some(BuildOrder::new(
             from..end,
             &self.options,
-            &self.filed.of(partition),
+            &self.in_selected_days.of(partition),
             self.generation,
         ))
     }
@@ -212,7 +213,8 @@ impl Rebuild {
     /// Puts the new files in the place of the old rows. `retyped` are the fields that have several columns.
     ///
     /// # Errors
-    /// The catalogue or the store fails, a loss is not accepted, or the tables have changed in another way than by new rows.
+    /// The catalogue or the store fails, a loss is not accepted, or the tables have changed in another way than by
+    /// new rows.
     pub async fn finish(mut self, retyped: &[FieldColumns]) -> Result<RebuildOutcome, LakeError> {
         let rebuilt = Arc::new(std::mem::take(&mut self.rebuilt));
         // The marks are read before the tables, so that the check covers each rollback whose mark is removed.
@@ -282,15 +284,15 @@ impl Rebuild {
                 && (side == Side::Errors || self.is_covered_by(version))
         };
         for _ in 0..ATTEMPTS_MAX {
-            let version = table.repaired().await?;
+            let version = table.current_after_repair().await?;
             if !is_valid(&version) {
-                return Err(LakeError::Overtaken);
+                return Err(LakeError::RebuildInterrupted);
             }
             let deletes = table.deletes(&version).await?;
             let mut replacement = Replacement::new(table, &version, &deletes);
             replacement.change = self
                 .change(side, &version)
-                .setting(REBUILT_PROPERTY, generation);
+                .with_property(REBUILT_PROPERTY, generation);
             let survey = self
                 .scope(side, rebuilt)
                 .examine(table, &version, &deletes, Some(&mut replacement))
@@ -336,7 +338,7 @@ impl Rebuild {
         };
         // Until the errors are committed too, a record that changes sides is in both tables or in neither.
         match side == Side::Rows && version.incomplete_reason().is_none() {
-            true => change.setting(INCOMPLETE_PROPERTY, self.own_mark()),
+            true => change.with_property(INCOMPLETE_PROPERTY, self.own_mark()),
             false => change,
         }
     }
@@ -358,7 +360,7 @@ impl Rebuild {
             Some(NameClaim {
                 id,
                 name: field.name.clone(),
-                rivals: empty,
+                other_ids: empty,
             })
         };
         retyped.iter().filter_map(claim).collect()

@@ -37,14 +37,14 @@ const COPIED_BYTES_MIN: i64 = 8 << 20;
 
 /// One row group of an input.
 #[derive(Clone, Copy)]
-struct Piece<'a> {
+struct RowGroup<'a> {
     input: &'a Input,
     group: usize,
     /// The position of its first row in the file.
     first: u64,
 }
 
-impl Piece<'_> {
+impl RowGroup<'_> {
     fn metadata(&self) -> &RowGroupMetaData {
         self.input.reader.metadata().row_group(self.group)
     }
@@ -53,7 +53,7 @@ impl Piece<'_> {
         self.metadata().num_rows().cast_unsigned()
     }
 
-    fn dropped(&self) -> u64 {
+    fn dropped_rows(&self) -> u64 {
         let below = |position: u64| {
             position
                 .checked_sub(1)
@@ -116,19 +116,19 @@ impl Rewriter {
             let index = input.page_index();
             let mut first = 0;
             for group in 0..input.reader.num_row_groups() {
-                let piece = Piece {
+                let row_group = RowGroup {
                     input,
                     group,
                     first,
                 };
-                first += piece.rows();
-                self.rows += piece.rows() - piece.dropped();
-                if let Some(index) = index.as_ref().filter(|_| self.can_copy(piece)) {
+                first += row_group.rows();
+                self.rows += row_group.rows() - row_group.dropped_rows();
+                if let Some(index) = index.as_ref().filter(|_| self.can_copy(row_group)) {
                     self.encode(&std::mem::take(&mut small))?;
-                    self.copy(piece, index)
+                    self.copy(row_group, index)
                         .map_err(LakeError::damaged(&input.key))?;
-                } else if piece.dropped() < piece.rows() {
-                    small.push(piece);
+                } else if row_group.dropped_rows() < row_group.rows() {
+                    small.push(row_group);
                 }
             }
         }
@@ -157,38 +157,38 @@ impl Rewriter {
         klamm_table::seal(self.writer)
     }
 
-    fn can_copy(&self, piece: Piece<'_>) -> bool {
-        piece.metadata().compressed_size() >= COPIED_BYTES_MIN
-            && piece.dropped() == 0
-            && piece.input.new_days.is_none()
-            && piece.metadata().schema_descr() == self.writer.schema_descr()
+    fn can_copy(&self, row_group: RowGroup<'_>) -> bool {
+        row_group.metadata().compressed_size() >= COPIED_BYTES_MIN
+            && row_group.dropped_rows() == 0
+            && row_group.input.new_days.is_none()
+            && row_group.metadata().schema_descr() == self.writer.schema_descr()
     }
 
     /// Copies a row group with its page index. The writer panics if only some row groups have one.
-    fn copy(&mut self, piece: Piece<'_>, index: &ParquetMetaData) -> Result<()> {
+    fn copy(&mut self, row_group: RowGroup<'_>, index: &ParquetMetaData) -> Result<()> {
         let mut group = self.writer.next_row_group()?;
         self.may_have_nans |= !has_no_nans(index.file_metadata());
-        for (leaf, column) in piece.metadata().columns().iter().enumerate() {
+        for (leaf, column) in row_group.metadata().columns().iter().enumerate() {
             let copied = ColumnCloseResult {
                 bytes_written: column.compressed_size().cast_unsigned(),
-                rows_written: piece.rows(),
+                rows_written: row_group.rows(),
                 metadata: column.clone(),
                 bloom_filter: None,
                 column_index: index
                     .column_index()
-                    .map(|all| all[piece.group][leaf].clone()),
+                    .map(|all| all[row_group.group][leaf].clone()),
                 offset_index: index
                     .offset_index()
-                    .map(|all| all[piece.group][leaf].clone()),
+                    .map(|all| all[row_group.group][leaf].clone()),
             };
-            group.append_column(&piece.input.content, copied)?;
+            group.append_column(&row_group.input.content, copied)?;
         }
         group.close().map(drop)
     }
 
-    fn encode(&mut self, pieces: &[Piece<'_>]) -> Result<(), LakeError> {
+    fn encode(&mut self, row_groups: &[RowGroup<'_>]) -> Result<(), LakeError> {
         // The file to blame for an error.
-        let Some(mut last) = pieces.first() else {
+        let Some(mut last) = row_groups.first() else {
             return Ok(());
         };
         let mut encode = || {
@@ -196,11 +196,11 @@ impl Rewriter {
             for (index, leaf) in self.leaves.iter().enumerate() {
                 let mut column =
                     ColumnOutput::new(group.next_column()?.expect("there is one for each leaf"));
-                for piece in pieces {
-                    last = piece;
+                for row_group in row_groups {
+                    last = row_group;
                     match self.projection {
-                        Some(_) => projection::write(leaf, *piece, &mut column)?,
-                        None => Source::same(leaf, index).transfer(*piece, &mut column)?,
+                        Some(_) => projection::write(leaf, *row_group, &mut column)?,
+                        None => Source::same(leaf, index).transfer(*row_group, &mut column)?,
                     }
                 }
                 self.may_have_nans |= column.has_nans;
@@ -213,7 +213,7 @@ impl Rewriter {
     }
 }
 
-fn problem(text: &str) -> ParquetError {
+fn parquet_error(text: &str) -> ParquetError {
     ParquetError::General(text.to_owned())
 }
 

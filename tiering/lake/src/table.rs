@@ -23,14 +23,14 @@ use parking_lot::Mutex;
 
 pub(crate) use self::append::{Append, Condition};
 pub use self::deletes::Deletes;
-pub(crate) use self::reading::{blocking, rewriter_for};
+pub(crate) use self::reading::{rewriter_for, run_blocking};
 pub use self::registration::Registration;
 pub(crate) use self::replace::Replacement;
 pub(crate) use self::snapshot::Change;
 use crate::catalog::{Catalog, Lookup};
 use crate::committer::{Committer, LockName, Round, SharedLock};
 use crate::error::LakeError;
-use crate::files::{AT_ONCE, Files};
+use crate::files::{CONCURRENT_REQUESTS_MAX, Files};
 use crate::format::data_file::NewFile;
 use crate::format::manifest_list::ManifestFile;
 use crate::format::metadata::Update;
@@ -58,14 +58,14 @@ pub struct Table {
     /// Whether its first files will bring further partition fields, if the table is new.
     expects_partition_fields: bool,
     /// The version that was read or committed last. It saves reading the same files again.
-    known: Mutex<Option<Arc<Version>>>,
+    cached: Mutex<Option<Arc<Version>>>,
     /// The metadata files that this broker's commits have replaced, the oldest first.
     superseded: Mutex<VecDeque<ObjectKey>>,
     committer: Committer,
     /// Held during a commit, so that commits do not compete.
     pub(crate) commits: SharedLock,
     pub(crate) round: Round,
-    waiting: Mutex<Vec<append::PendingAppend>>,
+    pending_appends: Mutex<Vec<append::PendingAppend>>,
 }
 
 impl Table {
@@ -83,10 +83,10 @@ impl Table {
             catalog,
             name,
             expects_partition_fields,
-            known: Mutex::default(),
+            cached: Mutex::default(),
             superseded: Mutex::default(),
             round: Round::default(),
-            waiting: Mutex::default(),
+            pending_appends: Mutex::default(),
         }
     }
 
@@ -95,11 +95,11 @@ impl Table {
     /// # Errors
     /// The catalogue or the store fails, or the table is not in this catalogue.
     pub async fn current(&self) -> Result<Arc<Version>, LakeError> {
-        let known = self.known.lock().clone();
-        let found = match &known {
-            Some(known) => {
+        let cached = self.cached.lock().clone();
+        let found = match &cached {
+            Some(cached) => {
                 self.catalog
-                    .find(&self.files, known.name().to_owned())
+                    .find(&self.files, cached.name().to_owned())
                     .await?
             }
             None => Lookup::Nothing,
@@ -108,10 +108,10 @@ impl Table {
             Lookup::Own(listing) => listing,
             _ => self.find_or_create().await?,
         };
-        let version = match known.filter(|known| known.location() == pointer.location) {
-            Some(known) => Version {
+        let version = match cached.filter(|cached| cached.location() == pointer.location) {
+            Some(cached) => Version {
                 pointer,
-                ..(*known).clone()
+                ..(*cached).clone()
             },
             None => {
                 let metadata = match metadata {
@@ -125,7 +125,7 @@ impl Table {
                 Version::new(pointer, Arc::new(metadata), manifests.into())?
             }
         };
-        Ok(self.known.lock().insert(Arc::new(version)).clone())
+        Ok(self.cached.lock().insert(Arc::new(version)).clone())
     }
 
     /// Commits the change that `decide` makes for the current version, until one succeeds or there is
@@ -135,17 +135,17 @@ impl Table {
         decide: impl FnMut(&Version) -> Option<Change>,
     ) -> Result<bool, LakeError> {
         let _turn = self.commits.lock(&*self.files.host).await;
-        self.commit_in_turn(decide).await
+        self.commit_locked(decide).await
     }
 
-    async fn commit_in_turn(
+    async fn commit_locked(
         &self,
         mut decide: impl FnMut(&Version) -> Option<Change>,
     ) -> Result<bool, LakeError> {
         let mut unanswered = 0;
         for attempt in 1..=ATTEMPTS_MAX {
             let base = self.current().await?;
-            let repair = self.repair_of(&base).await?;
+            let repair = self.rollback_repair(&base).await?;
             let is_repair = repair.is_some();
             let Some(change) = repair.or_else(|| decide(&base)) else {
                 return Ok(false);
@@ -153,7 +153,7 @@ impl Table {
             let Some((update, manifests)) = snapshot::write(self, &base, change).await? else {
                 return Ok(false);
             };
-            match self.swap(&base, &update, manifests).await {
+            match self.try_commit(&base, &update, manifests).await {
                 Ok(true) if !is_repair => return Ok(true),
                 Ok(_) => {}
                 Err(LakeError::Unavailable(_)) if unanswered < UNANSWERED_MAX => unanswered += 1,
@@ -172,7 +172,7 @@ impl Table {
     }
 
     /// Makes one attempt at a commit. Returns `false` if the table has changed since `base`.
-    async fn swap(
+    async fn try_commit(
         &self,
         base: &Version,
         update: &Update,
@@ -193,7 +193,7 @@ impl Table {
             let mut pointer = base.pointer.clone();
             pointer.location = location;
             let version = Version::new(pointer, Arc::new(metadata), manifests.into())?;
-            self.known.lock().replace(Arc::new(version));
+            self.cached.lock().replace(Arc::new(version));
         }
         Ok(true)
     }
@@ -226,7 +226,7 @@ impl Table {
     /// One of them cannot be read.
     pub(crate) async fn describe(&self, keys: Vec<ObjectKey>) -> Result<Vec<NewFile>, LakeError> {
         self.files
-            .for_all(keys, |files, key| async move { files.describe(key).await })
+            .map_concurrently(keys, |files, key| async move { files.describe(key).await })
             .await
     }
 
@@ -270,17 +270,17 @@ impl Table {
             .for_each(&mut add);
         // Most manifests are in many snapshots.
         let mut read = BTreeSet::new();
-        for snapshots in metadata.snapshots().chunks(AT_ONCE) {
+        for snapshots in metadata.snapshots().chunks(CONCURRENT_REQUESTS_MAX) {
             snapshots
                 .iter()
                 .for_each(|snapshot| add(&snapshot.manifest_list));
-            let lists = files.for_all(snapshots.to_vec(), |files, snapshot| async move {
+            let lists = files.map_concurrently(snapshots.to_vec(), |files, snapshot| async move {
                 files.manifests(&snapshot).await
             });
             let mut manifests = lists.await?.concat();
             manifests.retain(|manifest| read.insert(manifest.path.clone()));
             manifests.iter().for_each(|manifest| add(&manifest.path));
-            let paths = files.for_all(manifests, |files, manifest| {
+            let paths = files.map_concurrently(manifests, |files, manifest| {
                 let metadata = metadata.clone();
                 async move {
                     let entries = files.entries(&manifest, &metadata).await?;
@@ -297,14 +297,14 @@ impl Table {
     pub(crate) async fn live_files(
         &self,
         version: &Version,
-        of: &ManifestFile,
+        manifest_file: &ManifestFile,
     ) -> Result<Vec<LiveFile>, LakeError> {
-        let describes_records = MetricsLimits::describe_records(&version.metadata);
-        let manifest = Arc::<str>::from(&*of.path);
-        let entries = self.files.entries(of, &version.metadata).await?;
+        let covers_offsets_and_keys = MetricsLimits::covers_offsets_and_keys(&version.metadata);
+        let manifest = Arc::<str>::from(&*manifest_file.path);
+        let entries = self.files.entries(manifest_file, &version.metadata).await?;
         Ok(entries
             .into_iter()
-            .map(|entry| LiveFile::new(entry, manifest.clone(), describes_records))
+            .map(|entry| LiveFile::new(entry, manifest.clone(), covers_offsets_and_keys))
             .collect())
     }
 }

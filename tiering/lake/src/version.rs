@@ -44,8 +44,8 @@ pub struct LiveFile {
 
 impl LiveFile {
     /// Keeps only the figures that Klamm needs, because there may be very many files. With
-    /// `describes_records`, no property of the table tells writers to leave out the figures of offsets or keys.
-    pub(crate) fn new(mut entry: Entry, manifest: Arc<str>, describes_records: bool) -> Self {
+    /// `covers_offsets_and_keys`, no property of the table tells writers to leave out the figures of offsets or keys.
+    pub(crate) fn new(mut entry: Entry, manifest: Arc<str>, covers_offsets_and_keys: bool) -> Self {
         let file = &mut entry.file;
         file.details.referenced_file = file.only_target();
         let has_values = |id| {
@@ -54,7 +54,7 @@ impl LiveFile {
                 .get(&id)
                 .is_some_and(|column| column.nulls.is_none() || column.nulls != column.values)
         };
-        let lacks_records = describes_records
+        let lacks_records = covers_offsets_and_keys
             && !file.metrics.0.is_empty()
             && !has_values(OFFSET_ID)
             && !has_values(KEY_ID);

@@ -141,7 +141,7 @@ async fn lake_of(
     let mut settings = TableSettings::default();
     let anywhere = archiver.lake(archive, (topic, id), &settings)?;
     settings.catalog = archive
-        .run(async move { anywhere.rows.home().await })
+        .run(async move { anywhere.rows.noted_catalog().await })
         .await?
         .unwrap_or_default();
     Ok(archiver.lake(archive, (topic, id), &settings)?)

@@ -132,7 +132,7 @@ impl RowFilter for Selection {
         is_named && Some(record.offset) < self.end_of(record.partition)
     }
 
-    fn selects_other(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool {
+    fn selects_foreign(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool {
         self.has_key(key) && self.end_of(PARTITION_OF_OTHERS).is_some()
             || id.is_some_and(|id| self.has_offset(id) && self.end_of(id.partition).is_some())
     }

@@ -37,7 +37,7 @@ pub(super) async fn take_step(
         if erases {
             search.erase().await?;
         } else if erases_traces {
-            search.erase_traces().await?;
+            search.purge_leftovers().await?;
         }
         search.found = found;
         Ok::<_, LakeError>(search)
@@ -47,7 +47,7 @@ pub(super) async fn take_step(
         .found
         .values()
         .for_each(|file| add_file(file, matches));
-    report.remains.extend(search.remains);
+    report.remains.extend(search.unresolved);
 
     let store = archive.store.clone();
     match archive
@@ -76,14 +76,14 @@ fn add_file(file: &FoundRows, matches: &mut BTreeMap<PartitionIndex, Matches>) {
             .insert(record.offset);
         partitions.insert(record.partition);
     }
-    if file.others > 0 {
+    if file.foreign_row_count > 0 {
         // They belong to no partition, so they count for the first one that is searched here.
         let first = matches
             .keys()
             .next()
             .copied()
             .unwrap_or(PARTITION_OF_OTHERS);
-        matches.entry(first).or_default().other_rows += file.others;
+        matches.entry(first).or_default().other_rows += file.foreign_row_count;
         partitions.insert(first);
     }
     for partition in partitions {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
-use klamm_lake::{Catalog, Keeper, KeeperSettings, Side};
+use klamm_lake::{Catalog, MaintenanceSettings, Side, TableMaintenance};
 use klamm_metadata::TableSettings;
 use klamm_model::{Instant, PartitionIndex};
 
@@ -31,7 +31,7 @@ pub(super) struct KeeperState {
     /// The time of the last definition in Glue, and its version of the columns.
     defined: Cell<Option<(Instant, u32)>>,
     /// `None` during a round, and before the first.
-    lake: RefCell<Option<(Keeper, Vec<String>)>>,
+    lake: RefCell<Option<(TableMaintenance, Vec<String>)>>,
 }
 
 fn duty(partition: &ArchivedPartition) -> &TaskStatus {
@@ -113,19 +113,19 @@ async fn keep_lake(
         let (mut keeper, roots) = match state.keeper.lake.take() {
             Some(known) => known,
             None => (
-                Keeper::default(),
+                TableMaintenance::default(),
                 places::all_roots(archive, partition).await?,
             ),
         };
         let affordable = archiver.memory().merged_file_bytes() as u64;
         let merge_bytes = config.table.merge_bytes.min(affordable);
-        let settings = KeeperSettings {
+        let settings = MaintenanceSettings {
             file_bytes: config.table.merges.then_some(merge_bytes),
             delete_delay: archiver.shard.config().archive.delete_delay,
             earlier_roots: roots.clone(),
-            turns: archiver.lakes.merge_turns.clone(),
+            merge_permits: archiver.lakes.merge_turns.clone(),
         };
-        let round = archive.run(async move { (keeper.tend(&lake, &settings).await, keeper) });
+        let round = archive.run(async move { (keeper.run(&lake, &settings).await, keeper) });
         let (report, keeper) = round.await;
         state.keeper.lake.replace(Some((keeper, roots)));
         let report = report?;

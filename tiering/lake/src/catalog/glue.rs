@@ -46,7 +46,7 @@ impl Glue {
     /// # Errors
     /// Glue does not answer or refuses, or has a foreign table of this name.
     pub async fn define(&self, topic_id: TopicId, mut input: Value) -> Result<String, LakeError> {
-        let find = |name: String| async move { Ok(owner(self.get(&name).await?, topic_id)) };
+        let find = |name: String| async move { Ok(classify(self.get(&name).await?, topic_id)) };
         let name = input["Name"].as_str().unwrap_or_default().to_owned();
         input["Parameters"][TOPIC_PROPERTY] = topic_id.to_string().into();
         let is_written = match resolve(&name, topic_id, find).await? {
@@ -54,7 +54,10 @@ impl Glue {
                 input["Name"] = table["Name"].clone();
                 // Another broker may know already that the topic has switched to Iceberg.
                 let is_done = location_of(&table).is_some() || contains(&table, &input);
-                is_done || self.update(&table, overlaid(&table, &input)).await?
+                is_done
+                    || self
+                        .update(&table, with_user_additions(&table, &input))
+                        .await?
             }
             Err(free) => {
                 input["Name"] = free.into();
@@ -72,12 +75,12 @@ impl Glue {
     ) -> Result<Lookup<Listing>, LakeError> {
         let table = self.get(&name).await?;
         let location = table.as_ref().and_then(location_of).map(str::to_owned);
-        let is_here = location
+        let is_in_own_folder = location
             .as_ref()
             .is_some_and(|location| files.folder.contains(location));
         Ok(match (table, location) {
             // Other engines may not keep the parameter with the topic's id.
-            (Some(token), Some(location)) if is_here => Lookup::Own((
+            (Some(token), Some(location)) if is_in_own_folder => Lookup::Own((
                 Pointer {
                     name,
                     location,
@@ -85,8 +88,10 @@ impl Glue {
                 },
                 None,
             )),
-            (table, location) => match (owner(table, files.folder.topic_id), location) {
-                (Lookup::Own(_), Some(location)) => return Err(LakeError::Outside(location)),
+            (table, location) => match (classify(table, files.folder.topic_id), location) {
+                (Lookup::Own(_), Some(location)) => {
+                    return Err(LakeError::OutsideArchive(location));
+                }
                 // The Iceberg table replaces one that is defined by its folders.
                 (Lookup::Nothing | Lookup::Own(_), _) => Lookup::Nothing,
                 (Lookup::OfOtherTopic, _) => Lookup::OfOtherTopic,
@@ -103,7 +108,7 @@ impl Glue {
         metadata: &Metadata,
     ) -> Result<(), LakeError> {
         let input = iceberg_input(files, name, location, metadata);
-        match owner(self.get(name).await?, files.folder.topic_id) {
+        match classify(self.get(name).await?, files.folder.topic_id) {
             Lookup::Own(table) if location_of(&table).is_none() => {
                 self.update(&table, input).await?
             }
@@ -121,7 +126,7 @@ impl Glue {
     ) -> Result<bool, LakeError> {
         let mut input = iceberg_input(files, &from.name, location, metadata);
         input["Parameters"]["previous_metadata_location"] = from.location.as_str().into();
-        self.update(&from.token, overlaid(&from.token, &input))
+        self.update(&from.token, with_user_additions(&from.token, &input))
             .await
     }
 
@@ -224,7 +229,7 @@ impl Glue {
     }
 }
 
-fn owner(table: Option<Value>, topic_id: TopicId) -> Lookup<Value> {
+fn classify(table: Option<Value>, topic_id: TopicId) -> Lookup<Value> {
     let Some(table) = table else {
         return Lookup::Nothing;
     };
@@ -258,7 +263,7 @@ fn contains(table: &Value, input: &Value) -> bool {
 
 /// `input` with the description, the owner, the comments and the parameters that users have added to a table. An update
 /// replaces everything.
-fn overlaid(table: &Value, input: &Value) -> Value {
+fn with_user_additions(table: &Value, input: &Value) -> Value {
     let mut input = input.clone();
     for name in ["Description", "Owner"] {
         if input[name].is_null() && !table[name].is_null() {
@@ -286,11 +291,11 @@ fn keep_comments(table: &Value, input: &mut Value) {
         .flatten()
         .filter(|column| column["Comment"].is_null())
     {
-        let namesake = known
+        let same_name = known
             .into_iter()
             .flatten()
             .find(|stored| stored["Name"] == column["Name"]);
-        if let Some(comment) = namesake.and_then(|stored| stored.get("Comment")) {
+        if let Some(comment) = same_name.and_then(|stored| stored.get("Comment")) {
             column["Comment"] = comment.clone();
         }
     }
@@ -338,5 +343,8 @@ fn an_update_keeps_the_comments_of_columns() {
     let old = json!([{"Name": "a", "Comment": "kept"}, {"Name": "b", "Comment": "old"}]);
     let new = json!([{"Name": "b", "Comment": "new"}, {"Name": "a"}]);
     let expected = json!([{"Name": "b", "Comment": "new"}, {"Name": "a", "Comment": "kept"}]);
-    assert_eq!(overlaid(&table(old), &table(new)), table(expected));
+    assert_eq!(
+        with_user_additions(&table(old), &table(new)),
+        table(expected)
+    );
 }

@@ -70,7 +70,7 @@ impl Rest {
                 .folder
                 .contains(&format!("{}/data", location.trim_end_matches('/'))) => {}
             Some(id) if id == Some(files.folder.topic_id) => {
-                return Err(LakeError::Outside(location.to_owned()));
+                return Err(LakeError::OutsideArchive(location.to_owned()));
             }
             Some(_) => return Ok(Lookup::OfOtherTopic),
             None => return Ok(Lookup::Foreign),
@@ -127,7 +127,7 @@ impl Rest {
             .settings
             .warehouse
             .as_ref()
-            .map(|name| format!("?warehouse={}", encoded(name)));
+            .map(|name| format!("?warehouse={}", percent_encode(name)));
         let reply = self
             .call(
                 format!("{uri}/v1/config{}", query.unwrap_or_default()),
@@ -143,16 +143,16 @@ impl Rest {
                 _ => self.failure(reply),
             });
         }
-        let told = |name| {
+        let config_value = |name| {
             reply.json["overrides"][name]
                 .as_str()
                 .or(reply.json["defaults"][name].as_str())
         };
-        let prefix = told("prefix")
+        let prefix = config_value("prefix")
             .map(|prefix| format!("{prefix}/"))
             .unwrap_or_default();
-        let levels: Vec<_> = self.namespace.split('.').map(encoded).collect();
-        let namespace = levels.join(told("namespace-separator").unwrap_or("%1F"));
+        let levels: Vec<_> = self.namespace.split('.').map(percent_encode).collect();
+        let namespace = levels.join(config_value("namespace-separator").unwrap_or("%1F"));
         let url = format!("{uri}/v1/{prefix}namespaces/{namespace}");
         Ok(self.url.lock().insert(url).clone())
     }
@@ -296,7 +296,7 @@ fn version(mut reply: Value) -> Result<(String, Metadata), LakeError> {
     Ok((location, Metadata::parse(metadata)?))
 }
 
-fn encoded(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')
         .remove(b'.')

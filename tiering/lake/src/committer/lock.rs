@@ -33,7 +33,7 @@ pub(crate) struct SharedLock {
     committer: Committer,
     local: Arc<tokio::sync::Mutex<()>>,
     /// The holder on another broker, if there is one. A message renews its lease, and dropping the sender ends it.
-    lent: Arc<Mutex<BTreeMap<u64, mpsc::Sender<()>>>>,
+    leases: Arc<Mutex<BTreeMap<u64, mpsc::Sender<()>>>>,
 }
 
 /// Holds a lock until it is dropped.
@@ -48,18 +48,18 @@ impl SharedLock {
             name,
             committer,
             local: Arc::default(),
-            lent: Arc::default(),
+            leases: Arc::default(),
         }
     }
 
     /// Takes the lock of this broker alone.
-    pub(crate) async fn lock_here(&self) -> OwnedMutexGuard<()> {
+    pub(crate) async fn lock_locally(&self) -> OwnedMutexGuard<()> {
         self.local.clone().lock_owned().await
     }
 
     /// Takes the lock here and at the committer. If that changes, the next renewal asks the new one.
     pub(crate) async fn lock(&self, host: &dyn Host) -> LockGuard {
-        let local = self.lock_here().await;
+        let local = self.lock_locally().await;
         let committer = self.committer.clone();
         let lock = self.name;
         let holder = host.random() as u64;
@@ -83,24 +83,24 @@ impl SharedLock {
     }
 
     /// Takes the lock for a holder on another broker, or renews its lease.
-    pub(super) async fn lend(&self, holder: u64) {
-        if let Some(renew) = self.lent.lock().get(&holder) {
+    pub(super) async fn grant_lease(&self, holder: u64) {
+        if let Some(renew) = self.leases.lock().get(&holder) {
             renew.try_send(()).ok();
             return;
         }
-        let guard = self.lock_here().await;
+        let guard = self.lock_locally().await;
         let (renew, mut renewals) = mpsc::channel(1);
-        self.lent.lock().insert(holder, renew);
-        let lent = self.lent.clone();
+        self.leases.lock().insert(holder, renew);
+        let leases = self.leases.clone();
         tokio::spawn(async move {
             while timeout(LEASE, renewals.recv()).await == Ok(Some(())) {}
-            lent.lock().remove(&holder);
+            leases.lock().remove(&holder);
             drop(guard);
         });
     }
 
-    pub(super) fn take_back(&self, holder: u64) {
-        self.lent.lock().remove(&holder);
+    pub(super) fn end_lease(&self, holder: u64) {
+        self.leases.lock().remove(&holder);
     }
 }
 
@@ -108,8 +108,8 @@ impl SharedLock {
 async fn a_holder_keeps_the_lock_until_it_stops_renewing() {
     let lock = SharedLock::new(LockName::Rewrites, Committer(None));
     for _ in 0..3 {
-        lock.lend(7).await;
-        assert!(timeout(LEASE * 2 / 3, lock.lock_here()).await.is_err());
+        lock.grant_lease(7).await;
+        assert!(timeout(LEASE * 2 / 3, lock.lock_locally()).await.is_err());
     }
-    assert!(timeout(LEASE, lock.lock_here()).await.is_ok());
+    assert!(timeout(LEASE, lock.lock_locally()).await.is_ok());
 }

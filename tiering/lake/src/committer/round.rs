@@ -25,14 +25,14 @@ struct Announcements {
 }
 
 impl Round {
-    pub(crate) fn expect(&self, partition: PartitionIndex, patience: Duration) {
+    pub(crate) fn expect(&self, partition: PartitionIndex, wait_max: Duration) {
         let now = Instant::now();
         self.0.send_modify(|round| {
             round.deadlines.retain(|_, deadline| *deadline > now);
             if round.deadlines.is_empty() && round.open_until < Some(now) {
-                round.open_until = Some(now + patience / GRACE_DIVISOR);
+                round.open_until = Some(now + wait_max / GRACE_DIVISOR);
             }
-            round.deadlines.insert(partition, now + patience);
+            round.deadlines.insert(partition, now + wait_max);
         });
     }
 

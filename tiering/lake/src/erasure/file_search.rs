@@ -10,15 +10,15 @@ use tokio::sync::Semaphore;
 
 use super::{FoundRows, RowFilter};
 use crate::error::LakeError;
-use crate::files::{BYTES_MAX, for_all, read_footer};
+use crate::files::{BYTES_MAX, map_concurrently, read_footer};
 use crate::format::metrics::Metrics;
 use crate::format::schema::{OFFSET_ID, PARTITION_ID};
 use crate::rewrite::{Input, NameMapping, RecordId};
-use crate::table::blocking;
+use crate::table::run_blocking;
 use crate::version::Version;
 
 /// The total size of the files that are in memory at the same time. A larger file is read alone.
-const BYTES_AT_ONCE: u32 = 16 << 20;
+const BYTES_IN_MEMORY_MAX: u32 = 16 << 20;
 
 /// A file that may have selected rows.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub(super) struct FileSearch {
     pub(super) topic_id: TopicId,
     pub(super) filter: Arc<dyn RowFilter>,
     /// Records that are selected whatever keys their rows have.
-    pub(super) masked: Arc<BTreeSet<RecordId>>,
+    pub(super) with_changed_keys: Arc<BTreeSet<RecordId>>,
     /// The version of the table of rows; `None` for tables in folders.
     pub(super) version: Option<Arc<Version>>,
 }
@@ -53,12 +53,12 @@ impl FileSearch {
         &self,
         files: Vec<Candidate>,
     ) -> Result<Vec<FileOutcome>, LakeError> {
-        let memory = Arc::new(Semaphore::new(BYTES_AT_ONCE as usize));
-        let outcomes = for_all(files, |file| {
+        let memory = Arc::new(Semaphore::new(BYTES_IN_MEMORY_MAX as usize));
+        let outcomes = map_concurrently(files, |file| {
             let search = self.clone();
             let memory = memory.clone();
             async move {
-                match search.search_one(&file, &memory).await {
+                match search.search_file(&file, &memory).await {
                     Ok(rows) => Ok(FileOutcome::Searched(rows)),
                     Err(LakeError::Store(StoreError::NotFound(_))) => Ok(FileOutcome::Gone),
                     Err(damage @ LakeError::Damaged { .. }) => Ok(FileOutcome::Damaged(damage)),
@@ -69,13 +69,13 @@ impl FileSearch {
         outcomes.await
     }
 
-    async fn search_one(
+    async fn search_file(
         &self,
         file: &Candidate,
         memory: &Semaphore,
     ) -> Result<FoundRows, LakeError> {
         // The footer counts, too: that of a large file may have megabytes.
-        let share = file.bytes.min(BYTES_AT_ONCE.into()) as u32;
+        let share = file.bytes.min(BYTES_IN_MEMORY_MAX.into()) as u32;
         let _permit = memory
             .acquire_many(share)
             .await
@@ -114,7 +114,7 @@ impl FileSearch {
             .clone()
             .filter(|_| TableFileName::of(key, self.topic_id).is_none());
         let name = key.clone();
-        let searched = blocking(key, move || {
+        let searched = run_blocking(key, move || {
             let mapping = version
                 .as_ref()
                 .map(|version| NameMapping::of(&version.metadata))
@@ -135,14 +135,15 @@ impl FileSearch {
         let is_listed = |record| version.is_none_or(|version| version.has_listed(record));
         let mut found = FoundRows::default();
         input.scan(self.filter.needs_keys(), |row| {
-            let is_selected =
-                |record| self.filter.selects(record, row.key) || self.masked.contains(&record);
+            let is_selected = |record| {
+                self.filter.selects(record, row.key) || self.with_changed_keys.contains(&record)
+            };
             if row.record.is_some_and(is_selected) {
                 found.records.extend(row.record);
             } else if !row.record.is_some_and(is_listed)
-                && self.filter.selects_other(row.id, row.key)
+                && self.filter.selects_foreign(row.id, row.key)
             {
-                found.others += 1;
+                found.foreign_row_count += 1;
             } else {
                 return;
             }

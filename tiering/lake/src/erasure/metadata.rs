@@ -6,7 +6,7 @@
 use klamm_tiering::{ObjectKey, StoreError};
 
 use super::Keys;
-use super::descriptions::Descriptions;
+use super::manifest_index::ManifestIndex;
 use crate::error::LakeError;
 use crate::files::Files;
 use crate::folder::{FileOrigin, Side, hash, version_of};
@@ -29,7 +29,7 @@ pub(super) struct MetadataPurge<'a> {
 /// The objects in a table's folder for metadata.
 struct MetadataListing {
     listed: Keys,
-    descriptions: Descriptions,
+    manifest_index: ManifestIndex,
     /// The described files that do not exist.
     missing: Keys,
     is_shared: bool,
@@ -45,7 +45,7 @@ impl MetadataListing {
 
 /// The metadata that may have values of erased rows.
 struct Traces {
-    descriptions: Descriptions,
+    manifest_index: ManifestIndex,
     /// The files that any snapshot still uses.
     used: Keys,
     /// The manifests that describe a file which is gone, or is about to be deleted.
@@ -78,13 +78,13 @@ impl MetadataPurge<'_> {
             }
         }
         // The commit comes before the listing, so that no manifest is added that describes an erased file.
-        let history = self.end_history().await?;
+        let history = self.expire_history().await?;
         let listing = self.list().await?;
         let traces = self.find_traces(listing, &history).await?;
         self.delete(traces).await
     }
 
-    async fn end_history(&self) -> Result<History, LakeError> {
+    async fn expire_history(&self) -> Result<History, LakeError> {
         let version = self.table.current().await?;
         let committed = if version.is_shared() {
             self.used_files(&version).await?
@@ -93,7 +93,7 @@ impl MetadataPurge<'_> {
         };
         // Afterwards, no snapshot shows any more that these files were committed.
         self.table.note_foreign_files(&committed).await?;
-        self.table.end_history().await?;
+        self.table.expire_history().await?;
         Ok(History::Ended { committed })
     }
 
@@ -106,12 +106,12 @@ impl MetadataPurge<'_> {
             })
             .await?;
         let version = self.table.current().await?;
-        let descriptions = Descriptions::read(files, &listed, &version).await?;
+        let manifest_index = ManifestIndex::read(files, &listed, &version).await?;
         let exists = |key: &ObjectKey| listed.contains(key) || self.searched.contains(key);
-        let missing = descriptions.missing(files, exists).await?;
+        let missing = manifest_index.missing(files, exists).await?;
         Ok(MetadataListing {
             listed,
-            descriptions,
+            manifest_index,
             missing,
             is_shared: version.is_shared(),
         })
@@ -125,7 +125,7 @@ impl MetadataPurge<'_> {
         let files = &self.table.files;
         let MetadataListing {
             listed,
-            descriptions,
+            manifest_index,
             missing,
             ..
         } = listing;
@@ -133,14 +133,15 @@ impl MetadataPurge<'_> {
         let version = self.table.current().await?;
         let used = self.used_files(&version).await?;
         self.table
-            .note_foreign_files(&descriptions.committed)
+            .note_foreign_files(&manifest_index.committed)
             .await?;
-        let deletable = self.erased - &uncommitted(self.lake, self.erased - self.pending).await?;
+        let deletable =
+            self.erased - &possibly_uncommitted(self.lake, self.erased - self.pending).await?;
         let gone = &(&deletable | &missing) - &used;
-        let spent = &spent_deletes(&descriptions, history, &gone) - &used;
+        let spent = &spent_deletes(&manifest_index, history, &gone) - &used;
         // Another engine's manifest is deleted only if it describes a file that has left the table. A commit that
         // still wants to use it fails, because it began with an earlier version.
-        let tainted = descriptions.of_any(&(&gone | &spent));
+        let tainted = manifest_index.referring_to(&(&gone | &spent));
 
         let mut due = &(&tainted - &used) | &spent;
         due.extend(
@@ -157,7 +158,7 @@ impl MetadataPurge<'_> {
             );
         }
         Ok(Traces {
-            descriptions,
+            manifest_index,
             used,
             tainted,
             due,
@@ -168,7 +169,7 @@ impl MetadataPurge<'_> {
     async fn delete(&self, traces: Traces) -> Result<Keys, LakeError> {
         let files = &self.table.files;
         // Manifest lists come before their manifests, so that a repetition finds what an interruption has left.
-        let lists = &traces.descriptions.of_any(&traces.due) - &traces.used;
+        let lists = &traces.manifest_index.referring_to(&traces.due) - &traces.used;
         files.delete_all(Vec::from_iter(lists)).await?;
         files.delete_all(Vec::from_iter(traces.due)).await?;
         Ok(&(self.erased | &traces.tainted) & &traces.used)
@@ -184,7 +185,7 @@ impl MetadataPurge<'_> {
 }
 
 /// The files among these that an engine has written, and may still commit.
-pub(super) async fn uncommitted(lake: &Lake, mut keys: Keys) -> Result<Keys, StoreError> {
+pub(super) async fn possibly_uncommitted(lake: &Lake, mut keys: Keys) -> Result<Keys, StoreError> {
     for table in Side::ALL.map(|side| lake.table(side)) {
         keys.retain(|key| table.files.folder.origin(key).is_none());
         if keys.is_empty() {
@@ -198,9 +199,9 @@ pub(super) async fn uncommitted(lake: &Lake, mut keys: Keys) -> Result<Keys, Sto
 }
 
 /// The delete files that no running job can commit any more: they were committed before, or their data file is `gone`.
-fn spent_deletes(descriptions: &Descriptions, history: &History, gone: &Keys) -> Keys {
+fn spent_deletes(manifest_index: &ManifestIndex, history: &History, gone: &Keys) -> Keys {
     let mut spent = Keys::new();
-    for (key, target) in &descriptions.deletes {
+    for (key, target) in &manifest_index.deletes {
         let was_committed =
             matches!(history, History::Ended { committed } if committed.contains(key));
         if was_committed || target.as_ref().is_some_and(|data| gone.contains(data)) {

@@ -2,7 +2,7 @@
 
 use klamm_tiering::{ObjectKey, StoreError};
 
-use super::metadata::{MetadataPurge, uncommitted};
+use super::metadata::{MetadataPurge, possibly_uncommitted};
 use super::{Keys, RowSearch};
 use crate::error::LakeError;
 use crate::files::Files;
@@ -14,10 +14,10 @@ impl RowSearch {
     pub(super) async fn purge(&mut self, lake: &Lake, mut erased: Keys) -> Result<(), LakeError> {
         // A later search may not find these files: their keys may be masked, or they are outside the table's folder.
         let files = &lake.rows.files;
-        let earlier = read_pending(files).await?;
+        let earlier = read_pending_deletions(files).await?;
         erased.extend(earlier.iter().cloned());
         let pending = &earlier | &self.replaced;
-        write_pending(files, &earlier, &pending).await?;
+        write_pending_deletions(files, &earlier, &pending).await?;
 
         // The metadata is deleted first, so that an interrupted erasure still finds its rows when it is repeated.
         let mut kept = Keys::new();
@@ -32,24 +32,24 @@ impl RowSearch {
             kept.extend(purge.run().await?);
         }
         let reason = "a tag, a branch or a delete file of the table, or gc.enabled=false, keeps";
-        self.remains
+        self.unresolved
             .extend(kept.iter().map(|key| format!("{reason} {key}")));
 
         let unused = &erased - &kept;
-        let unknown = uncommitted(lake, &unused - &pending).await?;
+        let unknown = possibly_uncommitted(lake, &unused - &pending).await?;
         let reason = "an engine's file is not in the table, and may belong to a running job: erase again when that has \
             ended, or else delete the file";
-        self.remains
+        self.unresolved
             .extend(unknown.iter().map(|key| format!("{reason} key={key}")));
         files.delete_all(Vec::from_iter(&unused - &unknown)).await?;
-        Ok(write_pending(files, &pending, &(&erased & &kept)).await?)
+        Ok(write_pending_deletions(files, &pending, &(&erased & &kept)).await?)
     }
 }
 
 /// The files with erased rows that an earlier erasure could not delete.
-async fn read_pending(files: &Files) -> Result<Keys, LakeError> {
+async fn read_pending_deletions(files: &Files) -> Result<Keys, LakeError> {
     let note_key = files.folder.pending_key();
-    let Some(note) = files.get_if_any(&note_key).await? else {
+    let Some(note) = files.get_if_exists(&note_key).await? else {
         return Ok(Keys::new());
     };
     let keys: Vec<String> =
@@ -57,7 +57,11 @@ async fn read_pending(files: &Files) -> Result<Keys, LakeError> {
     Ok(keys.iter().flat_map(|key| ObjectKey::new(key)).collect())
 }
 
-async fn write_pending(files: &Files, before: &Keys, pending: &Keys) -> Result<(), StoreError> {
+async fn write_pending_deletions(
+    files: &Files,
+    before: &Keys,
+    pending: &Keys,
+) -> Result<(), StoreError> {
     if pending == before {
         return Ok(());
     }

@@ -40,7 +40,7 @@ impl RowSearch {
             });
             listed.await?;
         }
-        self.search_in(candidates).await
+        self.search_files(candidates).await
     }
 
     /// Returns the files of a version that have selected rows.
@@ -64,14 +64,14 @@ impl RowSearch {
                     bytes: file.file().bytes,
                 }),
                 (Ok(key), false) => self.searched.extend([key]),
-                (Err(_), true) => self.remains.extend([format!(
+                (Err(_), true) => self.unresolved.extend([format!(
                     "a file of the table is outside the archive, and was not searched file={}",
                     file.file().path
                 )]),
                 (Err(_), false) => {}
             }
         }
-        self.search_in(candidates).await?;
+        self.search_files(candidates).await?;
         live.retain(|file| {
             table
                 .key_of(file)
@@ -82,7 +82,10 @@ impl RowSearch {
 
     /// Lets the next search find the live rows of records that were found only in unused files. The archive cannot tell
     /// their keys after an erasure that has failed.
-    pub(super) async fn select_masked(&mut self, table: &Table) -> Result<(), LakeError> {
+    pub(super) async fn select_rows_with_changed_keys(
+        &mut self,
+        table: &Table,
+    ) -> Result<(), LakeError> {
         let version = table.current().await?;
         if !version.is_shared() || !self.filter.needs_keys() {
             return Ok(());
@@ -97,8 +100,8 @@ impl RowSearch {
             .flat_map(|rows| &rows.records)
             .copied()
             .collect();
-        self.masked = Arc::new(&all - &live);
-        if !self.masked.is_empty() {
+        self.with_changed_keys = Arc::new(&all - &live);
+        if !self.with_changed_keys.is_empty() {
             // The file of a plan has the keys of its records.
             self.searched
                 .retain(|key| TableFileName::of(key, self.topic_id).is_some());
@@ -122,7 +125,7 @@ impl RowSearch {
             };
             let key = folder.key_of(&format!("{}/file", path.trim_end_matches('/')));
             if !key.is_ok_and(|key| key.as_str().starts_with(&searched)) {
-                self.remains.insert(format!("engines write files of {name} to {path}, where earlier ones may have the values"));
+                self.unresolved.insert(format!("engines write files of {name} to {path}, where earlier ones may have the values"));
             }
         }
         let mut needed = [PARTITION_ID, OFFSET_ID]
@@ -130,7 +133,7 @@ impl RowSearch {
             .chain(self.filter.needs_keys().then_some(KEY_ID));
         let has_columns = version.file_count() == 0 || needed.all(|id| version.has_column(id));
         if !has_columns {
-            self.remains.insert(format!(
+            self.unresolved.insert(format!(
                 "an engine has dropped kafka_key, kafka_partition or kafka_offset from {name}, so some rows may not \
                  have been found: erase by --offsets, or else delete them with that engine"));
         }
@@ -144,13 +147,13 @@ impl RowSearch {
             .all()
             .flat_map(|live| &live.file().details.equality_ids);
         if used_ids.any(|id| !searched_ids.contains(id)) {
-            self.remains.insert(format!(
+            self.unresolved.insert(format!(
                 "{} has equality deletes, which may have the values: have an engine rewrite its files and expire its \
                  snapshots", version.name()));
         }
     }
 
-    async fn search_in(&mut self, mut candidates: Vec<Candidate>) -> Result<(), LakeError> {
+    async fn search_files(&mut self, mut candidates: Vec<Candidate>) -> Result<(), LakeError> {
         // One root may begin with another.
         let mut seen = BTreeSet::new();
         candidates
@@ -165,7 +168,7 @@ impl RowSearch {
                     self.found.insert(file.key.clone(), rows);
                 }
                 FileOutcome::Damaged(damage) => {
-                    self.remains.insert(damage.to_string());
+                    self.unresolved.insert(damage.to_string());
                 }
                 FileOutcome::Gone => continue,
             }

@@ -85,7 +85,7 @@ pub(super) fn read<T>(
     })?;
     let sync = input.take(SYNC.len())?;
     let schema = header.get(&b"avro.schema"[..]).ok_or(BAD_SCHEMA)?;
-    let schema = Shape::of(&serde_json::from_slice(schema).map_err(|_| BAD_SCHEMA)?)?;
+    let schema = AvroType::of(&serde_json::from_slice(schema).map_err(|_| BAD_SCHEMA)?)?;
     let codec = header.get(&b"avro.codec"[..]).copied().unwrap_or(b"null");
     let mut records = Vec::new();
     while !input.0.is_empty() {
@@ -122,7 +122,7 @@ fn inflate(codec: &[u8], block: &[u8]) -> Result<Vec<u8>, FormatError> {
 }
 
 /// A type of Avro.
-enum Shape {
+enum AvroType {
     Null,
     Number,
     Boolean,
@@ -133,7 +133,7 @@ enum Shape {
     Record(Vec<(i64, Self)>),
 }
 
-impl Shape {
+impl AvroType {
     fn of(schema: &Value) -> Result<Self, FormatError> {
         if let Value::Array(choices) = schema {
             let choices: Result<_, _> = choices.iter().map(Self::of).collect();
@@ -169,24 +169,24 @@ impl Shape {
 struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
-    fn datum(&mut self, shape: &Shape) -> Result<Datum<'a>, FormatError> {
-        Ok(match shape {
-            Shape::Null => Datum::Null,
-            Shape::Boolean => Datum::Number(self.take(1)?[0].into()),
-            Shape::Number => Datum::Number(self.number()?),
-            Shape::Sized => Datum::Bytes(self.sized()?),
-            Shape::Fixed(size) => Datum::Bytes(self.take(*size)?),
-            Shape::List(item) => {
+    fn datum(&mut self, avro_type: &AvroType) -> Result<Datum<'a>, FormatError> {
+        Ok(match avro_type {
+            AvroType::Null => Datum::Null,
+            AvroType::Boolean => Datum::Number(self.take(1)?[0].into()),
+            AvroType::Number => Datum::Number(self.number()?),
+            AvroType::Sized => Datum::Bytes(self.sized()?),
+            AvroType::Fixed(size) => Datum::Bytes(self.take(*size)?),
+            AvroType::List(item) => {
                 let mut items = Vec::new();
                 self.blocks(|input| input.datum(item).map(|item| items.push(item)))?;
                 Datum::List(items)
             }
-            Shape::Union(choices) => {
+            AvroType::Union(choices) => {
                 let choice = choices.get(self.count()?).ok_or(BAD_SCHEMA)?;
                 self.datum(choice)?
             }
-            Shape::Record(fields) => {
-                let field = |(id, shape): &(i64, Shape)| Ok((*id, self.datum(shape)?));
+            AvroType::Record(fields) => {
+                let field = |(id, avro_type): &(i64, AvroType)| Ok((*id, self.datum(avro_type)?));
                 Datum::Record(fields.iter().map(field).collect::<Result<_, _>>()?)
             }
         })

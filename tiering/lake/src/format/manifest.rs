@@ -62,7 +62,7 @@ pub(crate) fn read(
 }
 
 /// A file in a manifest, or a manifest in a list.
-pub(crate) struct Mention {
+pub(crate) struct FileReference {
     pub(crate) uri: String,
     /// Whether an earlier commit has added it. The manifest's own commit may still be running.
     pub(crate) is_committed: bool,
@@ -72,20 +72,20 @@ pub(crate) struct Mention {
 }
 
 /// Reads a manifest or a manifest list without knowing its table.
-pub(crate) fn mentions(content: &[u8]) -> Result<Vec<Mention>, FormatError> {
+pub(crate) fn references(content: &[u8]) -> Result<Vec<FileReference>, FormatError> {
     let no_fields = PartitionSpec {
         id: 0,
         fields: Vec::new(),
     };
     avro::read(content, |entry| {
         Ok(match read_file(entry.field(2), &no_fields) {
-            Some(file) => Mention {
+            Some(file) => FileReference {
                 is_committed: entry.field(0).number() != Some(Status::Added as i64),
                 has_deletes: file.content != Content::Data,
                 target: file.only_target(),
                 uri: file.path,
             },
-            None => Mention {
+            None => FileReference {
                 is_committed: false,
                 uri: entry.field(500).text().unwrap_or_default().to_owned(),
                 has_deletes: false,

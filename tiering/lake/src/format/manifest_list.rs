@@ -64,7 +64,7 @@ impl PartitionRange {
             .flatten()
             .filter(|value| !is_nan(value))
             .collect();
-        sorted.sort_by(|one, other| kind.compare(one, other));
+        sorted.sort_by(|left, right| kind.compare(left, right));
         Self {
             has_null: values.clone().any(|value| value.is_none()),
             has_nan: Some(values.flatten().any(is_nan)),

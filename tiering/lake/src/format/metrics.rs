@@ -119,7 +119,7 @@ fn bounds_of(chunks: &[&ColumnChunkMetaData], kind: ValueType) -> Option<RangeIn
             });
         }
     }
-    extremes.sort_by(|one, other| kind.compare(one, other));
+    extremes.sort_by(|left, right| kind.compare(left, right));
     Some(extremes.first()?.clone()..=extremes.last()?.clone())
 }
 

@@ -247,7 +247,7 @@ pub(crate) fn plain_columns(fields: &[Field]) -> Vec<PlainColumn> {
 
 /// Adds and widens columns of a table, so that it can hold a file. Columns with an id in `dropped` stay
 /// out of the table.
-pub(crate) fn admit(
+pub(crate) fn evolve(
     table: &mut Vec<Field>,
     file: &[Field],
     dropped: &BTreeSet<i32>,
@@ -275,14 +275,16 @@ pub(crate) fn admit(
 fn widen(known: &mut Field, new: &Field, dropped: &BTreeSet<i32>) -> Result<(), LakeError> {
     known.is_required &= new.is_required;
     match (&mut known.kind, &new.kind) {
-        (Kind::Struct(known), Kind::Struct(new)) => admit(known, new, dropped),
+        (Kind::Struct(known), Kind::Struct(new)) => evolve(known, new, dropped),
         (Kind::List(known), Kind::List(new)) if known.id == new.id => widen(known, new, dropped),
         (Kind::Map(known), Kind::Map(new)) if known[1].id == new[1].id => {
             widen(&mut known[1], &new[1], dropped)
         }
-        (Kind::Primitive(known), Kind::Primitive(new)) if holds(known, new) => Ok(()),
+        (Kind::Primitive(known), Kind::Primitive(new)) if is_readable_as(known, new) => Ok(()),
         // Bytes cannot become text, which is no wider.
-        (Kind::Primitive(known), Kind::Primitive(new)) if holds(new, known) && new != "binary" => {
+        (Kind::Primitive(known), Kind::Primitive(new))
+            if is_readable_as(new, known) && new != "binary" =>
+        {
             known.clone_from(new);
             Ok(())
         }
@@ -295,7 +297,7 @@ fn widen(known: &mut Field, new: &Field, dropped: &BTreeSet<i32>) -> Result<(), 
 }
 
 /// Whether engines read values of the type `file` in a column of the type `table`.
-fn holds(table: &str, file: &str) -> bool {
+fn is_readable_as(table: &str, file: &str) -> bool {
     match (decimal(table), decimal(file)) {
         (Some(table), Some(file)) => table.0 >= file.0 && table.1 == file.1,
         _ => {
@@ -331,10 +333,10 @@ mod tests {
     }
 
     fn check(table: &str, file: &str, expected: Option<&str>) {
-        let mut admitted = fields(table);
-        let result = admit(&mut admitted, &fields(file), &BTreeSet::from([9]));
+        let mut evolved = fields(table);
+        let result = evolve(&mut evolved, &fields(file), &BTreeSet::from([9]));
         assert_eq!(
-            result.ok().map(|()| admitted),
+            result.ok().map(|()| evolved),
             expected.map(fields),
             "{file}"
         );

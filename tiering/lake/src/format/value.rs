@@ -76,19 +76,19 @@ impl ValueType {
         converted.unwrap_or_else(|| value.to_vec())
     }
 
-    pub(crate) fn compare(self, one: &[u8], other: &[u8]) -> Ordering {
+    pub(crate) fn compare(self, left: &[u8], right: &[u8]) -> Ordering {
         match self {
             Self::Boolean
             | Self::Int
             | Self::Date
             | Self::Long
             | Self::Time
-            | Self::Timestamp { .. } => number(one).cmp(&number(other)),
-            Self::Float | Self::Double => float(one)
+            | Self::Timestamp { .. } => number(left).cmp(&number(right)),
+            Self::Float | Self::Double => float(left)
                 .unwrap_or_default()
-                .total_cmp(&float(other).unwrap_or_default()),
-            Self::Decimal { .. } => unscaled(one).cmp(&unscaled(other)),
-            Self::Text | Self::Binary | Self::Uuid | Self::Fixed(_) => one.cmp(other),
+                .total_cmp(&float(right).unwrap_or_default()),
+            Self::Decimal { .. } => unscaled(left).cmp(&unscaled(right)),
+            Self::Text | Self::Binary | Self::Uuid | Self::Fixed(_) => left.cmp(right),
         }
     }
 

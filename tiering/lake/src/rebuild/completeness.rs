@@ -43,7 +43,7 @@ impl Rebuild {
             let version = if self.options.is_dry_run {
                 table.current().await?
             } else {
-                table.repaired().await?
+                table.current_after_repair().await?
             };
             let reason = version.incomplete_reason().map(str::to_owned);
             match side {
@@ -71,19 +71,19 @@ impl Rebuild {
 
     /// Removes the marks that this rebuild has dealt with. Fails if a table has got another one meanwhile.
     pub(super) async fn remove_marks(&self) -> Result<(), LakeError> {
-        let change = Change::default().setting(INCOMPLETE_PROPERTY, "");
+        let change = Change::default().with_property(INCOMPLETE_PROPERTY, "");
         // A rebuild of some days does not restore the rows that other days may lack.
         let is_settled = |reason: &str| self.options.days.is_none() || reason == self.own_mark();
         for side in Side::ALL {
-            let mut is_overtaken = false;
+            let mut is_interrupted = false;
             let committed = self.lake.table(side).commit(|base| {
-                is_overtaken = self.has_new_mark(side, base);
-                let is_due = !is_overtaken && base.incomplete_reason().is_some_and(is_settled);
+                is_interrupted = self.has_new_mark(side, base);
+                let is_due = !is_interrupted && base.incomplete_reason().is_some_and(is_settled);
                 is_due.then(|| change.clone())
             });
             committed.await?;
-            if is_overtaken {
-                return Err(LakeError::Overtaken);
+            if is_interrupted {
+                return Err(LakeError::RebuildInterrupted);
             }
         }
         Ok(())

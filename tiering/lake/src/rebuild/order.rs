@@ -14,10 +14,10 @@ use crate::error::LakeError;
 use crate::format::data_file::{DataFile, NewFile, day_of};
 use crate::lake::Lake;
 use crate::rewrite::{Input, NameMapping};
-use crate::table::blocking;
+use crate::table::run_blocking;
 
 /// Offsets that one order names individually. It ends before further ones.
-const FILED_MAX: usize = 1_000_000;
+const LISTED_OFFSETS_MAX: usize = 1_000_000;
 
 /// Asks for the files of a partition's next records.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -27,7 +27,8 @@ pub struct BuildOrder {
     days: Option<RangeInclusive<i32>>,
     has_time_column: bool,
     /// Offsets that are wanted whatever their day is.
-    filed: Vec<Range<u64>>,
+    #[serde(rename = "filed")]
+    in_selected_days: Vec<Range<u64>>,
     /// The number for the names of the files; `None` if they are not written.
     generation: Option<u64>,
 }
@@ -55,18 +56,18 @@ impl BuildOrder {
     pub(super) fn new(
         offsets: Range<Offset>,
         options: &RebuildOptions,
-        filed: &RoaringTreemap,
+        in_selected_days: &RoaringTreemap,
         generation: Option<u64>,
     ) -> Self {
-        let mut later = filed.iter();
+        let mut later = in_selected_days.iter();
         later.advance_to(offsets.start.get().unsigned_abs());
-        let filed = runs(later.by_ref().take(FILED_MAX));
+        let in_selected_days = runs(later.by_ref().take(LISTED_OFFSETS_MAX));
         let end = later.next().map_or(offsets.end.get(), u64::cast_signed);
         Self {
             offsets: offsets.start.get()..end,
             days: options.days.clone(),
             has_time_column: options.has_time_column,
-            filed,
+            in_selected_days,
             generation,
         }
     }
@@ -93,9 +94,10 @@ impl BuildOrder {
 
     fn wants(&self, offset: Offset, day: Option<i32>) -> bool {
         let number = offset.get().unsigned_abs();
-        let run = self
-            .filed
-            .get(self.filed.partition_point(|run| run.end <= number));
+        let run = self.in_selected_days.get(
+            self.in_selected_days
+                .partition_point(|run| run.end <= number),
+        );
         let is_of_days = self
             .days
             .as_ref()
@@ -123,7 +125,7 @@ impl BuildOrder {
                 mut new,
                 content,
                 offsets,
-            }) = blocking(&file.key.clone(), move || order.wanted_rows(file)).await?
+            }) = run_blocking(&file.key.clone(), move || order.wanted_rows(file)).await?
             else {
                 continue;
             };
@@ -179,7 +181,7 @@ impl BuildOrder {
             }));
         }
         input.dropped = unwanted;
-        let Some(content) = input.rest()? else {
+        let Some(content) = input.remaining_rows()? else {
             return Ok(None);
         };
         new.file = DataFile {

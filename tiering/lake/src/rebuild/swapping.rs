@@ -119,7 +119,7 @@ impl Scope {
                     change
                 }
                 // The rows of other days would not be made again.
-                Err(reason @ (LakeError::Damaged { .. } | LakeError::Outside(_)))
+                Err(reason @ (LakeError::Damaged { .. } | LakeError::OutsideArchive(_)))
                     if self.has_all_days(file.file()) =>
                 {
                     all.losses.push(format!(
@@ -214,7 +214,7 @@ impl FileSurvey {
         }
         match self.replaced.is_empty() {
             true => Ok(FileChange::None),
-            false => input.rest().map(FileChange::Replace),
+            false => input.remaining_rows().map(FileChange::Replace),
         }
     }
 }

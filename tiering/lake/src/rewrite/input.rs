@@ -100,7 +100,7 @@ impl Input {
     }
 
     /// Like [`without_dropped`](Self::without_dropped), but `None` if no row is left.
-    pub(crate) fn rest(&self) -> Result<Option<Bytes>, LakeError> {
+    pub(crate) fn remaining_rows(&self) -> Result<Option<Bytes>, LakeError> {
         let has_rows = (0..self.rows()).any(|position| !self.dropped.contains(position));
         has_rows.then(|| self.without_dropped()).transpose()
     }

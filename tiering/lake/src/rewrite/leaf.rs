@@ -10,7 +10,7 @@ use parquet::file::reader::FileReader;
 
 use super::tree::{Leaf, Leaves, Step};
 use super::values::{ColumnOutput, Values};
-use super::{Piece, problem};
+use super::{RowGroup, parquet_error};
 
 /// Rows that are decoded at once.
 const STEP_ROWS: usize = 1024;
@@ -65,9 +65,16 @@ impl<'a> Source<'a> {
     }
 
     /// Writes the column for the rows of a piece that are not dropped.
-    pub(super) fn transfer(&self, piece: Piece<'_>, column: &mut ColumnOutput<'_>) -> Result<()> {
+    pub(super) fn transfer(
+        &self,
+        row_group: RowGroup<'_>,
+        column: &mut ColumnOutput<'_>,
+    ) -> Result<()> {
         let Some((index, leaf)) = self.found else {
-            let nulls = vec![self.definition_after(0)?; (piece.rows() - piece.dropped()) as usize];
+            let nulls = vec![
+                self.definition_after(0)?;
+                (row_group.rows() - row_group.dropped_rows()) as usize
+            ];
             return Values::of(self.target.physical).write(column, &nulls, &nulls);
         };
         let is_same = self.shared == self.target.path.len();
@@ -81,18 +88,18 @@ impl<'a> Source<'a> {
                 .ok()
         };
         let translated: Vec<_> = (0..=with_value).map(definition).collect();
-        let mut reader = piece
+        let mut reader = row_group
             .input
             .reader
-            .get_row_group(piece.group)?
+            .get_row_group(row_group.group)?
             .get_column_reader(index)?;
-        let mut row = piece.first;
-        while row < piece.first + piece.rows() {
+        let mut row = row_group.first;
+        while row < row_group.first + row_group.rows() {
             let (mut values, mut definitions, mut repetitions) =
                 (Values::of(leaf.physical), vec![], vec![]);
             let rows = values.read(&mut reader, STEP_ROWS, &mut definitions, &mut repetitions)?;
             if rows == 0 {
-                return Err(problem("a column has too few rows"));
+                return Err(parquet_error("a column has too few rows"));
             }
             // Levels that can only be 0 are not stored.
             let count = definitions.len().max(rows);
@@ -102,7 +109,7 @@ impl<'a> Source<'a> {
                 let [level, repetition] =
                     [&definitions, &repetitions].map(|levels| levels.get(at).copied().unwrap_or(0));
                 if repetition == 0 {
-                    is_kept = !piece.input.dropped.contains(row);
+                    is_kept = !row_group.input.dropped.contains(row);
                     row += 1;
                 }
                 if level == with_value {
@@ -111,7 +118,7 @@ impl<'a> Source<'a> {
                 if is_kept && repetition <= depth {
                     let level = translated.get(level as usize).copied().flatten();
                     new_definitions
-                        .push(level.ok_or_else(|| problem("a required column is null"))?);
+                        .push(level.ok_or_else(|| parquet_error("a required column is null"))?);
                     new_repetitions.push(repetition);
                 }
             }
@@ -131,7 +138,7 @@ impl<'a> Source<'a> {
         let (present, absent) = self.target.path.split_at(present);
         match absent.first().is_none_or(Step::can_be_absent) {
             true => Ok(definition_max(present)),
-            false => Err(problem("a required column is missing")),
+            false => Err(parquet_error("a required column is missing")),
         }
     }
 }

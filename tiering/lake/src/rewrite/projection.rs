@@ -12,7 +12,7 @@ use parquet::file::reader::FileReader;
 use super::leaf::Source;
 use super::tree::Leaf;
 use super::values::{ColumnOutput, Values};
-use super::{Input, Piece};
+use super::{Input, RowGroup};
 use crate::format::metrics::type_of;
 use crate::format::schema::{self, DAY_ID, Field, Kind};
 use crate::format::value::ValueType;
@@ -93,24 +93,28 @@ fn constant_of<'a>(target: &Leaf, input: &'a Input) -> Option<&'a Vec<u8>> {
 }
 
 /// Writes a column of the new file for the rows of a piece that are not dropped.
-pub(super) fn write(target: &Leaf, piece: Piece<'_>, column: &mut ColumnOutput<'_>) -> Result<()> {
-    let input = piece.input;
+pub(super) fn write(
+    target: &Leaf,
+    row_group: RowGroup<'_>,
+    column: &mut ColumnOutput<'_>,
+) -> Result<()> {
+    let input = row_group.input;
     if let Some(days) = input
         .new_days
         .as_ref()
         .filter(|_| target.id() == Some(DAY_ID))
     {
-        let kept = (piece.first..piece.first + piece.rows())
+        let kept = (row_group.first..row_group.first + row_group.rows())
             .filter(|position| !input.dropped.contains(*position));
         let days = kept.map(|position| days[position as usize]);
         let levels: Vec<_> = days.clone().map(|day| day.is_some().into()).collect();
         return Values::Int(days.flatten().collect()).write(column, &levels, &[]);
     }
     if let Some(constant) = constant_of(target, input) {
-        let rows = (piece.rows() - piece.dropped()) as usize;
+        let rows = (row_group.rows() - row_group.dropped_rows()) as usize;
         let values = Values::repeated(target.physical, constant, rows)?
             .widened(target.physical, target.length)?;
         return values.write(column, &vec![1; rows], &[]);
     }
-    Source::of(target, &input.leaves).transfer(piece, column)
+    Source::of(target, &input.leaves).transfer(row_group, column)
 }

@@ -8,7 +8,7 @@ use parquet::errors::Result;
 use parquet::file::reader::FileReader;
 
 use super::values::Values;
-use super::{Input, problem};
+use super::{Input, parquet_error};
 use crate::error::LakeError;
 use crate::format::data_file::day_of_micros;
 use crate::format::metrics::type_of;
@@ -125,7 +125,7 @@ impl Input {
                 {
                     let (path, position) = path
                         .zip(position)
-                        .ok_or_else(|| problem("this is not a file of position deletes"))?;
+                        .ok_or_else(|| parquet_error("this is not a file of position deletes"))?;
                     each(path.data(), position.cast_unsigned());
                 }
                 Ok(())
@@ -202,12 +202,12 @@ impl Cursor {
         let mut values = Values::of(column.physical);
         let mut levels = Vec::new();
         if values.read(&mut column.reader, rows, &mut levels, &mut Vec::new())? != rows {
-            return Err(problem("a column has too few rows"));
+            return Err(parquet_error("a column has too few rows"));
         }
         // A required column stores no levels.
         levels.resize(rows, 0);
         let mut values = convert(values)
-            .ok_or_else(|| problem("a column has another type than in the table"))?
+            .ok_or_else(|| parquet_error("a column has another type than in the table"))?
             .into_iter();
         let cell = |level| {
             if level == column.level_of_value {

@@ -7,7 +7,7 @@ use parquet::data_type::{ByteArray, FixedLenByteArray, Int96};
 use parquet::errors::Result;
 use parquet::file::writer::SerializedColumnWriter;
 
-use super::problem;
+use super::parquet_error;
 use crate::format::value;
 
 /// Values that are not null.
@@ -47,7 +47,7 @@ macro_rules! with_same_type {
     ($values:expr, $column:expr, $of:ident { $($kind:ident $variant:ident),* }, |$list:ident, $typed:ident| $body:expr) => {
         match ($values, $column) {
             $((Values::$kind($list), $of::$variant($typed)) => $body,)*
-            _ => Err(problem("a column has another type than in the table")),
+            _ => Err(parquet_error("a column has another type than in the table")),
         }
     };
 }
@@ -68,7 +68,7 @@ impl Values {
 
     /// A value of a partition, for so many rows.
     pub(super) fn repeated(physical: PhysicalType, value: &[u8], rows: usize) -> Result<Self> {
-        let wrong_type = || problem("a partition has another type than its column");
+        let wrong_type = || parquet_error("a partition has another type than its column");
         let number = || value::number(value).ok_or_else(wrong_type);
         let float = || value::float(value).ok_or_else(wrong_type);
         Ok(match physical {
@@ -184,7 +184,7 @@ impl Values {
         };
         match &widened {
             Self::Fixed(values) if values.iter().any(|value| value.len() != length) => {
-                Err(problem("a value is longer than its column"))
+                Err(parquet_error("a value is longer than its column"))
             }
             _ => Ok(widened),
         }

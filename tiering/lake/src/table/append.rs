@@ -41,14 +41,14 @@ pub(super) type PendingAppend = (Append, oneshot::Sender<Result<bool, LakeError>
 
 impl Table {
     /// Asks the committer to wait for an append of this partition, for so long at most.
-    pub async fn announce(&self, partition: PartitionIndex, patience: Duration) {
+    pub async fn announce(&self, partition: PartitionIndex, wait_max: Duration) {
         let query = Query::Expect {
             side: self.files.folder.side,
             partition: partition.0,
-            patience,
+            wait_max,
         };
         if self.committer.ask(&query).await.is_none() {
-            self.round.expect(partition, patience);
+            self.round.expect(partition, wait_max);
         }
     }
 
@@ -65,22 +65,23 @@ impl Table {
         match self.committer.ask(&query).await {
             Some(outcome) => outcome,
             // If the committer has got the query all the same, only one of the two commits has an effect.
-            None => self.append_here(append).await,
+            None => self.append_locally(append).await,
         }
     }
 
-    pub(crate) async fn append_here(&self, append: Append) -> Result<bool, LakeError> {
+    pub(crate) async fn append_locally(&self, append: Append) -> Result<bool, LakeError> {
         let partition = append.partition;
         let (sender, result) = oneshot::channel();
-        self.waiting.lock().push((append, sender));
+        self.pending_appends.lock().push((append, sender));
         self.round.arrive(partition).await;
-        let turn = self.commits.lock_here().await;
-        let (appends, senders): (Vec<_>, Vec<_>) = std::mem::take(&mut *self.waiting.lock())
-            .into_iter()
-            .unzip();
+        let turn = self.commits.lock_locally().await;
+        let (appends, senders): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut *self.pending_appends.lock())
+                .into_iter()
+                .unzip();
         if !appends.is_empty() {
             let mut outcomes = Vec::new();
-            let committed = self.commit_in_turn(|base| {
+            let committed = self.commit_locked(|base| {
                 let change;
                 (change, outcomes) = decide(base.progress.clone(), &appends);
                 change
@@ -98,12 +99,12 @@ impl Table {
 
 /// The change for a table with this progress, and the outcome of each append if it is committed.
 fn decide(
-    mut all: BTreeMap<PartitionIndex, Progress>,
+    mut positions: BTreeMap<PartitionIndex, Progress>,
     appends: &[Append],
 ) -> (Option<Change>, Vec<bool>) {
     let (mut change, mut outcomes) = (None, Vec::new());
     for append in appends {
-        let current = all.get(&append.partition).copied();
+        let current = positions.get(&append.partition).copied();
         let (is_due, is_done) = match append.condition {
             Condition::At(expected) => (current == expected, current == Some(append.to)),
             Condition::EarlierPlan => {
@@ -112,7 +113,7 @@ fn decide(
             }
         };
         if is_due && !is_done {
-            all.insert(append.partition, append.to);
+            positions.insert(append.partition, append.to);
             change
                 .get_or_insert_with(Change::default)
                 .added
@@ -120,6 +121,7 @@ fn decide(
         }
         outcomes.push(is_due || is_done);
     }
-    let change = change.map(|change| change.setting(progress::PROPERTY, progress::format(&all)));
+    let change =
+        change.map(|change| change.with_property(progress::PROPERTY, progress::format(&positions)));
     (change, outcomes)
 }

@@ -44,7 +44,7 @@ impl Deletes {
         let others = self
             .others
             .iter()
-            .filter(|deletes| !are_apart(deletes.file(), data.file()));
+            .filter(|deletes| !are_in_different_partitions(deletes.file(), data.file()));
         self.only_of(data)
             .iter()
             .chain(others)
@@ -73,12 +73,12 @@ impl Deletes {
 }
 
 /// Whether two files have different values in the same partition field.
-fn are_apart(one: &DataFile, other: &DataFile) -> bool {
-    let mut pairs = one.partition_values.iter().zip(&other.partition_values);
-    pairs.any(|(one, other)| {
-        one.source_id == other.source_id
-            && one.transform == other.transform
-            && one.value != other.value
+fn are_in_different_partitions(left: &DataFile, right: &DataFile) -> bool {
+    let mut pairs = left.partition_values.iter().zip(&right.partition_values);
+    pairs.any(|(left, right)| {
+        left.source_id == right.source_id
+            && left.transform == right.transform
+            && left.value != right.value
     })
 }
 
@@ -101,9 +101,9 @@ impl Table {
     }
 
     /// Removes all earlier snapshots, and all entries that no query needs.
-    pub(crate) async fn end_history(&self) -> Result<(), LakeError> {
+    pub(crate) async fn expire_history(&self) -> Result<(), LakeError> {
         let change = Change {
-            ends_history: true,
+            expires_history: true,
             ..Change::default()
         };
         // The commit that removes a file still has an entry for it.

@@ -1,5 +1,5 @@
-//! Remembers the files of other engines that a table has had. An erasure may delete only those: any other may belong to a
-//! running job, and if that commits a file which is gone, nobody can read the table any more.
+//! Remembers the files of other engines that a table has had. An erasure may delete only those: any other may
+//! belong to a running job, and if that commits a file which is gone, nobody can read the table any more.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ impl Table {
     pub(crate) async fn foreign_files(&self) -> Result<BTreeSet<KeyHash>, StoreError> {
         let note = self
             .files
-            .get_if_any(&self.files.folder.foreign_files_key())
+            .get_if_exists(&self.files.folder.foreign_files_key())
             .await?
             .unwrap_or_default();
         let (hashes, _) = note.as_chunks();

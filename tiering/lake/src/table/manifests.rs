@@ -65,7 +65,7 @@ impl<'a> ManifestWriter<'a> {
 
     /// Takes over the files of the previous snapshot, and writes the manifests again that `is_changed` selects.
     /// Returns `false` unless all of `removed` are in those.
-    pub(super) async fn keep(
+    pub(super) async fn carry_over(
         &mut self,
         base: &Version,
         mut removed: BTreeSet<EntryId>,
@@ -75,17 +75,19 @@ impl<'a> ManifestWriter<'a> {
             .manifests
             .iter()
             .filter(|manifest| manifest.live_files() > 0);
-        let joined = self.to_join(previous.clone());
+        let joined = self.manifests_to_join(previous.clone());
         let (changed, unchanged): (Vec<_>, Vec<_>) = previous
             .cloned()
             .partition(|manifest| joined.contains(&*manifest.path) || is_changed(manifest));
         self.manifests.extend(unchanged);
-        for some in changed.chunks(SMALL_MANIFESTS_MAX) {
-            let read = self.files.for_all(some.to_vec(), |files, manifest| {
-                let metadata = base.metadata.clone();
-                async move { files.entries(&manifest, &metadata).await }
-            });
-            for (manifest, entries) in some.iter().zip(read.await?) {
+        for chunk in changed.chunks(SMALL_MANIFESTS_MAX) {
+            let read = self
+                .files
+                .map_concurrently(chunk.to_vec(), |files, manifest| {
+                    let metadata = base.metadata.clone();
+                    async move { files.entries(&manifest, &metadata).await }
+                });
+            for (manifest, entries) in chunk.iter().zip(read.await?) {
                 for mut entry in entries {
                     entry.status = Status::Existing;
                     if removed.remove(&EntryId::of(&entry.file)) {
@@ -102,7 +104,10 @@ impl<'a> ManifestWriter<'a> {
     }
 
     /// The URIs of the small manifests of which there are too many.
-    fn to_join<'m>(&self, manifests: impl Iterator<Item = &'m ManifestFile>) -> BTreeSet<&'m str> {
+    fn manifests_to_join<'m>(
+        &self,
+        manifests: impl Iterator<Item = &'m ManifestFile>,
+    ) -> BTreeSet<&'m str> {
         let mut small: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for manifest in
             manifests.filter(|manifest| manifest.live_files() < MANIFEST_FILES as i64 / 2)
@@ -131,7 +136,7 @@ impl<'a> ManifestWriter<'a> {
         file.path = self.files.folder.uri(&new.key);
         limits.apply(&mut file.metrics);
         let kind = ManifestKind {
-            spec_id: self.specs.admit(&mut file.partition_values),
+            spec_id: self.specs.find_or_add(&mut file.partition_values),
             has_deletes: false,
         };
         let entry = Entry {

@@ -1,6 +1,6 @@
 //! Merges small files. The keeper decides which.
 
-use super::reading::{blocking, rewriter_for};
+use super::reading::{rewriter_for, run_blocking};
 use super::{Deletes, Replacement, Table};
 use crate::error::LakeError;
 use crate::version::{LiveFile, Version};
@@ -14,7 +14,7 @@ pub(crate) struct MergeOutcome {
     /// The files that were replaced; none if one of them has changed meanwhile.
     pub(crate) merged: Vec<LiveFile>,
     /// The files that were left as they are, because their columns cannot be converted exactly.
-    pub(crate) unfit: Vec<LiveFile>,
+    pub(crate) inconvertible: Vec<LiveFile>,
 }
 
 impl Table {
@@ -43,15 +43,16 @@ impl Table {
                         accepted.push(input);
                         sources.push(file.clone());
                     } else {
-                        outcome.unfit.push(file.clone());
+                        outcome.inconvertible.push(file.clone());
                     }
                 }
-                rewriter =
-                    blocking(&first, move || rewriter.add(&accepted).map(|()| rewriter)).await?;
+                rewriter = run_blocking(&first, move || rewriter.add(&accepted).map(|()| rewriter))
+                    .await?;
             }
             if sources.len() > 1 {
                 let damaged = LakeError::damaged(&first);
-                let content = blocking(&first, move || rewriter.finish().map_err(damaged)).await?;
+                let content =
+                    run_blocking(&first, move || rewriter.finish().map_err(damaged)).await?;
                 replacement.replace(sources, content).await?;
             }
         }

@@ -71,7 +71,7 @@ impl Table {
             .open(version, deletes, std::slice::from_ref(file))
             .await?
             .remove(0);
-        blocking(&input.key.clone(), move || work(input)).await
+        run_blocking(&input.key.clone(), move || work(input)).await
     }
 
     pub(super) async fn open(
@@ -87,7 +87,7 @@ impl Table {
             .collect::<Result<_, _>>()?;
         let mut inputs = self
             .files
-            .for_all(keys, |files, key| open(files, key, mapping.clone()))
+            .map_concurrently(keys, |files, key| open(files, key, mapping.clone()))
             .await?;
 
         let mut deleted: DeletedRows = files
@@ -134,7 +134,7 @@ impl Table {
             return Ok(deleted);
         }
         let input = open(self.files.clone(), key.clone(), NameMapping::default()).await?;
-        let read = blocking(&key, move || {
+        let read = run_blocking(&key, move || {
             input.deletes(|uri, position| {
                 if let Some(positions) = deleted.get_mut(uri) {
                     positions.insert(position);
@@ -157,11 +157,11 @@ pub(crate) fn rewriter_for(columns: &[Field]) -> Result<Rewriter, LakeError> {
 
 async fn open(files: Files, key: ObjectKey, mapping: NameMapping) -> Result<Input, LakeError> {
     let content = files.get_listed(&key).await?;
-    blocking(&key.clone(), move || Input::open(key, content, &mapping)).await
+    run_blocking(&key.clone(), move || Input::open(key, content, &mapping)).await
 }
 
 /// Runs work on Parquet files. Its reader panics on some damaged ones.
-pub(crate) async fn blocking<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     key: &ObjectKey,
     work: impl FnOnce() -> Result<T, LakeError> + Send + 'static,
 ) -> Result<T, LakeError> {

@@ -27,54 +27,58 @@ impl Table {
     /// A new, empty table in the place of a dropped one would lose all rows, so the archive notes which
     /// catalogue has the table.
     pub(super) async fn find_or_create(&self) -> Result<Listing, LakeError> {
-        let home = self.home().await?;
-        if let Some(other) = home.clone().filter(|home| *home != self.catalog.setting()) {
-            return Err(LakeError::Elsewhere(other));
+        let noted_catalog = self.noted_catalog().await?;
+        if let Some(other) = noted_catalog
+            .clone()
+            .filter(|noted_catalog| *noted_catalog != self.catalog.setting())
+        {
+            return Err(LakeError::InOtherCatalog(other));
         }
         let listing = match self.resolve().await? {
             Ok(listing) => listing,
-            Err(_) if home.is_some() => return Err(LakeError::Dropped),
+            Err(_) if noted_catalog.is_some() => return Err(LakeError::Dropped),
             Err(name) => {
                 let metadata = self.empty_metadata();
                 let location = self.files.put_metadata(0, &metadata).await?;
                 self.register(&name, &location, &metadata).await?
             }
         };
-        if home.is_none() {
+        if noted_catalog.is_none() {
             self.files
-                .put(&self.files.folder.home_key(), self.home_note())
+                .put(&self.files.folder.catalog_note_key(), self.catalog_note())
                 .await?;
             // Another broker may have had another setting.
             let other = self
-                .home()
+                .noted_catalog()
                 .await?
-                .filter(|home| *home != self.catalog.setting());
-            other.map_or(Ok(()), |other| Err(LakeError::Elsewhere(other)))?;
+                .filter(|noted_catalog| *noted_catalog != self.catalog.setting());
+            other.map_or(Ok(()), |other| Err(LakeError::InOtherCatalog(other)))?;
         }
         Ok(listing)
     }
 
     /// Adds the table to the catalogue: after it was dropped there, or to move it from the `previous` one, which
-    /// [`home`](Self::home) names.
+    /// [`noted_catalog`](Self::noted_catalog) names.
     ///
     /// # Errors
-    /// A catalogue or the store fails, files are missing, or the catalogue still has the table from before an earlier move.
+    /// A catalogue or the store fails, files are missing, or the catalogue still has the table from before an
+    /// earlier move.
     pub async fn register_again(
         &self,
         previous: Option<&Catalog>,
     ) -> Result<Registration, LakeError> {
         let files = &self.files;
         let mut ignored = Vec::new();
-        let home = self.home().await?;
-        let is_moving = home
+        let noted_catalog = self.noted_catalog().await?;
+        let is_moving = noted_catalog
             .as_ref()
-            .is_some_and(|home| *home != self.catalog.setting());
+            .is_some_and(|noted_catalog| *noted_catalog != self.catalog.setting());
         let listed = self.resolve().await?;
         let newest = self.newest_metadata().await?;
         if newest.is_empty() && listed.is_err() {
             // The table was dropped with its files, so it begins again.
-            files.store.delete(&files.folder.home_key()).await?;
-        } else if is_moving || home.is_some() && listed.is_err() {
+            files.store.delete(&files.folder.catalog_note_key()).await?;
+        } else if is_moving || noted_catalog.is_some() && listed.is_err() {
             let location = match self.location_in(previous).await? {
                 Some(location) => location,
                 None => {
@@ -88,12 +92,12 @@ impl Table {
                 }
             };
             self.register_version(listed, &location).await?;
-            if is_moving && home.as_deref() == Some("") {
+            if is_moving && noted_catalog.as_deref() == Some("") {
                 files.store.delete(&files.folder.hint_key()).await?;
             }
             if is_moving {
                 files
-                    .overwrite(&files.folder.home_key(), self.home_note())
+                    .overwrite(&files.folder.catalog_note_key(), self.catalog_note())
                     .await?;
             }
         }
@@ -166,7 +170,7 @@ impl Table {
     async fn last_committed(&self, newest: &[String]) -> Result<String, LakeError> {
         let files = &self.files;
         let noted = files
-            .get_if_any(&files.folder.committed_key())
+            .get_if_exists(&files.folder.committed_key())
             .await?
             .unwrap_or_default();
         let noted = files
@@ -309,12 +313,15 @@ impl Table {
     ///
     /// # Errors
     /// The store fails.
-    pub async fn home(&self) -> Result<Option<String>, LakeError> {
-        let note = self.files.get_if_any(&self.files.folder.home_key()).await?;
+    pub async fn noted_catalog(&self) -> Result<Option<String>, LakeError> {
+        let note = self
+            .files
+            .get_if_exists(&self.files.folder.catalog_note_key())
+            .await?;
         Ok(note.map(|note| String::from_utf8_lossy(&note).trim_end().to_owned()))
     }
 
-    fn home_note(&self) -> Bytes {
+    fn catalog_note(&self) -> Bytes {
         format!("{}\n", self.catalog.setting()).into()
     }
 }

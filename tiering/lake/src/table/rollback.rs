@@ -31,8 +31,8 @@ const NEWEST_ROW_PROPERTY: &str = "klamm.newest-row";
 
 /// How the current snapshot relates to Klamm's last one.
 #[derive(PartialEq, Eq)]
-enum Descent {
-    Certain,
+enum Ancestry {
+    Intact,
     /// An engine has expired the snapshots between them.
     Unknown,
     RolledBack {
@@ -41,7 +41,10 @@ enum Descent {
 }
 
 /// The properties that note a new snapshot.
-pub(super) fn notes(snapshot: SnapshotNumbers, change: &Change) -> BTreeMap<String, String> {
+pub(super) fn detection_properties(
+    snapshot: SnapshotNumbers,
+    change: &Change,
+) -> BTreeMap<String, String> {
     let last_row = |new: &NewFile| {
         Some(format!(
             "{} {}",
@@ -53,19 +56,19 @@ pub(super) fn notes(snapshot: SnapshotNumbers, change: &Change) -> BTreeMap<Stri
         None => change.added.iter().rev().find_map(last_row),
         Some(removal) => (!removal.keeps_rows).then(String::new),
     };
-    let mut notes = BTreeMap::from([(
+    let mut properties = BTreeMap::from([(
         LAST_PROPERTY.to_owned(),
         format!("{} {}", snapshot.id, snapshot.sequence),
     )]);
-    notes.extend(newest_row.map(|row| (NEWEST_ROW_PROPERTY.to_owned(), row)));
-    notes
+    properties.extend(newest_row.map(|row| (NEWEST_ROW_PROPERTY.to_owned(), row)));
+    properties
 }
 
 impl Table {
     /// The current version, after a rollback has been made up for.
-    pub(crate) async fn repaired(&self) -> Result<Arc<Version>, LakeError> {
+    pub(crate) async fn current_after_repair(&self) -> Result<Arc<Version>, LakeError> {
         let version = self.current().await?;
-        if descent(&version.metadata) == Descent::Certain {
+        if ancestry(&version.metadata) == Ancestry::Intact {
             return Ok(version);
         }
         self.commit(|_| None).await?;
@@ -73,12 +76,15 @@ impl Table {
     }
 
     /// The change that has to precede all others; `None` if the table was certainly not rolled back.
-    pub(super) async fn repair_of(&self, base: &Version) -> Result<Option<Change>, LakeError> {
+    pub(super) async fn rollback_repair(
+        &self,
+        base: &Version,
+    ) -> Result<Option<Change>, LakeError> {
         let metadata = &base.metadata;
-        let last_id = match descent(metadata) {
-            Descent::Certain => return Ok(None),
-            Descent::Unknown => return self.check_newest_row(base).await.map(Some),
-            Descent::RolledBack { last_id } => last_id,
+        let last_id = match ancestry(metadata) {
+            Ancestry::Intact => return Ok(None),
+            Ancestry::Unknown => return self.check_newest_row(base).await.map(Some),
+            Ancestry::RolledBack { last_id } => last_id,
         };
         let mut abandoned = ancestors(metadata, metadata.snapshot_by_id(last_id));
         let mut current = ancestors(metadata, metadata.snapshot());
@@ -102,7 +108,7 @@ impl Table {
                 added,
                 ..Change::default()
             };
-            return Ok(Some(marking_incomplete(change, base, reason)));
+            return Ok(Some(mark_incomplete(change, base, reason)));
         };
         abandoned.truncate(first + 1);
         let common = current
@@ -112,12 +118,12 @@ impl Table {
 
         // If a rollback is undone, both lines of snapshots have added the same files.
         let present: BTreeSet<_> = self
-            .appended(metadata, &current)
+            .appended_files(metadata, &current)
             .await?
             .into_iter()
             .map(|new| new.key)
             .collect();
-        let mut added = self.appended(metadata, &abandoned).await?;
+        let mut added = self.appended_files(metadata, &abandoned).await?;
         added.retain(|new| !present.contains(&new.key));
         tracing::warn!(
             table = base.name(),
@@ -140,36 +146,37 @@ impl Table {
             .any(|snapshot| is_own(snapshot, "overwrite"));
         if has_undone_overwrite {
             let reason = "a rollback has undone a redrive, rebuild, recovery or erasure";
-            return Ok(Some(marking_incomplete(change, base, reason)));
+            return Ok(Some(mark_incomplete(change, base, reason)));
         }
         Ok(Some(change))
     }
 
-    /// Any rollback that loses rows loses the newest one. Even an empty change is committed, so that this is checked once.
+    /// Any rollback that loses rows loses the newest one. Even an empty change is committed, so that this is
+    /// checked once.
     async fn check_newest_row(&self, base: &Version) -> Result<Change, LakeError> {
-        let Some([partition, offset]) = numbers(&base.metadata, NEWEST_ROW_PROPERTY) else {
+        let Some([partition, offset]) = number_pair(&base.metadata, NEWEST_ROW_PROPERTY) else {
             return Ok(Change::default());
         };
-        let may_have_it = |live: &LiveFile| {
+        let may_have_newest_row = |live: &LiveFile| {
             !live.lacks_records
                 && live
                     .file()
                     .may_have(PartitionIndex(partition as i32), Offset::new(offset.max(0)))
         };
-        if self.select(base, may_have_it).await?.is_empty() {
+        if self.select(base, may_have_newest_row).await?.is_empty() {
             let reason = "an engine has deleted its newest rows or rolled it back";
-            return Ok(marking_incomplete(Change::default(), base, reason));
+            return Ok(mark_incomplete(Change::default(), base, reason));
         }
         Ok(Change::default())
     }
 
     /// The files that Klamm has appended in these snapshots.
-    async fn appended(
+    async fn appended_files(
         &self,
         metadata: &Metadata,
         snapshots: &[&Snapshot],
     ) -> Result<Vec<NewFile>, LakeError> {
-        let mut appended = Vec::new();
+        let mut appended_files = Vec::new();
         for snapshot in snapshots
             .iter()
             .filter(|snapshot| is_own(snapshot, "append"))
@@ -180,14 +187,15 @@ impl Table {
                 let mut entries = self.files.entries(&manifest, metadata).await?;
                 entries.retain(|entry| entry.status == Status::Added);
                 for entry in entries {
-                    appended.push(self.to_list_again(entry.file)?);
+                    appended_files.push(self.to_list_again(entry.file)?);
                 }
             }
         }
-        Ok(appended)
+        Ok(appended_files)
     }
 
-    /// The files of an abandoned snapshot that have only later records than `base`. A merged file may have earlier ones, too.
+    /// The files of an abandoned snapshot that have only later records than `base`. A merged file may have earlier
+    /// ones, too.
     async fn later_files(
         &self,
         base: &Version,
@@ -256,10 +264,10 @@ impl Version {
 }
 
 /// The sequence number makes each mark unique, so that a running rebuild can tell a second rollback from the first.
-fn marking_incomplete(change: Change, base: &Version, reason: &str) -> Change {
+fn mark_incomplete(change: Change, base: &Version, reason: &str) -> Change {
     let sequence = base.metadata.sequence();
     let mark = format!("{reason} (at sequence number {sequence})");
-    change.setting(INCOMPLETE_PROPERTY, mark)
+    change.with_property(INCOMPLETE_PROPERTY, mark)
 }
 
 fn is_own(snapshot: &Snapshot, operation: &str) -> bool {
@@ -267,30 +275,30 @@ fn is_own(snapshot: &Snapshot, operation: &str) -> bool {
 }
 
 /// Reads a property with two numbers.
-fn numbers(metadata: &Metadata, property: &str) -> Option<[i64; 2]> {
+fn number_pair(metadata: &Metadata, property: &str) -> Option<[i64; 2]> {
     let (first, second) = metadata.property(property)?.split_once(' ')?;
     Some([first.parse().ok()?, second.parse().ok()?])
 }
 
-fn descent(metadata: &Metadata) -> Descent {
-    let Some([last_id, sequence]) = numbers(metadata, LAST_PROPERTY) else {
-        return Descent::Certain;
+fn ancestry(metadata: &Metadata) -> Ancestry {
+    let Some([last_id, sequence]) = number_pair(metadata, LAST_PROPERTY) else {
+        return Ancestry::Intact;
     };
     let line = ancestors_while(metadata, metadata.snapshot(), |snapshot| {
         snapshot.sequence > sequence
     });
     match line.last() {
         Some(oldest) if oldest.id == last_id || oldest.parent_id == Some(last_id) => {
-            Descent::Certain
+            Ancestry::Intact
         }
         // pyiceberg removes the id of a parent that has expired.
         Some(oldest)
             if oldest.sequence > sequence
                 && (oldest.parent_id.is_some() || metadata.snapshot_by_id(last_id).is_none()) =>
         {
-            Descent::Unknown
+            Ancestry::Unknown
         }
-        _ => Descent::RolledBack { last_id },
+        _ => Ancestry::RolledBack { last_id },
     }
 }
 

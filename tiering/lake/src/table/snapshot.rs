@@ -29,7 +29,7 @@ pub(crate) struct Change {
     pub(crate) properties: BTreeMap<String, String>,
     /// Whether all earlier snapshots are removed, except those of tags and other branches. The manifests then
     /// lose the entries of removed files, too, and delete files that apply to nothing. Not with a removal.
-    pub(crate) ends_history: bool,
+    pub(crate) expires_history: bool,
     /// Snapshots that are removed whatever their age is, unless a tag or another branch has them.
     pub(crate) expired: BTreeSet<i64>,
 }
@@ -48,7 +48,7 @@ pub(crate) struct Removal {
 
 impl Change {
     #[must_use]
-    pub(crate) fn setting(mut self, property: &str, value: impl ToString) -> Self {
+    pub(crate) fn with_property(mut self, property: &str, value: impl ToString) -> Self {
         self.properties
             .insert(property.to_owned(), value.to_string());
         self
@@ -87,13 +87,13 @@ pub(super) async fn write(
             .is_some_and(|removal| manifest.sequence > removal.found_in);
         is_later
             || sources.contains(&*manifest.path)
-            || change.ends_history && manifest.has_removed_files()
+            || change.expires_history && manifest.has_removed_files()
     };
     let removed_ids = removed
         .iter()
         .map(|file| EntryId::of(file.file()))
         .collect();
-    if !writer.keep(base, removed_ids, is_changed).await? {
+    if !writer.carry_over(base, removed_ids, is_changed).await? {
         return Ok(None);
     }
     let limits = MetricsLimits::new(metadata, &next.columns);
@@ -124,14 +124,14 @@ pub(super) async fn write(
 
     let default_spec_id = own_spec(&change.added, &mut specs)
         .filter(|id| metadata.property(SPEC_PROPERTY).unwrap_or("0") != id.to_string());
-    let mut properties = rollback::notes(numbers, &change);
+    let mut properties = rollback::detection_properties(numbers, &change);
     properties.extend(change.properties);
     properties.extend(default_spec_id.map(|id| (SPEC_PROPERTY.to_owned(), id.to_string())));
     properties.extend(next.properties);
     if base.is_shared() {
         properties.insert(SHARED_PROPERTY.to_owned(), true.to_string());
     }
-    let expired = match change.ends_history {
+    let expired = match change.expires_history {
         true => metadata.all_removable(),
         false => &metadata.expired(now) | &metadata.removable(change.expired),
     };
@@ -153,7 +153,7 @@ async fn removed_files(
     base: &Version,
     change: &Change,
 ) -> Result<Option<Vec<LiveFile>>, LakeError> {
-    if change.ends_history {
+    if change.expires_history {
         return table.dangling_deletes(base).await.map(Some);
     }
     let Some(removal) = &change.removal else {
@@ -174,7 +174,7 @@ fn own_spec(added: &[NewFile], specs: &mut NextSpecs) -> Option<i64> {
     let longest = of_records
         .max_by_key(|values| values.len())
         .filter(|values| !values.is_empty())?;
-    Some(specs.admit(&mut longest.clone()))
+    Some(specs.find_or_add(&mut longest.clone()))
 }
 
 /// Reserves ids for the rows of new manifests, and returns their number.

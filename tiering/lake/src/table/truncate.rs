@@ -20,7 +20,7 @@ struct SplitFile {
 }
 
 impl Table {
-    /// Removes a partition's rows at or after `end`, while the partition is at the position `at`. They are
+    /// Removes a partition's rows at or after `end`, while the partition is at the position `position`. They are
     /// kept under `lost/`, because their records may exist nowhere else. Returns `false` if the partition
     /// has moved.
     ///
@@ -29,27 +29,27 @@ impl Table {
     pub(crate) async fn truncate(
         &self,
         partition: PartitionIndex,
-        at: Progress,
+        position: Progress,
         end: Offset,
     ) -> Result<bool, LakeError> {
-        let is_unmoved = |version: &Version| version.progress(partition) == Some(at);
+        let is_unmoved = |version: &Version| version.progress(partition) == Some(position);
         // The bounds of a file with several partitions do not show that it has no such rows.
         let mut checked = BTreeSet::new();
         loop {
             let version = self.current().await?;
-            let is_due = |live: &LiveFile| {
+            let is_candidate = |live: &LiveFile| {
                 !live.lacks_records
                     && live.file().may_have(partition, end)
                     && !checked.contains(&live.file().path)
             };
-            let due = self.select(&version, is_due).await?;
-            if due.is_empty() || !is_unmoved(&version) {
+            let candidates = self.select(&version, is_candidate).await?;
+            if candidates.is_empty() || !is_unmoved(&version) {
                 return Ok(is_unmoved(&version));
             }
             let deletes = self.deletes(&version).await?;
-            for file in due {
+            for file in candidates {
                 let parts = self.with_input(&version, &deletes, &file, move |input| {
-                    split(input, partition, end..at.end)
+                    split(input, partition, end..position.end)
                 });
                 let Some(SplitFile { lost, kept }) = parts.await? else {
                     checked.insert(file.entry.file.path);
@@ -89,12 +89,12 @@ fn split(
         };
     })?;
     input.dropped = without_kept;
-    let Some(lost) = input.rest()? else {
+    let Some(lost) = input.remaining_rows()? else {
         return Ok(None);
     };
     input.dropped = without_lost;
     Ok(Some(SplitFile {
         lost,
-        kept: input.rest()?,
+        kept: input.remaining_rows()?,
     }))
 }

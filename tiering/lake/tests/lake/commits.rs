@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use klamm_lake::{Keeper, LakeError, NewFile, Progress};
+use klamm_lake::{LakeError, NewFile, Progress, TableMaintenance};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_tiering::{ObjectName, ObjectStore};
 
-use crate::world::{HOUR, START, World, check_all, commits, offsets, tend};
+use crate::world::{HOUR, START, World, check_all, commits, offsets, run_maintenance};
 
 const FIRST: PartitionIndex = PartitionIndex(0);
 
@@ -29,7 +29,7 @@ async fn lead(world: &Arc<World>, partition: i32, end: i64) {
         let mut at = Progress {
             plan: number,
             epoch,
-            end: listed.map_or(Offset::ZERO, |it| it.end),
+            end: listed.map_or(Offset::ZERO, |listed| listed.end),
         };
         if lake.reset(index, listed, at).await != Ok(true) {
             continue;
@@ -65,11 +65,12 @@ async fn paused_leaders_lost_responses_and_two_keepers_leave_each_record_once() 
         let (world, is_over) = (World::new(seed), Cell::new(false));
         world.lost_percent.store(30, Ordering::Relaxed);
         let keep = async || {
-            let (lake, mut keeper, mut merged) = (world.broker(), Keeper::default(), 0);
+            let (lake, mut maintenance, mut merged) =
+                (world.broker(), TableMaintenance::default(), 0);
             while !is_over.get() {
-                merged += tend(&mut keeper, &lake, 10_000)
+                merged += run_maintenance(&mut maintenance, &lake, 10_000)
                     .await
-                    .map_or(0, |it| it.merged_files);
+                    .map_or(0, |report| report.merged_files);
                 tokio::time::sleep(Duration::from_millis(200)).await;
                 world.pass(HOUR / 10);
             }
@@ -133,7 +134,7 @@ async fn rows_beyond_an_earlier_end_leave_merged_files_and_are_kept_aside() {
     let at = world.fill(&lake, 0, 6).await;
     world.fill(&lake, 1, 6).await;
     assert!(
-        tend(&mut Keeper::default(), &lake, 25_000)
+        run_maintenance(&mut TableMaintenance::default(), &lake, 25_000)
             .await
             .unwrap()
             .merged_files
@@ -220,7 +221,7 @@ async fn a_redrive_whose_second_commit_fails_is_completed_by_the_keeper() {
         );
         world.lost_percent.store(0, Ordering::Relaxed);
         for _ in 0..2 {
-            tend(&mut Keeper::default(), &world.broker(), 1 << 20)
+            run_maintenance(&mut TableMaintenance::default(), &world.broker(), 1 << 20)
                 .await
                 .unwrap();
         }

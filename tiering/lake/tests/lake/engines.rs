@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_lake::{Keeper, Lake, LakeError};
+use klamm_lake::{Lake, LakeError, TableMaintenance};
 use klamm_tiering::{ObjectKey, ObjectStore};
 use serde_json::Value;
 
-use crate::world::{World, check_all, metadata, tend};
+use crate::world::{World, check_all, metadata, run_maintenance};
 
 /// Writes the next metadata of the table of rows, as an engine does before its commit. Returns its name.
 pub(crate) async fn prepare(world: &World, lake: &Lake, edit: impl FnOnce(&mut Value)) -> String {
@@ -62,7 +62,7 @@ async fn later_rows_return_once_after_a_rollback_and_after_it_is_undone() {
     let early = snapshot_id(&lake).await;
     world.fill(&lake, 0, 10).await;
     assert!(
-        tend(&mut Keeper::default(), &lake, 25_000)
+        run_maintenance(&mut TableMaintenance::default(), &lake, 25_000)
             .await
             .unwrap()
             .merged_files
@@ -75,7 +75,9 @@ async fn later_rows_return_once_after_a_rollback_and_after_it_is_undone() {
     check_all(&lake, 0, 0..65).await;
 
     change(&world, &lake, |json| json["current-snapshot-id"] = late).await;
-    tend(&mut Keeper::default(), &lake, 1 << 20).await.unwrap();
+    run_maintenance(&mut TableMaintenance::default(), &lake, 1 << 20)
+        .await
+        .unwrap();
     check_all(&lake, 0, 0..65).await;
 }
 
@@ -88,7 +90,9 @@ async fn no_abandoned_snapshot_stays_that_has_added_a_file_which_is_listed_again
     world.fill(&lake, 0, 1).await;
     let abandoned = snapshot_id(&lake).await;
     change(&world, &lake, |json| json["current-snapshot-id"] = early).await;
-    let report = tend(&mut Keeper::default(), &lake, 1 << 20).await.unwrap();
+    let report = run_maintenance(&mut TableMaintenance::default(), &lake, 1 << 20)
+        .await
+        .unwrap();
     assert_eq!(report.damage, None);
     check_all(&lake, 0, 0..10).await;
     let snapshots = metadata(&lake.rows).await["snapshots"].take();
@@ -97,7 +101,7 @@ async fn no_abandoned_snapshot_stays_that_has_added_a_file_which_is_listed_again
             .as_array()
             .unwrap()
             .iter()
-            .all(|it| it["snapshot-id"] != abandoned)
+            .all(|snapshot| snapshot["snapshot-id"] != abandoned)
     );
 }
 
@@ -112,7 +116,7 @@ async fn later_rows_return_although_the_snapshots_between_have_expired() {
     let last = snapshot_id(&lake).await;
     let edit = |json: &mut Value| {
         let snapshots = json["snapshots"].as_array_mut().unwrap();
-        snapshots.retain(|it| [&early, &last].contains(&&it["snapshot-id"]));
+        snapshots.retain(|snapshot| [&early, &last].contains(&&snapshot["snapshot-id"]));
         json["current-snapshot-id"] = early;
     };
     change(&world, &lake, edit).await;
@@ -145,7 +149,9 @@ async fn a_rollback_whose_later_snapshots_have_expired_is_reported() {
         };
         change(&world, &lake, edit).await;
         world.fill(&lake, 0, 1).await;
-        let report = tend(&mut Keeper::default(), &lake, 1 << 20).await.unwrap();
+        let report = run_maintenance(&mut TableMaintenance::default(), &lake, 1 << 20)
+            .await
+            .unwrap();
         matches!(report.damage, Some(LakeError::Incomplete(_)))
     };
     assert!(is_reported(true, false).await);

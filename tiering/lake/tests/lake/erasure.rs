@@ -5,13 +5,13 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm_lake::{Keeper, Lake, LakeError, RecordId, RowFilter, RowSearch};
+use klamm_lake::{Lake, LakeError, RecordId, RowFilter, RowSearch, TableMaintenance};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_table::{PlanNote, is_whole};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore};
 
 use crate::engines::{change, snapshot_id};
-use crate::world::{TOPIC_ID, World, check_all, commits, tend};
+use crate::world::{TOPIC_ID, World, check_all, commits, run_maintenance};
 
 /// The keys of the offsets 3 and 19, which is an error.
 struct Keys;
@@ -21,7 +21,7 @@ impl RowFilter for Keys {
         matches!(key, Some(b"k3" | b"k19"))
     }
 
-    fn selects_other(&self, _: Option<RecordId>, _: Option<&[u8]>) -> bool {
+    fn selects_foreign(&self, _: Option<RecordId>, _: Option<&[u8]>) -> bool {
         false
     }
 
@@ -42,7 +42,7 @@ impl RowFilter for Offsets {
         record.partition.0 == 0 && self.0.contains(&record.offset.get())
     }
 
-    fn selects_other(&self, _: Option<RecordId>, _: Option<&[u8]>) -> bool {
+    fn selects_foreign(&self, _: Option<RecordId>, _: Option<&[u8]>) -> bool {
         false
     }
 
@@ -68,14 +68,14 @@ async fn search(
         Arc::new(filter),
     );
     search.search().await.unwrap();
-    assert_eq!(search.remains.first(), None);
+    assert_eq!(search.unresolved.first(), None);
     search
 }
 
 pub(crate) async fn erase(world: &Arc<World>, lake: &Arc<Lake>, filter: impl RowFilter + 'static) {
     let mut search = search(world, Some(lake), filter).await;
     search.erase().await.unwrap();
-    assert_eq!(search.remains.first(), None);
+    assert_eq!(search.unresolved.first(), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -88,11 +88,11 @@ async fn rows_leave_all_snapshots_although_a_merge_copies_them() {
         assert_eq!(found.found.len(), 2);
         let merge = async {
             tokio::time::sleep(std::time::Duration::from_millis(seed * 8)).await;
-            tend(&mut Keeper::default(), &world.broker(), 12_000).await
+            run_maintenance(&mut TableMaintenance::default(), &world.broker(), 12_000).await
         };
         let (erased, merged) = tokio::join!(found.erase(), merge);
         erased.unwrap();
-        // Without a committer, the erasure may delete a file that the keeper is about to read.
+        // Without a committer, the erasure may delete a file that a merge is about to read.
         merged.ok();
         check_all(&lake, 0, (0..40).filter(|offset| ![3, 19].contains(offset))).await;
         // A merge that has failed may have written its file after the last search.
@@ -216,7 +216,13 @@ async fn a_file_that_an_engine_may_still_commit_is_named_and_not_deleted() {
         .unwrap();
     let mut search = search(&world, Some(&lake), Keys).await;
     search.erase().await.unwrap();
-    assert!(search.remains.first().unwrap().ends_with(foreign.as_str()));
+    assert!(
+        search
+            .unresolved
+            .first()
+            .unwrap()
+            .ends_with(foreign.as_str())
+    );
     assert!(world.head(&foreign).await.is_ok());
 }
 
@@ -233,12 +239,12 @@ async fn a_file_that_a_tag_has_kept_is_deleted_although_no_later_search_finds_it
     .await;
     let mut first = search(&world, Some(&lake), Keys).await;
     first.erase().await.unwrap();
-    assert!(first.remains.first().unwrap().ends_with(file.as_str()));
+    assert!(first.unresolved.first().unwrap().ends_with(file.as_str()));
 
     change(&world, &lake, |json| json["refs"] = serde_json::json!({})).await;
     search(&world, Some(&lake), Offsets(Vec::new()))
         .await
-        .erase_traces()
+        .purge_leftovers()
         .await
         .unwrap();
     assert!(world.head(&file).await.is_err());
@@ -267,6 +273,9 @@ async fn a_damaged_list_of_kept_files_is_reported() {
     let note = world.keys(".pending").await.pop_first().unwrap();
     let tag = world.head(&note).await.unwrap().tag;
     world.put_if_match(&note, &tag, "[".into()).await.unwrap();
-    let repeated = search(&world, Some(&lake), Keys).await.erase_traces().await;
+    let repeated = search(&world, Some(&lake), Keys)
+        .await
+        .purge_leftovers()
+        .await;
     assert_eq!(repeated, Err(LakeError::DamagedErasureList(note)));
 }

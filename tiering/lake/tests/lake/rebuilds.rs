@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use klamm_lake::{Keeper, Lake, LakeError, Progress, Rebuild, RebuildOptions};
+use klamm_lake::{Lake, LakeError, Progress, Rebuild, RebuildOptions, TableMaintenance};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_tiering::{ObjectName, ObjectStore};
 use tokio::time::timeout;
 
 use crate::engines::{change, keep_only, snapshot_id};
 use crate::erasure::{Offsets, erase};
-use crate::world::{World, check_all, tend};
+use crate::world::{World, check_all, run_maintenance};
 
 const FIRST: PartitionIndex = PartitionIndex(0);
 
@@ -56,7 +56,7 @@ async fn prepare_with_gap(
 }
 
 async fn trouble(lake: &Lake) -> Option<LakeError> {
-    tend(&mut Keeper::default(), lake, 1 << 20)
+    run_maintenance(&mut TableMaintenance::default(), lake, 1 << 20)
         .await
         .unwrap()
         .damage
@@ -69,7 +69,9 @@ async fn repeating_it_after_lost_responses_leaves_each_record_once() {
         let lake = world.broker();
         let mut at = world.fill(&lake, 0, 6).await;
         world.fill(&lake, 1, 6).await;
-        tend(&mut Keeper::default(), &lake, 25_000).await.unwrap();
+        run_maintenance(&mut TableMaintenance::default(), &lake, 25_000)
+            .await
+            .unwrap();
         let mut is_done = false;
         while !is_done {
             let rebuild = prepare(&world, at, 12, RebuildOptions::default())
@@ -127,7 +129,10 @@ async fn a_record_that_is_erased_meanwhile_does_not_return() {
         .await
         .unwrap();
     erase(&world, &lake, Offsets(vec![0])).await;
-    assert_eq!(rebuild.finish(&[]).await, Err(LakeError::Overtaken));
+    assert_eq!(
+        rebuild.finish(&[]).await,
+        Err(LakeError::RebuildInterrupted)
+    );
     check_all(&lake, 0, 1..10).await;
 }
 

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_lake::{
-    Catalog, CommitterAnswer, CommitterLink, Deletes, Host, Keeper, KeeperReport, KeeperSettings,
-    Lake, LakeConfig, LakeError, NewFile, Progress, Side, Table, data_prefix,
+    Catalog, CommitterAnswer, CommitterLink, Deletes, Host, Lake, LakeConfig, LakeError,
+    MaintenanceReport, MaintenanceSettings, NewFile, Progress, Side, Table, TableMaintenance,
+    data_prefix,
 };
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
@@ -216,19 +217,19 @@ pub(crate) fn topic() -> TopicName {
     TopicName::new("orders").unwrap()
 }
 
-/// One round of a keeper that merges into files of this size, and deletes after an hour.
-pub(crate) async fn tend(
-    keeper: &mut Keeper,
+/// One round of maintenance that merges into files of this size, and deletes after an hour.
+pub(crate) async fn run_maintenance(
+    maintenance: &mut TableMaintenance,
     lake: &Lake,
     file_bytes: u64,
-) -> Result<KeeperReport, LakeError> {
-    let settings = KeeperSettings {
+) -> Result<MaintenanceReport, LakeError> {
+    let settings = MaintenanceSettings {
         file_bytes: Some(file_bytes),
         delete_delay: HOUR,
         earlier_roots: vec!["tables/".to_owned(), "errors/".to_owned()],
-        turns: Arc::new(Semaphore::new(1)),
+        merge_permits: Arc::new(Semaphore::new(1)),
     };
-    keeper.tend(lake, &settings).await
+    maintenance.run(lake, &settings).await
 }
 
 pub(crate) async fn metadata(table: &Table) -> Value {
@@ -254,8 +255,8 @@ pub(crate) async fn offsets(table: &Table, partition: i32) -> Vec<i64> {
         offsets.extend(
             records
                 .iter()
-                .filter(|it| it.partition.0 == partition)
-                .map(|it| it.offset.get()),
+                .filter(|record| record.partition.0 == partition)
+                .map(|record| record.offset.get()),
         );
     }
     offsets.sort_unstable();

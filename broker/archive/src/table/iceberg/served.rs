@@ -83,10 +83,10 @@ pub async fn register(
     let side = table.side;
     location::confirm(archiver, &archive).await?;
     let asked = lake.clone();
-    let home = archive
-        .run(async move { asked.table(side).home().await })
+    let noted_catalog = archive
+        .run(async move { asked.table(side).noted_catalog().await })
         .await?;
-    let settings = home.map(|catalog| TableSettings {
+    let settings = noted_catalog.map(|catalog| TableSettings {
         catalog,
         ..TableSettings::default()
     });

@@ -75,7 +75,7 @@ pub(crate) async fn read(
         let deletes = table.deletes(&version).await?;
         for file in files.await? {
             let records = match table.records(&version, &deletes, &file).await {
-                Err(error @ (LakeError::Damaged { .. } | LakeError::Outside(_))) => {
+                Err(error @ (LakeError::Damaged { .. } | LakeError::OutsideArchive(_))) => {
                     let concerned = found
                         .iter_mut()
                         .filter(|(partition, _)| file.file().may_have(**partition, Offset::ZERO));

@@ -26,18 +26,18 @@ pub(crate) struct ColumnChanges {
 pub(crate) struct NameClaim {
     pub(crate) id: i32,
     pub(crate) name: String,
-    pub(crate) rivals: Vec<i32>,
+    pub(crate) other_ids: Vec<i32>,
 }
 
 impl NameClaim {
     fn apply(&self, fields: &mut [Field]) {
         let own = fields.iter().position(|field| field.id == self.id);
-        let rival = fields
+        let other = fields
             .iter()
-            .position(|field| field.name == self.name && self.rivals.contains(&field.id));
-        if let (Some(own), Some(rival)) = (own, rival) {
-            fields[rival].name = std::mem::replace(&mut fields[own].name, self.name.clone());
-            fields.swap(own, rival);
+            .position(|field| field.name == self.name && self.other_ids.contains(&field.id));
+        if let (Some(own), Some(other)) = (own, other) {
+            fields[other].name = std::mem::replace(&mut fields[own].name, self.name.clone());
+            fields.swap(own, other);
         }
         for field in fields {
             if let Kind::Struct(within) = &mut field.kind {
@@ -63,7 +63,7 @@ impl Metadata {
         files: impl Iterator<Item = &'a [Field]>,
         changes: &ColumnChanges,
     ) -> Result<NextSchema, LakeError> {
-        let mut all_ids = self.ids_so_far();
+        let mut all_ids = self.column_ids_ever_used();
         let mut current = BTreeSet::new();
         schema::collect_ids(&self.columns, &mut current);
         let dropped = &all_ids - &current;
@@ -73,7 +73,7 @@ impl Metadata {
             schema::make_keys_binary(&mut columns);
         }
         for file in files {
-            schema::admit(&mut columns, file, &dropped)?;
+            schema::evolve(&mut columns, file, &dropped)?;
         }
         // A partition field has the name of its column, and engines refuse it if another column has that.
         let is_source = |id: &i32| {
@@ -85,7 +85,7 @@ impl Metadata {
         for claim in changes
             .name_claims
             .iter()
-            .filter(|claim| !is_source(&claim.id) && !claim.rivals.iter().any(is_source))
+            .filter(|claim| !is_source(&claim.id) && !claim.other_ids.iter().any(is_source))
         {
             claim.apply(&mut columns);
         }
@@ -124,7 +124,7 @@ impl Metadata {
             .filter_map(schema::parse)
     }
 
-    fn ids_so_far(&self) -> BTreeSet<i32> {
+    fn column_ids_ever_used(&self) -> BTreeSet<i32> {
         let mut ids = parse_ids(self.property(IDS_PROPERTY).unwrap_or_default());
         // Earlier versions of Klamm add columns without setting the property.
         self.all_schemas()

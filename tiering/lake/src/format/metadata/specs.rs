@@ -39,7 +39,7 @@ impl NextSpecs {
     }
 
     /// Returns the id of the spec for a partition, which loses the fields of dropped columns.
-    pub(crate) fn admit(&mut self, partition: &mut Vec<PartitionValue>) -> i64 {
+    pub(crate) fn find_or_add(&mut self, partition: &mut Vec<PartitionValue>) -> i64 {
         partition.retain(|value| {
             self.columns
                 .iter()

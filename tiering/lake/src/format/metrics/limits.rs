@@ -57,7 +57,7 @@ impl MetricsLimits {
     }
 
     /// Whether all writers count the offsets and keys of their files.
-    pub(crate) fn describe_records(metadata: &Metadata) -> bool {
+    pub(crate) fn covers_offsets_and_keys(metadata: &Metadata) -> bool {
         let is_own = |name| {
             metadata
                 .columns

@@ -108,7 +108,7 @@ fn declare_one(field: &Field) -> Result<Type> {
 
 fn declare_primitive(field: &Field, name: &str, repetition: Repetition) -> Result<Type> {
     use PhysicalType::{BOOLEAN, BYTE_ARRAY, DOUBLE, FIXED_LEN_BYTE_ARRAY, FLOAT, INT32, INT64};
-    let of = |physical, logical| {
+    let primitive = |physical, logical| {
         Type::primitive_type_builder(&field.name, physical)
             .with_repetition(repetition)
             .with_logical_type(logical)
@@ -119,26 +119,26 @@ fn declare_primitive(field: &Field, name: &str, repetition: Repetition) -> Resul
         .strip_prefix("fixed[")
         .and_then(|rest| rest.strip_suffix(']')?.parse().ok());
     let builder = match (name, decimal(name), fixed) {
-        ("boolean", ..) => of(BOOLEAN, None),
-        ("int", ..) => of(INT32, None),
-        ("long", ..) => of(INT64, None),
-        ("float", ..) => of(FLOAT, None),
-        ("double", ..) => of(DOUBLE, None),
-        ("date", ..) => of(INT32, Some(LogicalType::Date)),
-        ("time", ..) => of(INT64, Some(LogicalType::time(false, TimeUnit::MICROS))),
-        ("timestamp", ..) => of(INT64, timestamp(false)),
-        ("timestamptz", ..) => of(INT64, timestamp(true)),
-        ("string", ..) => of(BYTE_ARRAY, Some(LogicalType::String)),
-        ("binary", ..) => of(BYTE_ARRAY, None),
-        ("uuid", ..) => of(FIXED_LEN_BYTE_ARRAY, Some(LogicalType::Uuid)).with_length(16),
-        (_, Some((precision, scale)), _) => of(
+        ("boolean", ..) => primitive(BOOLEAN, None),
+        ("int", ..) => primitive(INT32, None),
+        ("long", ..) => primitive(INT64, None),
+        ("float", ..) => primitive(FLOAT, None),
+        ("double", ..) => primitive(DOUBLE, None),
+        ("date", ..) => primitive(INT32, Some(LogicalType::Date)),
+        ("time", ..) => primitive(INT64, Some(LogicalType::time(false, TimeUnit::MICROS))),
+        ("timestamp", ..) => primitive(INT64, timestamp(false)),
+        ("timestamptz", ..) => primitive(INT64, timestamp(true)),
+        ("string", ..) => primitive(BYTE_ARRAY, Some(LogicalType::String)),
+        ("binary", ..) => primitive(BYTE_ARRAY, None),
+        ("uuid", ..) => primitive(FIXED_LEN_BYTE_ARRAY, Some(LogicalType::Uuid)).with_length(16),
+        (_, Some((precision, scale)), _) => primitive(
             FIXED_LEN_BYTE_ARRAY,
             Some(LogicalType::decimal(scale, precision)),
         )
         .with_length(DECIMAL_BYTES)
         .with_precision(precision)
         .with_scale(scale),
-        (_, _, Some(length)) => of(FIXED_LEN_BYTE_ARRAY, None).with_length(length),
+        (_, _, Some(length)) => primitive(FIXED_LEN_BYTE_ARRAY, None).with_length(length),
         _ => return Err(ParquetError::General(format!("the type {name} is unknown"))),
     };
     builder.build()

@@ -10,9 +10,9 @@ use crate::files::Files;
 use crate::format::manifest;
 use crate::version::Version;
 
-/// The manifests and manifest lists that may outlast a file, each with the files that it describes. Klamm's own need not be
-/// read: their names show when they can be deleted.
-pub(super) struct Descriptions {
+/// The manifests and manifest lists that may outlast a file, each with the files that it describes. Klamm's own
+/// need not be read: their names show when they can be deleted.
+pub(super) struct ManifestIndex {
     files: BTreeMap<ObjectKey, Vec<ObjectKey>>,
     /// The described delete files, each with its data file if it has only one.
     pub(super) deletes: BTreeMap<ObjectKey, Option<ObjectKey>>,
@@ -20,7 +20,7 @@ pub(super) struct Descriptions {
     pub(super) committed: Keys,
 }
 
-impl Descriptions {
+impl ManifestIndex {
     pub(super) async fn read(
         files: &Files,
         listed: &Keys,
@@ -44,37 +44,39 @@ impl Descriptions {
                 keys.extend(files.folder.key_of(&manifest.path));
             }
         }
-        let read = files.for_all(keys, |files, key| async move {
-            let mentions = match files
-                .get_if_any(&key)
+        let read = files.map_concurrently(keys, |files, key| async move {
+            let references = match files
+                .get_if_exists(&key)
                 .await?
                 .filter(|content| !content.is_empty())
             {
-                Some(content) => manifest::mentions(&content).map_err(LakeError::damaged(&key))?,
+                Some(content) => {
+                    manifest::references(&content).map_err(LakeError::damaged(&key))?
+                }
                 None => Vec::new(),
             };
-            Ok((key, mentions))
+            Ok((key, references))
         });
         let mut all = Self {
             files: BTreeMap::new(),
             deletes: BTreeMap::new(),
             committed: Keys::new(),
         };
-        for (manifest, mentions) in read.await? {
+        for (manifest, references) in read.await? {
             let described = all.files.entry(manifest).or_default();
-            for mention in mentions {
-                let Ok(key) = files.folder.key_of(&mention.uri) else {
+            for reference in references {
+                let Ok(key) = files.folder.key_of(&reference.uri) else {
                     continue;
                 };
-                if mention.has_deletes {
+                if reference.has_deletes {
                     all.deletes.insert(
                         key.clone(),
-                        mention
+                        reference
                             .target
                             .and_then(|uri| files.folder.key_of(&uri).ok()),
                     );
                 }
-                if mention.is_committed {
+                if reference.is_committed {
                     all.committed.insert(key.clone());
                 }
                 described.push(key);
@@ -97,7 +99,7 @@ impl Descriptions {
             .filter(|key| !is_known(key))
             .cloned()
             .collect();
-        let checked = files.for_all(unknown, |files, key| async move {
+        let checked = files.map_concurrently(unknown, |files, key| async move {
             match files.store.head(&key).await {
                 Ok(_) => Ok(None),
                 Err(StoreError::NotFound(_)) => Ok(Some(key)),
@@ -108,7 +110,7 @@ impl Descriptions {
     }
 
     /// The manifests and manifest lists that describe one of these files.
-    pub(super) fn of_any(&self, keys: &Keys) -> Keys {
+    pub(super) fn referring_to(&self, keys: &Keys) -> Keys {
         let matching = self
             .files
             .iter()

@@ -18,7 +18,8 @@ const PARTITION_FAN_IN: u64 = 16;
 const PARTITIONS_MAX: usize = 256;
 /// A day with fewer rows in its small files is sparse.
 const DAY_ROWS_MIN: u64 = 100;
-/// Earlier sparse days than so many are merged with each other. Wrong clocks would leave a file for each record otherwise.
+/// Earlier sparse days than so many are merged with each other. Wrong clocks would leave a file for each record
+/// otherwise.
 const SPARSE_DAYS_MAX: usize = 1000;
 /// Files in one merge.
 const FILES_MAX: usize = 1024;
@@ -40,23 +41,26 @@ impl Policy {
         file.file().bytes < self.file_bytes / 2
     }
 
-    /// The files for the next commit. Each bin becomes one file, and is in the order of its rows. All of `small` are small.
+    /// The files for the next commit. Each bin becomes one file, and is in the order of its rows. All of `small`
+    /// are small.
     pub(super) fn choose<'a>(
         &self,
         small: impl Iterator<Item = &'a LiveFile>,
     ) -> Vec<Vec<LiveFile>> {
         let mut days: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
         for file in small {
-            let of_topic = file.file().partition().filter(|_| !self.joins_partitions);
-            let day = days.entry((file.file().day(), of_topic)).or_default();
+            let kafka_partition = file.file().partition().filter(|_| !self.joins_partitions);
+            let day = days
+                .entry((file.file().day(), kafka_partition))
+                .or_default();
             day.entry(&file.file().partition_values)
                 .or_default()
                 .push(file);
         }
         let mut bins = Vec::new();
         let mut sparse_days = 0;
-        let mut strays: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for ((day, of_topic), partitions) in days.into_iter().rev() {
+        let mut sparse_day_files: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for ((day, kafka_partition), partitions) in days.into_iter().rev() {
             let is_sparse = day.is_some()
                 && partitions
                     .values()
@@ -66,13 +70,13 @@ impl Policy {
                     < DAY_ROWS_MIN;
             sparse_days += usize::from(is_sparse);
             if is_sparse && sparse_days > SPARSE_DAYS_MAX {
-                strays
-                    .entry(of_topic)
+                sparse_day_files
+                    .entry(kafka_partition)
                     .or_default()
                     .extend(partitions.into_values().flatten());
                 continue;
             }
-            let groups = without_surplus(partitions.into_values().collect());
+            let groups = join_surplus_partitions(partitions.into_values().collect());
             bins.extend(
                 groups
                     .into_iter()
@@ -80,7 +84,7 @@ impl Policy {
             );
         }
         bins.extend(
-            strays
+            sparse_day_files
                 .into_values()
                 .filter_map(|files| self.choose_in_day(None, files)),
         );
@@ -90,7 +94,7 @@ impl Policy {
         let mut bytes = 0;
         let mut files = 0;
         for mut bin in bins {
-            bin.sort_by_key(|file| [PARTITION_ID, OFFSET_ID].map(|id| lowest(file, id)));
+            bin.sort_by_key(|file| [PARTITION_ID, OFFSET_ID].map(|id| lower_bound(file, id)));
             bytes += bytes_of(&bin);
             files += bin.len();
             chosen.push(bin.into_iter().cloned().collect());
@@ -107,7 +111,7 @@ impl Policy {
         mut files: Vec<&'a LiveFile>,
     ) -> Option<Vec<&'a LiveFile>> {
         // Files of the same time go together, so that a query for an hour can skip the others.
-        files.sort_by_key(|file| lowest(file, TIMESTAMP_ID));
+        files.sort_by_key(|file| lower_bound(file, TIMESTAMP_ID));
         let is_quiet = files
             .iter()
             .all(|file| Some(file.entry.sequence) <= self.quiet_through);
@@ -119,11 +123,11 @@ impl Policy {
             _ => PARTITION_FAN_IN,
         };
         (0..3).find_map(|class| {
-            let of_class = files
+            let in_class = files
                 .iter()
                 .copied()
                 .filter(|file| self.class(file) == class);
-            let (bin, is_full) = self.first_bin(of_class);
+            let (bin, is_full) = self.first_bin(in_class);
             (is_full || bin.len() as u64 >= fan_in).then_some(bin)
         })
     }
@@ -156,7 +160,7 @@ impl Policy {
 
 /// Treats the smallest of a day's partitions as one, if there are too many. Files with unique values would never
 /// be merged otherwise.
-fn without_surplus(mut partitions: Vec<Vec<&LiveFile>>) -> Vec<Vec<&LiveFile>> {
+fn join_surplus_partitions(mut partitions: Vec<Vec<&LiveFile>>) -> Vec<Vec<&LiveFile>> {
     if partitions.len() > PARTITIONS_MAX {
         partitions.sort_by_cached_key(|files| Reverse(bytes_of(files)));
         let surplus = partitions.split_off(PARTITIONS_MAX).concat();
@@ -169,7 +173,7 @@ fn bytes_of(files: &[&LiveFile]) -> u64 {
     files.iter().map(|file| file.file().bytes).sum()
 }
 
-fn lowest(file: &LiveFile, column_id: i32) -> Option<i64> {
+fn lower_bound(file: &LiveFile, column_id: i32) -> Option<i64> {
     file.file()
         .metrics
         .range(column_id)

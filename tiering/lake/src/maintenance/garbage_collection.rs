@@ -12,7 +12,7 @@ use std::time::Duration;
 use klamm_model::Timestamp;
 use klamm_tiering::{ObjectKey, layout};
 
-use super::KeeperSettings;
+use super::MaintenanceSettings;
 use crate::error::LakeError;
 use crate::folder::{FileOrigin, KeyHash, hash, version_of};
 use crate::lake::Lake;
@@ -26,7 +26,7 @@ const IDLE_INTERVAL_MS: i64 = 24 * 60 * 60 * 1000;
 const DELETED_MAX: usize = 100_000;
 
 #[derive(Default)]
-pub(super) struct Sweeper {
+pub(super) struct GarbageCollector {
     /// The time of the last search, and the metadata files that it has seen.
     last: Option<(Timestamp, [String; 2])>,
     /// When each unused file was first found. If two keys have the same hash, an unused file stays, or is deleted
@@ -43,12 +43,12 @@ struct Versions {
     rows: Arc<Version>,
 }
 
-impl Sweeper {
+impl GarbageCollector {
     /// Returns the number of deleted files.
-    pub(super) async fn sweep_when_due(
+    pub(super) async fn collect_when_due(
         &mut self,
         lake: &Lake,
-        settings: &KeeperSettings,
+        settings: &MaintenanceSettings,
     ) -> Result<u64, LakeError> {
         let (files, now) = (&lake.rows.files, lake.rows.files.host.now());
         let interval = millis((settings.delete_delay / 2).clamp(INTERVALS.0, INTERVALS.1));

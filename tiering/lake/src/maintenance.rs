@@ -2,8 +2,8 @@
 //!
 //! One broker does this for each topic. If two do, one's work is wasted, and nothing else happens.
 
+mod garbage_collection;
 mod merging;
-mod sweeping;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use std::time::Duration;
 use klamm_model::Timestamp;
 use tokio::sync::Semaphore;
 
+use self::garbage_collection::GarbageCollector;
 use self::merging::Policy;
-use self::sweeping::Sweeper;
 use crate::error::LakeError;
 use crate::folder::Side;
 use crate::format::data_file::{PARQUET, day_of};
@@ -28,9 +28,9 @@ const QUIET_MS: i64 = 60 * 60 * 1000;
 /// How often the sequence number of a table is noted, to tell which files are that old.
 const MARK_MS: i64 = 60 * 1000;
 
-/// The settings of a topic and its broker that concern a [`Keeper`].
+/// The settings of a topic and its broker that concern a [`TableMaintenance`].
 #[derive(Clone, Debug)]
-pub struct KeeperSettings {
+pub struct MaintenanceSettings {
     /// The size of merged files; `None` if files are not merged.
     pub file_bytes: Option<u64>,
     /// How long a file stays after the last snapshot that has it, for queries that still run.
@@ -38,12 +38,12 @@ pub struct KeeperSettings {
     /// The starts of the keys of files from before the topic had Iceberg tables.
     pub earlier_roots: Vec<String>,
     /// Limits the merges of all topics, each of which needs memory for a whole file.
-    pub turns: Arc<Semaphore>,
+    pub merge_permits: Arc<Semaphore>,
 }
 
 /// The results of one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeeperReport {
+pub struct MaintenanceReport {
     /// Files that were replaced by merged ones. There may be more to do unless this is 0.
     pub merged_files: u64,
     /// Their size in bytes.
@@ -58,13 +58,13 @@ pub struct KeeperReport {
 
 /// The state of a topic's keeper between rounds. Losing it only delays work.
 #[derive(Default)]
-pub struct Keeper {
-    tables: [TableMemory; 2],
-    sweeper: Sweeper,
+pub struct TableMaintenance {
+    tables: [TableState; 2],
+    garbage_collector: GarbageCollector,
 }
 
 #[derive(Default)]
-struct TableMemory {
+struct TableState {
     /// The URI of the last version that was noted as committed.
     noted: String,
     /// The small files of each manifest, by its URI.
@@ -77,25 +77,25 @@ struct TableMemory {
     left_out: BTreeMap<String, Option<LakeError>>,
 }
 
-impl Keeper {
+impl TableMaintenance {
     /// Commits at most one merge in each table, and deletes unused files if that is due. Creates the tables
     /// if they have never existed.
     ///
     /// # Errors
     /// The catalogue or the store fails.
-    pub async fn tend(
+    pub async fn run(
         &mut self,
         lake: &Lake,
-        settings: &KeeperSettings,
-    ) -> Result<KeeperReport, LakeError> {
+        settings: &MaintenanceSettings,
+    ) -> Result<MaintenanceReport, LakeError> {
         let _rewrites = lake.lock_rewrites().await;
-        let rows = lake.rows.repaired().await?;
-        let errors = lake.errors.repaired().await?;
+        let rows = lake.rows.current_after_repair().await?;
+        let errors = lake.errors.current_after_repair().await?;
         lake.complete_redrives(&errors).await?;
-        let mut report = KeeperReport {
+        let mut report = MaintenanceReport {
             live_files: rows.file_count(),
             damage: rows.incompleteness().or(errors.incompleteness()),
-            ..KeeperReport::default()
+            ..MaintenanceReport::default()
         };
         for ((side, version), memory) in Side::ALL
             .into_iter()
@@ -113,25 +113,28 @@ impl Keeper {
                         lake.table(side),
                         side,
                         version,
-                        (file_bytes, &settings.turns),
+                        (file_bytes, &settings.merge_permits),
                         &mut report,
                     )
                     .await?;
             }
         }
-        report.deleted_files = self.sweeper.sweep_when_due(lake, settings).await?;
+        report.deleted_files = self
+            .garbage_collector
+            .collect_when_due(lake, settings)
+            .await?;
         Ok(report)
     }
 }
 
-impl TableMemory {
+impl TableState {
     async fn merge(
         &mut self,
         table: &Table,
         side: Side,
         version: &Version,
-        (file_bytes, turns): (u64, &Semaphore),
-        report: &mut KeeperReport,
+        (file_bytes, merge_permits): (u64, &Semaphore),
+        report: &mut MaintenanceReport,
     ) -> Result<(), LakeError> {
         let now = table.files.host.now();
         let policy = Policy {
@@ -160,7 +163,7 @@ impl TableMemory {
             !deletes.have_equality_for(file) && !self.left_out.contains_key(&file.file().path)
         };
         let bins = policy.choose(all().filter(is_readable));
-        let _turn = turns.acquire().await;
+        let _turn = merge_permits.acquire().await;
         match table.merge(version, &deletes, &bins).await {
             Ok(outcome) => {
                 report.merged_files += outcome.merged.len() as u64;
@@ -171,7 +174,7 @@ impl TableMemory {
                     .sum::<u64>();
                 self.left_out.extend(
                     outcome
-                        .unfit
+                        .inconvertible
                         .into_iter()
                         .map(|file| (file.entry.file.path, None)),
                 );
@@ -252,7 +255,8 @@ impl TableMemory {
     }
 }
 
-/// Files from outside the topic's folders stay where they are. Once they had left the table, no erasure would find them.
+/// Files from outside the topic's folders stay where they are. Once they had left the table, no erasure would find
+/// them.
 fn is_mergeable(table: &Table, file: &LiveFile) -> bool {
     let topic_id = table.files.folder.topic_id.to_string();
     file.file().format == PARQUET

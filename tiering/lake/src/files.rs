@@ -15,7 +15,7 @@ use crate::folder::Folder;
 use crate::format::data_file::{NewFile, parse_footer};
 use crate::format::manifest::{self, Entry, Status};
 use crate::format::manifest_list::{self, ManifestFile};
-use crate::format::metadata::Metadata;
+use crate::format::metadata::{Document, Metadata};
 use crate::format::snapshot::Snapshot;
 
 /// The largest file that is read.
@@ -131,7 +131,7 @@ impl Files {
             true => serde_json::from_reader(flate2::read::GzDecoder::new(&content[..])),
             false => serde_json::from_slice(&content),
         };
-        Metadata::parse(json.map_err(LakeError::damaged(&key))?)
+        Metadata::parse(Document::new(json.map_err(LakeError::damaged(&key))?))
     }
 
     /// Writes a version of the metadata, and returns its URI.

@@ -3,6 +3,9 @@
 //! ```text
 //! metadata (JSON) ─► snapshot ─► manifest list (Avro) ─► manifests (Avro) ─► data files (Parquet)
 //! ```
+//!
+//! Each JSON object has one type that knows its fields: [`metadata::Document`], [`schema::Schema`],
+//! [`partition::PartitionSpec`], [`snapshot::Snapshot`] and [`name_mapping::NameMapping`].
 
 mod avro;
 pub(crate) mod data_file;
@@ -11,6 +14,7 @@ pub(crate) mod manifest;
 pub(crate) mod manifest_list;
 pub(crate) mod metadata;
 pub(crate) mod metrics;
+pub(crate) mod name_mapping;
 pub(crate) mod partition;
 pub(crate) mod schema;
 pub(crate) mod snapshot;

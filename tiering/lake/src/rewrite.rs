@@ -25,11 +25,11 @@ pub(crate) use self::input::Input;
 use self::leaf::Source;
 use self::projection::Projection;
 pub use self::scanning::RecordId;
-pub(crate) use self::tree::NameMapping;
 use self::tree::{Leaf, Leaves};
 use self::values::ColumnOutput;
 use crate::error::LakeError;
 use crate::format::metrics::has_no_nans;
+use crate::format::name_mapping::NameMapping;
 use crate::format::schema::{self, Field};
 
 /// Row groups of this size are copied without decoding them, if nothing in them changes.

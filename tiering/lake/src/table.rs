@@ -188,7 +188,7 @@ impl Table {
         // A REST catalogue may answer with a later version.
         if metadata
             .snapshot()
-            .is_some_and(|snapshot| snapshot.id == update.snapshot["snapshot-id"])
+            .is_some_and(|snapshot| snapshot.id == update.snapshot.numbers.id)
         {
             let mut pointer = base.pointer.clone();
             pointer.location = location;

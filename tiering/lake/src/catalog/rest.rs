@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{CatalogClient, CatalogRequest, Listing, Lookup, Pointer, TOPIC_PROPERTY, excerpt};
 use crate::error::LakeError;
 use crate::files::Files;
-use crate::format::metadata::Metadata;
+use crate::format::metadata::{Document, Metadata};
 
 /// One namespace.
 pub struct Rest {
@@ -51,7 +51,7 @@ impl Rest {
         files: &Files,
         name: String,
     ) -> Result<Lookup<Listing>, LakeError> {
-        let reply = self
+        let mut reply = self
             .call(format!("{}/tables/{name}", self.url().await?), None)
             .await?;
         match reply.status {
@@ -60,22 +60,21 @@ impl Rest {
             404 if reply.json["error"].is_object() => return Ok(Lookup::Nothing),
             _ => return Err(self.failure(reply)),
         }
-        let metadata = &reply.json["metadata"];
-        let location = metadata["location"].as_str().unwrap_or_default();
-        match metadata["properties"][TOPIC_PROPERTY]
-            .as_str()
-            .map(TopicId::parse)
-        {
-            _ if files
-                .folder
-                .contains(&format!("{}/data", location.trim_end_matches('/'))) => {}
-            Some(id) if id == Some(files.folder.topic_id) => {
-                return Err(LakeError::OutsideArchive(location.to_owned()));
-            }
-            Some(_) => return Ok(Lookup::OfOtherTopic),
-            None => return Ok(Lookup::Foreign),
+        // Ownership is checked before the metadata is parsed, because a foreign table may have any format.
+        let document = take_document(&mut reply.json).unwrap_or_default();
+        let location = document.location();
+        let data_folder = format!("{}/data", location.trim_end_matches('/'));
+        if !files.folder.contains(&data_folder) {
+            return match document.property(TOPIC_PROPERTY).map(TopicId::parse) {
+                Some(id) if id == Some(files.folder.topic_id) => {
+                    Err(LakeError::OutsideArchive(location.to_owned()))
+                }
+                Some(_) => Ok(Lookup::OfOtherTopic),
+                None => Ok(Lookup::Foreign),
+            };
         }
-        let (location, metadata) = version(reply.json)?;
+        let location = metadata_location(&reply.json)?;
+        let metadata = Metadata::parse(document)?;
         let token = Value::Null;
         Ok(Lookup::Own((
             Pointer {
@@ -105,14 +104,19 @@ impl Rest {
     ) -> Result<Option<(String, Metadata)>, LakeError> {
         let levels: Vec<_> = self.namespace.split('.').collect();
         request["identifier"] = json!({"namespace": levels, "name": name});
-        let reply = self
+        let mut reply = self
             .call(
                 format!("{}/tables/{name}", self.url().await?),
                 Some(request),
             )
             .await?;
         match reply.status {
-            200 => version(reply.json).map(Some),
+            200 => {
+                let location = metadata_location(&reply.json)?;
+                let document = take_document(&mut reply.json).ok_or_else(missing_metadata)?;
+                let metadata = Metadata::parse(document)?;
+                Ok(Some((location, metadata)))
+            }
             404 | 409 => Ok(None),
             _ => Err(self.failure(reply)),
         }
@@ -287,13 +291,20 @@ fn refused(remedy: &str, reply: Reply) -> LakeError {
     }
 }
 
-/// The metadata in a response, and its URI.
-fn version(mut reply: Value) -> Result<(String, Metadata), LakeError> {
-    let location = reply["metadata-location"].as_str().map(str::to_owned);
-    let found = location.zip(reply.get_mut("metadata").map(Value::take));
-    let (location, metadata) =
-        found.ok_or_else(|| LakeError::Unavailable("a response has no metadata".to_owned()))?;
-    Ok((location, Metadata::parse(metadata)?))
+fn take_document(reply: &mut Value) -> Option<Document> {
+    reply
+        .get_mut("metadata")
+        .map(Value::take)
+        .map(Document::new)
+}
+
+fn metadata_location(reply: &Value) -> Result<String, LakeError> {
+    let location = reply["metadata-location"].as_str();
+    location.map(str::to_owned).ok_or_else(missing_metadata)
+}
+
+fn missing_metadata() -> LakeError {
+    LakeError::Unavailable("a response has no metadata".to_owned())
 }
 
 fn percent_encode(text: &str) -> String {

@@ -13,7 +13,7 @@ use crate::error::LakeError;
 use crate::files::{BYTES_MAX, map_concurrently, read_footer};
 use crate::format::metrics::Metrics;
 use crate::format::schema::{OFFSET_ID, PARTITION_ID};
-use crate::rewrite::{Input, NameMapping, RecordId};
+use crate::rewrite::{Input, RecordId};
 use crate::table::run_blocking;
 use crate::version::Version;
 
@@ -117,7 +117,7 @@ impl FileSearch {
         let searched = run_blocking(key, move || {
             let mapping = version
                 .as_ref()
-                .map(|version| NameMapping::of(&version.metadata))
+                .map(|version| version.metadata.name_mapping())
                 .unwrap_or_default();
             let input = Input::open(name, content, &mapping)?;
             let found = search.select_rows(&input, version.as_deref())?;

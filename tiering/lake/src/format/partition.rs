@@ -58,13 +58,17 @@ impl PartitionSpec {
         })
     }
 
-    pub(crate) fn to_json(&self) -> Value {
+    pub(super) fn to_json(&self) -> Value {
+        json!({"spec-id": self.id, "fields": self.fields_to_json()})
+    }
+
+    pub(super) fn fields_to_json(&self) -> Value {
         let field = |field: &SpecField| {
             json!({
                 "name": field.name, "transform": field.transform, "source-id": field.source_id, "field-id": field.id,
             })
         };
-        json!({"spec-id": self.id, "fields": Value::from_iter(self.fields.iter().map(field))})
+        self.fields.iter().map(field).collect()
     }
 
     /// Whether a partition has exactly these fields.

@@ -9,6 +9,7 @@ mod parquet;
 use std::collections::BTreeSet;
 
 pub(crate) use klamm_table::DAY_ID;
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 pub(crate) use self::parquet::{declare, fields_of};
@@ -29,6 +30,37 @@ pub(crate) const KEY_ID: i32 = 6;
 pub(crate) const DELETED_PATH_ID: i32 = 2_147_483_546;
 /// The id of `pos` in such a file.
 pub(crate) const DELETED_POSITION_ID: i32 = 2_147_483_545;
+
+/// A schema in the metadata, with any attributes that other engines have added.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Schema(Value);
+
+/// The id of a schema. Klamm only copies it, so it stays as its writer has spelled it.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct SchemaId(Value);
+
+impl Schema {
+    pub(super) fn new(json: Value) -> Self {
+        Self(json)
+    }
+
+    pub(crate) fn id(&self) -> SchemaId {
+        SchemaId(self.0["schema-id"].clone())
+    }
+
+    /// `None` if a column is malformed.
+    pub(super) fn columns(&self) -> Option<Vec<Field>> {
+        parse(&self.0)
+    }
+
+    /// A schema with another id and other columns, which keeps all further attributes.
+    pub(super) fn with_columns(&self, id: i64, columns: &[Field]) -> Self {
+        let mut json = self.0.clone();
+        json["schema-id"] = id.into();
+        json["fields"] = to_json(columns);
+        Self(json)
+    }
+}
 
 /// A column, a field of a struct, the element of a list, or the key or value of a map.
 #[derive(Clone, Debug, PartialEq, Eq)]

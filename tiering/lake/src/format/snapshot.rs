@@ -1,6 +1,9 @@
 //! A snapshot in the metadata: the state of a table after one commit.
 
-use serde_json::Value;
+use serde_json::{Value, json};
+
+use super::manifest_list::SnapshotNumbers;
+use super::schema::SchemaId;
 
 /// A snapshot. It stays serialized, because each commit writes thousands of them again.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,10 +38,87 @@ impl Snapshot {
         number.is_some_and(|(number, _)| number.parse() == Ok(self.sequence))
     }
 
-    /// The operation, and the figures that engines show.
-    pub(crate) fn summary(&self) -> Value {
+    pub(crate) fn summary(&self) -> Summary {
         let mut json: Value =
             serde_json::from_str(&self.text).expect("the text was made from JSON");
-        json["summary"].take()
+        Summary(json["summary"].take())
+    }
+}
+
+/// The snapshot that a commit adds.
+#[derive(Clone, Debug)]
+pub(crate) struct NewSnapshot {
+    pub(crate) numbers: SnapshotNumbers,
+    /// Milliseconds since 1970.
+    pub(crate) time: i64,
+    pub(crate) schema_id: SchemaId,
+    /// The URI.
+    pub(crate) manifest_list: String,
+    pub(crate) summary: Summary,
+    /// Number of row ids that the snapshot reserves; 0 in format version 2.
+    pub(crate) added_rows: i64,
+}
+
+impl NewSnapshot {
+    pub(super) fn to_json(&self) -> Value {
+        let mut json = json!({
+            "snapshot-id": self.numbers.id,
+            "sequence-number": self.numbers.sequence,
+            "timestamp-ms": self.time,
+            "schema-id": self.schema_id,
+            "manifest-list": self.manifest_list,
+            "summary": self.summary.0,
+        });
+        if let Some(parent_id) = self.numbers.parent_id {
+            json["parent-snapshot-id"] = parent_id.into();
+        }
+        if let Some(first) = self.numbers.first_row_id {
+            json["first-row-id"] = first.into();
+            json["added-rows"] = self.added_rows.into();
+        }
+        json
+    }
+}
+
+/// The kinds of snapshot that Klamm writes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Operation {
+    /// No file was removed.
+    Append,
+    /// Files were removed, but the table has the same rows, as after a merge.
+    Replace,
+    /// Rows were removed or changed.
+    Overwrite,
+}
+
+impl Operation {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Append => "append",
+            Self::Replace => "replace",
+            Self::Overwrite => "overwrite",
+        }
+    }
+}
+
+/// The operation of a snapshot, and the counts that engines show. Iceberg stores the counts as strings.
+#[derive(Clone, Debug)]
+pub(crate) struct Summary(Value);
+
+impl Summary {
+    pub(crate) fn new(operation: Operation) -> Self {
+        Self(json!({"operation": operation.name()}))
+    }
+
+    pub(crate) fn has_operation(&self, operation: Operation) -> bool {
+        self.0["operation"] == operation.name()
+    }
+
+    pub(crate) fn count(&self, name: &str) -> Option<u64> {
+        self.0[name].as_str()?.parse().ok()
+    }
+
+    pub(crate) fn set_count(&mut self, name: &str, count: u64) {
+        self.0[name] = count.to_string().into();
     }
 }

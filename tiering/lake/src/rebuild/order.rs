@@ -12,8 +12,9 @@ use super::RebuildOptions;
 use super::records::runs;
 use crate::error::LakeError;
 use crate::format::data_file::{DataFile, NewFile, day_of};
+use crate::format::name_mapping::NameMapping;
 use crate::lake::Lake;
-use crate::rewrite::{Input, NameMapping};
+use crate::rewrite::Input;
 use crate::table::run_blocking;
 
 /// Offsets that one order names individually. It ends before further ones.

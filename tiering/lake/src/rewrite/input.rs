@@ -11,9 +11,10 @@ use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataR
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use roaring::RoaringTreemap;
 
-use super::tree::{Leaves, NameMapping};
+use super::tree::Leaves;
 use super::{COPIED_BYTES_MIN, Rewriter};
 use crate::error::LakeError;
+use crate::format::name_mapping::NameMapping;
 use crate::format::schema::KEY_ID;
 
 /// A Parquet file in memory.

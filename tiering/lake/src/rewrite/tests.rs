@@ -198,7 +198,7 @@ fn imported(declaration: &str, value: &Values, definition: i16) -> Input {
     let mut input = Input::open(
         key(),
         writer.into_inner().unwrap().into(),
-        &NameMapping(mapping.into()),
+        &NameMapping::parse(&mapping.to_string()),
     )
     .unwrap();
     input.set_partition(&[klamm_table::PartitionValue::of_day(Some(1))]);

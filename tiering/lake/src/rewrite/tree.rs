@@ -4,17 +4,11 @@
 //! Projection", and parquet-format, "Backward-compatibility rules".
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use parquet::basic::{ConvertedType, Repetition, Type as PhysicalType};
 use parquet::schema::types::Type;
-use serde_json::Value;
 
-use crate::format::metadata::Metadata;
-
-/// The ids for the names in files that have no ids.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct NameMapping(pub(super) Arc<Value>);
+use crate::format::name_mapping::{MappedField, MappedFields, NameMapping};
 
 /// The stored columns of a file.
 #[derive(Default)]
@@ -43,12 +37,6 @@ pub(super) struct Step {
     repetition: Repetition,
 }
 
-impl NameMapping {
-    pub(crate) fn of(metadata: &Metadata) -> Self {
-        Self(metadata.name_mapping().into())
-    }
-}
-
 impl Leaves {
     pub(super) fn of(root: &Type, mapping: &NameMapping) -> Self {
         let has_ids = root
@@ -56,27 +44,37 @@ impl Leaves {
             .iter()
             .any(|field| field.get_basic_info().has_id());
         let mut leaves = Self::default();
-        leaves.add_fields(root, &[], if has_ids { &Value::Null } else { &mapping.0 });
+        let mapping = if has_ids {
+            MappedFields::default()
+        } else {
+            mapping.columns()
+        };
+        leaves.add_fields(root, &[], mapping);
         leaves
     }
 
-    fn add_fields(&mut self, group: &Type, path: &[Step], mapping: &Value) {
+    fn add_fields(&mut self, group: &Type, path: &[Step], mapping: MappedFields<'_>) {
         for field in group.get_fields() {
             self.add(
                 field,
                 field.get_basic_info().repetition(),
                 path,
-                entry_of(mapping, field.name()),
+                mapping.get(field.name()),
             );
         }
     }
 
     /// Adds the columns of a field. `entry` is its part of the name mapping.
-    fn add(&mut self, field: &Type, repetition: Repetition, around: &[Step], entry: &Value) {
+    fn add(
+        &mut self,
+        field: &Type,
+        repetition: Repetition,
+        around: &[Step],
+        entry: MappedField<'_>,
+    ) {
         let info = field.get_basic_info();
-        let mapped = entry["field-id"].as_i64().and_then(|id| id.try_into().ok());
         let step = Step {
-            id: info.has_id().then(|| info.id()).or(mapped),
+            id: info.has_id().then(|| info.id()).or(entry.id()),
             repetition,
         };
         let mut path = [around, &[step]].concat();
@@ -99,11 +97,11 @@ impl Leaves {
             });
             return;
         }
-        let within = &entry["fields"];
+        let within = entry.fields();
         match (info.converted_type(), field.get_fields()) {
             (ConvertedType::LIST, [repeated]) => {
                 path.push(Step::REPEATED);
-                let entry = entry_of(within, "element");
+                let entry = within.get("element");
                 match element_within(repeated) {
                     Some(element) => {
                         self.add(element, element.get_basic_info().repetition(), &path, entry)
@@ -129,21 +127,6 @@ fn element_within(repeated: &Type) -> Option<&Type> {
         || repeated.name() == "array"
         || repeated.name().ends_with("_tuple");
     (!is_element && repeated.get_fields().len() == 1).then(|| &*repeated.get_fields()[0])
-}
-
-/// The entry for a name among those of one struct; null if there is none.
-fn entry_of<'a>(mapping: &'a Value, name: &str) -> &'a Value {
-    let has_name = |entry: &&Value| {
-        entry["names"]
-            .as_array()
-            .is_some_and(|names| names.iter().any(|mapped| mapped == name))
-    };
-    mapping
-        .as_array()
-        .into_iter()
-        .flatten()
-        .find(has_name)
-        .unwrap_or(&Value::Null)
 }
 
 impl Leaf {

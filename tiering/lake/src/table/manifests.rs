@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
 use super::deletes::EntryId;
 use crate::error::LakeError;
 use crate::files::Files;
@@ -12,6 +10,7 @@ use crate::format::manifest::{self, Entry, ManifestHeader, Status};
 use crate::format::manifest_list::{ManifestFile, SnapshotNumbers};
 use crate::format::metadata::NextSpecs;
 use crate::format::metrics::{MetricsLimits, OWN_IDS};
+use crate::format::schema::Schema;
 use crate::version::Version;
 
 /// Files in a full manifest.
@@ -22,7 +21,7 @@ const SMALL_MANIFESTS_MAX: usize = 8;
 /// Collects the manifests of a snapshot.
 pub(super) struct ManifestWriter<'a> {
     files: &'a Files,
-    schema: &'a Value,
+    schema: &'a Schema,
     specs: &'a mut NextSpecs,
     snapshot: SnapshotNumbers,
     /// The entries of the next new manifests.
@@ -49,7 +48,7 @@ impl ManifestKind {
 impl<'a> ManifestWriter<'a> {
     pub(super) fn new(
         files: &'a Files,
-        schema: &'a Value,
+        schema: &'a Schema,
         specs: &'a mut NextSpecs,
         snapshot: SnapshotNumbers,
     ) -> Self {

@@ -12,8 +12,9 @@ use crate::error::LakeError;
 use crate::files::Files;
 use crate::format::data_file::{Content, DataFile};
 use crate::format::deletion_vector;
+use crate::format::name_mapping::NameMapping;
 use crate::format::schema::Field;
-use crate::rewrite::{Input, NameMapping, RecordId, Rewriter};
+use crate::rewrite::{Input, RecordId, Rewriter};
 use crate::version::{LiveFile, Version};
 
 /// The positions of deleted rows, by the URI of their file.
@@ -80,7 +81,7 @@ impl Table {
         deletes: &Deletes,
         files: &[LiveFile],
     ) -> Result<Vec<Input>, LakeError> {
-        let mapping = NameMapping::of(&version.metadata);
+        let mapping = version.metadata.name_mapping();
         let keys: Vec<_> = files
             .iter()
             .map(|file| self.key_of(file))

@@ -255,14 +255,11 @@ impl Table {
             _ => {}
         });
         listed.await?;
-        let properties = BTreeMap::from([
-            (progress::PROPERTY.to_owned(), progress::format(positions)),
-            (
-                INCOMPLETE_PROPERTY.to_owned(),
-                "it has begun again".to_owned(),
-            ),
-        ]);
-        let metadata = self.empty_metadata().continuing(last_sequence, properties);
+        let metadata = self
+            .empty_metadata()
+            .with_sequence(last_sequence)
+            .with_property(progress::PROPERTY, &progress::format(positions))
+            .with_property(INCOMPLETE_PROPERTY, "it has begun again");
         let location = files.put_metadata(last_version + 1, &metadata).await?;
         match self.resolve().await? {
             Ok((pointer, _))
@@ -278,13 +275,9 @@ impl Table {
 
     fn empty_metadata(&self) -> Metadata {
         let files = &self.files;
-        let own = (TOPIC_PROPERTY, &*files.folder.topic_id.to_string());
-        let metadata = Metadata::new(
-            &uuid(files.host.random()),
-            &files.folder.location(),
-            own,
-            files.host.now(),
-        );
+        let table_uuid = uuid(files.host.random());
+        let metadata = Metadata::new(&table_uuid, &files.folder.location(), files.host.now())
+            .with_property(TOPIC_PROPERTY, &files.folder.topic_id.to_string());
         match self.expects_partition_fields {
             true => metadata.unpartitioned(),
             false => metadata,

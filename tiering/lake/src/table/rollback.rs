@@ -20,7 +20,7 @@ use crate::format::manifest::Status;
 use crate::format::manifest_list::SnapshotNumbers;
 use crate::format::metadata::Metadata;
 use crate::format::schema::OFFSET_ID;
-use crate::format::snapshot::Snapshot;
+use crate::format::snapshot::{Operation, Snapshot};
 use crate::version::{INCOMPLETE_PROPERTY, LiveFile, Version};
 
 /// The id and the sequence number of the last snapshot that Klamm has added.
@@ -133,7 +133,7 @@ impl Table {
         // If Iceberg's Java library 1.9 expired these snapshots, it would delete the files that they have added.
         let expired = abandoned
             .iter()
-            .filter(|snapshot| is_own(snapshot, "append"))
+            .filter(|snapshot| is_own(snapshot, Operation::Append))
             .map(|snapshot| snapshot.id)
             .collect();
         let change = Change {
@@ -143,7 +143,7 @@ impl Table {
         };
         let has_undone_overwrite = abandoned
             .iter()
-            .any(|snapshot| is_own(snapshot, "overwrite"));
+            .any(|snapshot| is_own(snapshot, Operation::Overwrite));
         if has_undone_overwrite {
             let reason = "a rollback has undone a redrive, rebuild, recovery or erasure";
             return Ok(Some(mark_incomplete(change, base, reason)));
@@ -179,7 +179,7 @@ impl Table {
         let mut appended_files = Vec::new();
         for snapshot in snapshots
             .iter()
-            .filter(|snapshot| is_own(snapshot, "append"))
+            .filter(|snapshot| is_own(snapshot, Operation::Append))
         {
             let mut manifests = self.files.manifests(snapshot).await?;
             manifests.retain(|manifest| manifest.snapshot_id == snapshot.id);
@@ -270,8 +270,8 @@ fn mark_incomplete(change: Change, base: &Version, reason: &str) -> Change {
     change.with_property(INCOMPLETE_PROPERTY, mark)
 }
 
-fn is_own(snapshot: &Snapshot, operation: &str) -> bool {
-    snapshot.is_own() && snapshot.summary()["operation"] == operation
+fn is_own(snapshot: &Snapshot, operation: Operation) -> bool {
+    snapshot.is_own() && snapshot.summary().has_operation(operation)
 }
 
 /// Reads a property with two numbers.

@@ -5,8 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
 use super::deletes::EntryId;
 use super::manifests::ManifestWriter;
 use super::{Table, rollback};
@@ -15,6 +13,7 @@ use crate::format::data_file::{Content, NewFile};
 use crate::format::manifest_list::{self, ManifestFile};
 use crate::format::metadata::{ColumnChanges, NextSpecs, Update};
 use crate::format::metrics::MetricsLimits;
+use crate::format::snapshot::{NewSnapshot, Operation, Summary};
 use crate::version::{LiveFile, SHARED_PROPERTY, Version};
 
 /// The id of the spec that the topic's settings give. It becomes the default whenever it changes.
@@ -73,7 +72,7 @@ pub(super) async fn write(
         change.added.iter().map(|file| &file.columns[..]),
         &change.columns,
     )?;
-    let schema = next.json.as_ref().unwrap_or(metadata.schema());
+    let schema = next.schema.as_ref().unwrap_or(&metadata.schema);
     let mut specs = NextSpecs::new(metadata, &next.columns);
     let numbers = metadata.next_snapshot(files.host.random() as u64);
 
@@ -106,18 +105,17 @@ pub(super) async fn write(
         .folder
         .manifest_key(numbers.sequence, files.host.random());
     let now = files.host.now();
-    let mut snapshot = json!({
-        "snapshot-id": numbers.id, "sequence-number": numbers.sequence,
-        "timestamp-ms": metadata.next_time(now), "schema-id": schema["schema-id"],
-        "manifest-list": files.folder.uri(&key), "summary": summary(base, &change, &removed, &manifests),
-    });
-    if let Some(parent_id) = numbers.parent_id {
-        snapshot["parent-snapshot-id"] = parent_id.into();
-    }
-    if let Some(first) = numbers.first_row_id {
-        snapshot["first-row-id"] = first.into();
-        snapshot["added-rows"] = assign_row_ids(&mut manifests, first).into();
-    }
+    let added_rows = numbers
+        .first_row_id
+        .map_or(0, |first| assign_row_ids(&mut manifests, first));
+    let snapshot = NewSnapshot {
+        numbers,
+        time: metadata.next_time(now),
+        schema_id: schema.id(),
+        manifest_list: files.folder.uri(&key),
+        summary: summary(base, &change, &removed, &manifests),
+        added_rows,
+    };
     files
         .put(&key, manifest_list::write(&manifests, numbers))
         .await?;
@@ -136,7 +134,7 @@ pub(super) async fn write(
         false => &metadata.expired(now) | &metadata.removable(change.expired),
     };
     let update = Update {
-        schema: next.json,
+        schema: next.schema,
         specs: specs.into_added(),
         default_spec_id,
         snapshot,
@@ -196,15 +194,15 @@ fn summary(
     change: &Change,
     removed: &[LiveFile],
     manifests: &[ManifestFile],
-) -> Value {
+) -> Summary {
     let operation = match &change.removal {
-        None if removed.is_empty() => "append",
-        None => "replace",
-        Some(removal) if removal.keeps_rows => "replace",
-        Some(_) => "overwrite",
+        None if removed.is_empty() => Operation::Append,
+        None => Operation::Replace,
+        Some(removal) if removal.keeps_rows => Operation::Replace,
+        Some(_) => Operation::Overwrite,
     };
-    let mut summary = json!({"operation": operation});
-    let mut set = |name: &str, number: u64| summary[name] = number.to_string().into();
+    let mut summary = Summary::new(operation);
+    let mut set = |name: &str, count: u64| summary.set_count(name, count);
     let added: Vec<_> = change.added.iter().map(|new| &new.file).collect();
     let removed_with = |content| {
         removed
@@ -237,9 +235,7 @@ fn summary(
 
     let parent = base.metadata.snapshot().map(|parent| parent.summary());
     let mut continue_total = |name: &str, more: u64, less: u64| {
-        let before = parent
-            .as_ref()
-            .map_or(Some(0), |parent| parent[name].as_str()?.parse::<u64>().ok());
+        let before = parent.as_ref().map_or(Some(0), |parent| parent.count(name));
         if let Some(before) = before {
             set(name, before.saturating_add(more).saturating_sub(less));
         }

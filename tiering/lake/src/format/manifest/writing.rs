@@ -9,11 +9,12 @@ use crate::format::data_file::DataFile;
 use crate::format::manifest_list::SnapshotNumbers;
 use crate::format::metrics::{ColumnMetrics, Metrics};
 use crate::format::partition::PartitionSpec;
+use crate::format::schema::Schema;
 
 /// The properties that all entries of a manifest share.
 pub(crate) struct ManifestHeader<'a> {
     /// The schema of the table.
-    pub(crate) schema: &'a Value,
+    pub(crate) schema: &'a Schema,
     pub(crate) spec: &'a PartitionSpec,
     pub(crate) has_deletes: bool,
     pub(crate) snapshot: SnapshotNumbers,
@@ -21,12 +22,9 @@ pub(crate) struct ManifestHeader<'a> {
 
 pub(crate) fn write(entries: &[Entry], header: &ManifestHeader<'_>) -> Bytes {
     let notes: [(&str, &str); _] = [
-        ("schema", &header.schema.to_string()),
-        ("schema-id", &header.schema["schema-id"].to_string()),
-        (
-            "partition-spec",
-            &header.spec.to_json()["fields"].to_string(),
-        ),
+        ("schema", &json!(header.schema).to_string()),
+        ("schema-id", &json!(header.schema.id()).to_string()),
+        ("partition-spec", &header.spec.fields_to_json().to_string()),
         ("partition-spec-id", &header.spec.id.to_string()),
         (
             "format-version",

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
-use super::{Metadata, items};
+use super::Metadata;
 use crate::error::LakeError;
-use crate::format::schema::{self, DAY_ID, Field, Kind};
+use crate::format::name_mapping::NameMapping;
+use crate::format::schema::{self, DAY_ID, Field, Kind, Schema};
 
 /// The ids of all columns that Klamm has ever added, such as `1-12,1000-1003`. Those that the table lacks were
 /// dropped on purpose. Earlier schemas would show that too, but engines remove them.
@@ -50,8 +49,8 @@ impl NameClaim {
 /// The columns of a table after a commit.
 pub(crate) struct NextSchema {
     pub(crate) columns: Vec<Field>,
-    /// The schema; `None` if it stays the same.
-    pub(crate) json: Option<Value>,
+    /// The new schema; `None` if it stays the same.
+    pub(crate) schema: Option<Schema>,
     /// The properties that the commit has to set.
     pub(crate) properties: BTreeMap<String, String>,
 }
@@ -93,78 +92,33 @@ impl Metadata {
 
         let mut properties = BTreeMap::from([(IDS_PROPERTY.to_owned(), format_ids(&all_ids))]);
         if columns != self.columns
-            && let Value::Array(mut mapping) = self.name_mapping()
+            && let Some(mapping) = self.name_mapping().text_with(&columns)
         {
-            extend_mapping(&mut mapping, &columns);
-            properties.insert(
-                MAPPING_PROPERTY.to_owned(),
-                Value::from(mapping).to_string(),
-            );
+            properties.insert(MAPPING_PROPERTY.to_owned(), mapping);
         }
         properties.retain(|name, value| self.property(name) != Some(value));
-        let json = (columns != self.columns).then(|| self.schema_with(&columns));
+        let schema = (columns != self.columns).then(|| {
+            self.schema
+                .with_columns(self.document.next_schema_id(), &columns)
+        });
         Ok(NextSchema {
             columns,
-            json,
+            schema,
             properties,
         })
     }
 
-    /// The ids for the names in imported files; null if the table has none.
-    pub(crate) fn name_mapping(&self) -> Value {
-        serde_json::from_str(self.property(MAPPING_PROPERTY).unwrap_or_default())
-            .unwrap_or_default()
-    }
-
-    /// The columns of each schema that the metadata still has, the newest first.
-    pub(super) fn all_schemas(&self) -> impl Iterator<Item = Vec<Field>> {
-        items(&self.json["schemas"])
-            .iter()
-            .rev()
-            .filter_map(schema::parse)
+    pub(crate) fn name_mapping(&self) -> NameMapping {
+        NameMapping::parse(self.property(MAPPING_PROPERTY).unwrap_or_default())
     }
 
     fn column_ids_ever_used(&self) -> BTreeSet<i32> {
         let mut ids = parse_ids(self.property(IDS_PROPERTY).unwrap_or_default());
         // Earlier versions of Klamm add columns without setting the property.
-        self.all_schemas()
+        self.document
+            .all_schemas()
             .for_each(|columns| schema::collect_ids(&columns, &mut ids));
         ids
-    }
-
-    fn schema_with(&self, columns: &[Field]) -> Value {
-        let ids = items(&self.json["schemas"])
-            .iter()
-            .filter_map(|schema| schema["schema-id"].as_i64());
-        let mut next = self.schema().clone();
-        next["schema-id"] = (ids.max().unwrap_or(0) + 1).into();
-        next["fields"] = schema::to_json(columns);
-        next
-    }
-}
-
-/// Adds the fields that a name mapping lacks. A name that is taken keeps its meaning.
-fn extend_mapping(mapping: &mut Vec<Value>, fields: &[Field]) {
-    for field in fields {
-        let has_name = |entry: &Value| {
-            items(&entry["names"])
-                .iter()
-                .any(|name| *name == field.name)
-        };
-        if !mapping
-            .iter()
-            .any(|entry| entry["field-id"] == field.id || has_name(entry))
-        {
-            mapping.push(json!({"field-id": field.id, "names": [field.name]}));
-        }
-        let entry = mapping
-            .iter_mut()
-            .find(|entry| entry["field-id"] == field.id);
-        if let Some(entry) = entry.filter(|_| !field.kind.parts().is_empty()) {
-            let mut within = items(&entry["fields"]).to_vec();
-            extend_mapping(&mut within, field.kind.parts());
-            entry["fields"] = within.into();
-        }
     }
 }
 
@@ -190,26 +144,11 @@ fn a_dropped_column_stays_out_although_no_schema_has_it() {
             .schema_for([&file[..]].into_iter(), &ColumnChanges::default())
             .unwrap()
     };
-    let mut metadata = Metadata::new("", "", ("a", "b"), klamm_model::Timestamp(0));
+    let mut metadata = Metadata::new("", "", klamm_model::Timestamp(0));
     let first = next(&metadata);
     assert!(first.columns.contains(&file[0]));
-    metadata.json["properties"] = json!(first.properties);
-    assert_eq!(next(&metadata).json, None);
-}
-
-#[test]
-fn new_fields_join_the_name_mapping() {
-    let text = |id, name| Field::new(id, name, false, Kind::primitive("string"));
-    let mut mapping = vec![json!({"field-id": 1, "names": ["a"]})];
-    extend_mapping(
-        &mut mapping,
-        &[
-            text(2, "a"),
-            Field::new(3, "b", false, Kind::Struct(vec![text(4, "c")])),
-        ],
-    );
-    assert_eq!(
-        mapping[1..],
-        [json!({"field-id": 3, "names": ["b"], "fields": [{"field-id": 4, "names": ["c"]}]})]
-    );
+    for (name, value) in &first.properties {
+        metadata.document.set_property(name, value);
+    }
+    assert_eq!(next(&metadata).schema, None);
 }

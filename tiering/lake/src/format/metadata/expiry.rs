@@ -41,9 +41,8 @@ impl Metadata {
         if !self.allows_deleting() {
             return BTreeSet::new();
         }
-        let refs = self.json["refs"].as_object().into_iter().flatten();
-        for (_, named) in refs.filter(|(name, _)| *name != "main") {
-            ids.retain(|id| named["snapshot-id"] != *id);
+        for pinned in self.document.pinned_snapshot_ids() {
+            ids.remove(&pinned);
         }
         ids
     }
@@ -60,10 +59,11 @@ fn snapshots_stay_as_long_as_the_properties_say() {
 
     let check = |properties: Value, seconds: i64, expected: usize| {
         let snapshot = |at: i64| json!({"snapshot-id": at, "sequence-number": at, "timestamp-ms": at * 1000, "manifest-list": ""});
-        let mut json = Metadata::new("", "", ("a", "b"), Timestamp(0)).json;
+        let empty = Metadata::new("", "", Timestamp(0));
+        let mut json: Value = serde_json::from_str(&empty.to_text()).unwrap();
         json["snapshots"] = (0..300).map(snapshot).collect();
         json["properties"] = properties.clone();
-        let expired = Metadata::parse(json)
+        let expired = Metadata::parse(super::Document::new(json))
             .unwrap()
             .expired(Timestamp(seconds * 1000));
         assert_eq!(expired.len(), expected, "{properties} after {seconds} s");

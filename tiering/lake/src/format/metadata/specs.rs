@@ -29,7 +29,7 @@ impl NextSpecs {
         Self {
             existing: all.len(),
             all,
-            last_field_id: metadata.last_partition_id(),
+            last_field_id: metadata.document.last_partition_id(),
             columns,
         }
     }

@@ -8,6 +8,7 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use klamm_model::TopicId;
+use klamm_tiering::ObjectTag;
 use serde_json::Value;
 
 pub use self::glue::Glue;
@@ -61,46 +62,76 @@ pub struct CatalogReply {
     pub body: Bytes,
 }
 
-/// A table's entry in its catalogue.
+/// A catalogue's reference to the current metadata of a table.
 #[derive(Clone, Debug)]
 pub(crate) struct Pointer {
     /// The table's name in the catalogue.
     pub(crate) name: String,
     /// The URI of the current metadata.
     pub(crate) location: String,
-    /// The condition of the next commit: an ETag, or Glue's description of the table.
-    token: Value,
+    token: SwapToken,
+}
+
+/// The value that the catalogue compares in the next compare-and-swap.
+#[derive(Clone, Debug)]
+enum SwapToken {
+    /// The ETag of `version-hint.text`.
+    Store(ObjectTag),
+    /// Glue's description of the table, which contains its `VersionId`.
+    Glue(Value),
+    /// A REST catalogue checks the requirements in the request instead.
+    Rest,
 }
 
 /// The result of looking up a name in a catalogue.
 pub(crate) enum Lookup<T> {
-    /// Nothing that is in the way.
+    /// The name is available.
     Nothing,
+    /// The table of this topic.
     Own(T),
     /// The table of another topic, such as a deleted one with the same name.
     OfOtherTopic,
+    /// A table that Klamm has not created.
     Foreign,
 }
 
-/// A table, with its metadata if the catalogue has sent that.
-pub(crate) type Listing = (Pointer, Option<Metadata>);
+/// A table that was found in a catalogue.
+pub(crate) struct CatalogEntry {
+    pub(crate) pointer: Pointer,
+    /// Only a REST catalogue sends the metadata. Otherwise it has to be read from the store.
+    pub(crate) metadata: Option<Metadata>,
+}
 
-/// The table of a topic, or else the name under which it can be created. That is `name`, or if another
-/// topic has that, `name` with the start of the topic's id.
+/// The metadata of a table after a successful commit.
+pub(crate) struct CommittedMetadata {
+    /// The URI of the metadata file.
+    pub(crate) location: String,
+    pub(crate) metadata: Metadata,
+}
+
+/// The result of searching a catalogue for a topic's table.
+pub(crate) enum Resolution<T> {
+    Found(T),
+    /// The catalogue does not have the table, which can be created under this name.
+    Free(String),
+}
+
+/// Looks for a topic's table under both names that it may have. The usual one is `name`. If another topic's table
+/// has taken that, the start of the topic's id is appended.
 pub(crate) async fn resolve<T, F: Future<Output = Result<Lookup<T>, LakeError>>>(
     name: &str,
     topic_id: TopicId,
     find: impl Fn(String) -> F,
-) -> Result<Result<T, String>, LakeError> {
+) -> Result<Resolution<T>, LakeError> {
     let plain = match find(name.to_owned()).await? {
-        Lookup::Own(table) => return Ok(Ok(table)),
+        Lookup::Own(table) => return Ok(Resolution::Found(table)),
         other => other,
     };
     let unique = klamm_table::unique_table_name(name, topic_id);
     match (plain, find(unique.clone()).await?) {
-        (_, Lookup::Own(table)) => Ok(Ok(table)),
-        (Lookup::Nothing, _) => Ok(Err(name.to_owned())),
-        (Lookup::OfOtherTopic, Lookup::Nothing) => Ok(Err(unique)),
+        (_, Lookup::Own(table)) => Ok(Resolution::Found(table)),
+        (Lookup::Nothing, _) => Ok(Resolution::Free(name.to_owned())),
+        (Lookup::OfOtherTopic, Lookup::Nothing) => Ok(Resolution::Free(unique)),
         (Lookup::OfOtherTopic, _) => Err(LakeError::Foreign(unique)),
         _ => Err(LakeError::Foreign(name.to_owned())),
     }
@@ -120,7 +151,7 @@ impl Catalog {
         &self,
         files: &Files,
         name: String,
-    ) -> Result<Lookup<Listing>, LakeError> {
+    ) -> Result<Lookup<CatalogEntry>, LakeError> {
         match self {
             Self::Store => store::find(files, name).await,
             Self::Glue(glue) => glue.find(files, name).await,
@@ -128,8 +159,10 @@ impl Catalog {
         }
     }
 
-    /// Adds a table whose metadata is at `location`, unless the name is taken. Catalogues that create a
-    /// table themselves renumber its columns, which would separate them from those of the files.
+    /// Adds a table whose metadata is at `location`, unless the name is taken.
+    ///
+    /// Klamm writes the first metadata itself. A catalogue that creates a table renumbers its columns, and their
+    /// ids would then differ from those in the files.
     pub(crate) async fn register(
         &self,
         files: &Files,
@@ -152,18 +185,24 @@ impl Catalog {
         pointer: &Pointer,
         base: &Metadata,
         update: &Update,
-    ) -> Result<Option<(String, Metadata)>, LakeError> {
+    ) -> Result<Option<CommittedMetadata>, LakeError> {
         if let Self::Rest(rest) = self {
             return rest.commit(&pointer.name, base.request_for(update)).await;
         }
+        // The file is written first, so that the pointer never names a missing one. Its name is random, so
+        // competing commits do not overwrite each other's files.
         let next = base.after(update, &pointer.location)?;
         let version = version_of(&pointer.location).unwrap_or(0) + 1;
         let location = files.put_metadata(version, &next).await?;
         let is_swapped = self.swap(files, pointer, &location, &next).await?;
-        Ok(is_swapped.then_some((location, next)))
+        Ok(is_swapped.then_some(CommittedMetadata {
+            location,
+            metadata: next,
+        }))
     }
 
-    /// Makes the metadata at `location` the current one. Returns `false` if the table has changed since `pointer` was read.
+    /// Makes the metadata at `location` the current one. Returns `false` if the table has changed since `pointer`
+    /// was read.
     pub(crate) async fn swap(
         &self,
         files: &Files,

@@ -27,7 +27,7 @@ pub(crate) use self::reading::{rewriter_for, run_blocking};
 pub use self::registration::Registration;
 pub(crate) use self::replace::Replacement;
 pub(crate) use self::snapshot::Change;
-use crate::catalog::{Catalog, Lookup};
+use crate::catalog::{Catalog, CatalogEntry, CommittedMetadata, Lookup};
 use crate::committer::{Committer, LockName, Round, SharedLock};
 use crate::error::LakeError;
 use crate::files::{CONCURRENT_REQUESTS_MAX, Files};
@@ -104,8 +104,8 @@ impl Table {
             }
             None => Lookup::Nothing,
         };
-        let (pointer, metadata) = match found {
-            Lookup::Own(listing) => listing,
+        let CatalogEntry { pointer, metadata } = match found {
+            Lookup::Own(entry) => entry,
             _ => self.find_or_create().await?,
         };
         let version = match cached.filter(|cached| cached.location() == pointer.location) {
@@ -181,7 +181,7 @@ impl Table {
         let committed = self
             .catalog
             .commit(&self.files, &base.pointer, &base.metadata, update);
-        let Some((location, metadata)) = committed.await? else {
+        let Some(CommittedMetadata { location, metadata }) = committed.await? else {
             return Ok(false);
         };
         self.note_superseded(base);

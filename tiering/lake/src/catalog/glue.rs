@@ -7,7 +7,8 @@ use klamm_model::TopicId;
 use serde_json::{Value, json};
 
 use super::{
-    CatalogClient, CatalogRequest, Listing, Lookup, Pointer, TOPIC_PROPERTY, excerpt, resolve,
+    CatalogClient, CatalogEntry, CatalogReply, CatalogRequest, Lookup, Pointer, Resolution,
+    SwapToken, TOPIC_PROPERTY, excerpt, resolve,
 };
 use crate::error::LakeError;
 use crate::files::Files;
@@ -22,9 +23,9 @@ pub struct Glue {
     pub(super) database: String,
 }
 
-/// The errors that are ordinary results.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Refusal {
+/// The responses of Glue that a caller has to expect.
+enum GlueReply {
+    Success(Value),
     NotFound,
     /// The table exists, or has another version.
     Conflict,
@@ -50,7 +51,7 @@ impl Glue {
         let name = input["Name"].as_str().unwrap_or_default().to_owned();
         input["Parameters"][TOPIC_PROPERTY] = topic_id.to_string().into();
         let is_written = match resolve(&name, topic_id, find).await? {
-            Ok(table) => {
+            Resolution::Found(table) => {
                 input["Name"] = table["Name"].clone();
                 // Another broker may know already that the topic has switched to Iceberg.
                 let is_done = location_of(&table).is_some() || contains(&table, &input);
@@ -59,7 +60,7 @@ impl Glue {
                         .update(&table, with_user_additions(&table, &input))
                         .await?
             }
-            Err(free) => {
+            Resolution::Free(free) => {
                 input["Name"] = free.into();
                 self.create(&input).await?
             }
@@ -72,7 +73,7 @@ impl Glue {
         &self,
         files: &Files,
         name: String,
-    ) -> Result<Lookup<Listing>, LakeError> {
+    ) -> Result<Lookup<CatalogEntry>, LakeError> {
         let table = self.get(&name).await?;
         let location = table.as_ref().and_then(location_of).map(str::to_owned);
         let is_in_own_folder = location
@@ -80,14 +81,14 @@ impl Glue {
             .is_some_and(|location| files.folder.contains(location));
         Ok(match (table, location) {
             // Other engines may not keep the parameter with the topic's id.
-            (Some(token), Some(location)) if is_in_own_folder => Lookup::Own((
-                Pointer {
+            (Some(table), Some(location)) if is_in_own_folder => Lookup::Own(CatalogEntry {
+                pointer: Pointer {
                     name,
                     location,
-                    token,
+                    token: SwapToken::Glue(table),
                 },
-                None,
-            )),
+                metadata: None,
+            }),
             (table, location) => match (classify(table, files.folder.topic_id), location) {
                 (Lookup::Own(_), Some(location)) => {
                     return Err(LakeError::OutsideArchive(location));
@@ -124,17 +125,19 @@ impl Glue {
         location: &str,
         metadata: &Metadata,
     ) -> Result<bool, LakeError> {
+        let SwapToken::Glue(table) = &from.token else {
+            unreachable!("a table commits to the catalogue in which it was found");
+        };
         let mut input = iceberg_input(files, &from.name, location, metadata);
         input["Parameters"]["previous_metadata_location"] = from.location.as_str().into();
-        self.update(&from.token, with_user_additions(&from.token, &input))
-            .await
+        self.update(table, with_user_additions(table, &input)).await
     }
 
     async fn get(&self, name: &str) -> Result<Option<Value>, LakeError> {
-        let reply = self.call("GetTable", json!({"Name": name})).await?;
-        Ok(reply
-            .ok()
-            .and_then(|mut reply| reply.get_mut("Table").map(Value::take)))
+        Ok(match self.call("GetTable", json!({"Name": name})).await? {
+            GlueReply::Success(mut reply) => reply.get_mut("Table").map(Value::take),
+            GlueReply::NotFound | GlueReply::Conflict => None,
+        })
     }
 
     /// Returns `false` if the name is taken.
@@ -143,14 +146,15 @@ impl Glue {
             .call("CreateTable", json!({"TableInput": input}))
             .await?
         {
-            Err(Refusal::NotFound) => Err(LakeError::Refused {
+            GlueReply::Success(_) => Ok(true),
+            GlueReply::Conflict => Ok(false),
+            GlueReply::NotFound => Err(LakeError::Refused {
                 remedy: format!(
                     "create the database {} in Glue, or correct klamm.table.catalog",
                     self.database
                 ),
                 reason: "EntityNotFoundException".to_owned(),
             }),
-            created => Ok(created.is_ok()),
         }
     }
 
@@ -164,14 +168,11 @@ impl Glue {
         // Glue keeps 100,000 versions of a table at most.
         let request =
             json!({"TableInput": input, "VersionId": table["VersionId"], "SkipArchive": true});
-        Ok(self.call("UpdateTable", request).await?.is_ok())
+        let reply = self.call("UpdateTable", request).await?;
+        Ok(matches!(reply, GlueReply::Success(_)))
     }
 
-    async fn call(
-        &self,
-        operation: &str,
-        mut body: Value,
-    ) -> Result<Result<Value, Refusal>, LakeError> {
+    async fn call(&self, operation: &str, mut body: Value) -> Result<GlueReply, LakeError> {
         body["DatabaseName"] = self.database.as_str().into();
         let request = CatalogRequest {
             url: self.url().await.map_err(LakeError::Unavailable)?,
@@ -187,6 +188,10 @@ impl Glue {
             .send(request)
             .await
             .map_err(LakeError::Unavailable)?;
+        self.parse_reply(operation, &reply)
+    }
+
+    fn parse_reply(&self, operation: &str, reply: &CatalogReply) -> Result<GlueReply, LakeError> {
         let json: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
         let kind = json["__type"]
             .as_str()
@@ -200,11 +205,11 @@ impl Glue {
         };
         let remedy = match (reply.status, kind.unwrap_or_default()) {
             (200, _) if json.is_object() || reply.body.is_empty() && operation != "GetTable" => {
-                return Ok(Ok(json));
+                return Ok(GlueReply::Success(json));
             }
-            (_, "EntityNotFoundException") => return Ok(Err(Refusal::NotFound)),
+            (_, "EntityNotFoundException") => return Ok(GlueReply::NotFound),
             (_, "AlreadyExistsException" | "ConcurrentModificationException") => {
-                return Ok(Err(Refusal::Conflict));
+                return Ok(GlueReply::Conflict);
             }
             (500.., _) | (_, "" | "ThrottlingException" | "OperationTimeoutException") => {
                 return Err(LakeError::Unavailable(reason()));
@@ -281,7 +286,7 @@ fn with_user_additions(table: &Value, input: &Value) -> Value {
     input
 }
 
-/// Gives the columns without a comment those that they have in the table.
+/// Copies the comments of the table's columns to the columns of `input` that have none.
 fn keep_comments(table: &Value, input: &mut Value) {
     const COLUMNS: &str = "/StorageDescriptor/Columns";
     let known = table.pointer(COLUMNS).and_then(Value::as_array);

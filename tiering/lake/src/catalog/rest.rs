@@ -9,7 +9,10 @@ use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use super::{CatalogClient, CatalogRequest, Listing, Lookup, Pointer, TOPIC_PROPERTY, excerpt};
+use super::{
+    CatalogClient, CatalogEntry, CatalogRequest, CommittedMetadata, Lookup, Pointer, SwapToken,
+    TOPIC_PROPERTY, excerpt,
+};
 use crate::error::LakeError;
 use crate::files::Files;
 use crate::format::metadata::{Document, Metadata};
@@ -20,7 +23,7 @@ pub struct Rest {
     settings: RestSettings,
     /// Levels are separated by dots.
     pub(super) namespace: String,
-    /// The URL of the namespace, once the catalogue has told its prefix.
+    /// The URL of the namespace. It is cached, because its prefix has to be requested from the catalogue.
     url: Mutex<Option<String>>,
     /// The last token from OAuth. It is used until the catalogue refuses it.
     token: Mutex<Option<String>>,
@@ -30,7 +33,7 @@ pub struct Rest {
 struct Reply {
     status: u16,
     json: Value,
-    /// For people, if it is an error.
+    /// The status and the message, for error texts.
     reason: String,
 }
 
@@ -50,7 +53,7 @@ impl Rest {
         &self,
         files: &Files,
         name: String,
-    ) -> Result<Lookup<Listing>, LakeError> {
+    ) -> Result<Lookup<CatalogEntry>, LakeError> {
         let mut reply = self
             .call(format!("{}/tables/{name}", self.url().await?), None)
             .await?;
@@ -75,15 +78,14 @@ impl Rest {
         }
         let location = metadata_location(&reply.json)?;
         let metadata = Metadata::parse(document)?;
-        let token = Value::Null;
-        Ok(Lookup::Own((
-            Pointer {
+        Ok(Lookup::Own(CatalogEntry {
+            pointer: Pointer {
                 name,
                 location,
-                token,
+                token: SwapToken::Rest,
             },
-            Some(metadata),
-        )))
+            metadata: Some(metadata),
+        }))
     }
 
     pub(super) async fn register(&self, name: &str, location: &str) -> Result<(), LakeError> {
@@ -101,7 +103,7 @@ impl Rest {
         &self,
         name: &str,
         mut request: Value,
-    ) -> Result<Option<(String, Metadata)>, LakeError> {
+    ) -> Result<Option<CommittedMetadata>, LakeError> {
         let levels: Vec<_> = self.namespace.split('.').collect();
         request["identifier"] = json!({"namespace": levels, "name": name});
         let mut reply = self
@@ -115,7 +117,7 @@ impl Rest {
                 let location = metadata_location(&reply.json)?;
                 let document = take_document(&mut reply.json).ok_or_else(missing_metadata)?;
                 let metadata = Metadata::parse(document)?;
-                Ok(Some((location, metadata)))
+                Ok(Some(CommittedMetadata { location, metadata }))
             }
             404 | 409 => Ok(None),
             _ => Err(self.failure(reply)),
@@ -189,20 +191,20 @@ impl Rest {
         }
     }
 
+    /// The bearer token for the next request; `None` if the login does not use one.
     async fn token(&self) -> Result<Option<String>, LakeError> {
-        let (server, form) = match (&self.settings.login, self.token.lock().clone()) {
-            (RestLogin::None | RestLogin::SigV4(_), _) => return Ok(None),
-            (RestLogin::Token(token), _) => return Ok(Some(token.clone())),
-            (RestLogin::OAuth { .. }, Some(token)) => return Ok(Some(token)),
-            (
-                RestLogin::OAuth {
-                    server,
-                    client_id,
-                    secret,
-                    scope,
-                },
-                None,
-            ) => {
+        match &self.settings.login {
+            RestLogin::None | RestLogin::SigV4(_) => Ok(None),
+            RestLogin::Token(token) => Ok(Some(token.clone())),
+            RestLogin::OAuth {
+                server,
+                client_id,
+                secret,
+                scope,
+            } => {
+                if let Some(token) = self.token.lock().clone() {
+                    return Ok(Some(token));
+                }
                 let fields = [
                     ("client_id", client_id),
                     ("client_secret", secret),
@@ -212,11 +214,15 @@ impl Rest {
                     .append_pair("grant_type", "client_credentials")
                     .extend_pairs(fields.iter().filter(|(_, value)| !value.is_empty()))
                     .finish();
-                (server, form)
+                self.request_token(server, form).await.map(Some)
             }
-        };
+        }
+    }
+
+    /// Requests a token from an OAuth server, and caches it.
+    async fn request_token(&self, server: &str, form: String) -> Result<String, LakeError> {
         let request = CatalogRequest {
-            url: server.clone(),
+            url: server.to_owned(),
             headers: vec![(
                 "content-type",
                 "application/x-www-form-urlencoded".to_owned(),
@@ -232,7 +238,7 @@ impl Rest {
             excerpt(reply.json["error"].as_str().unwrap_or_default())
         );
         match reply.json["access_token"].as_str() {
-            Some(token) => Ok(Some(self.token.lock().insert(token.to_owned()).clone())),
+            Some(token) => Ok(self.token.lock().insert(token.to_owned()).clone()),
             None if reply.status >= 500 => Err(LakeError::Unavailable(reason)),
             None => Err(refused(
                 "check klamm.catalog.rest.credential and its scope",

@@ -4,14 +4,14 @@
 //! and then a broker that was paused could create one again, and believe that it has committed.
 
 use bytes::Bytes;
-use klamm_tiering::{ObjectTag, StoreError};
+use klamm_tiering::StoreError;
 
-use super::{Listing, Lookup, Pointer};
+use super::{CatalogEntry, Lookup, Pointer, SwapToken};
 use crate::error::LakeError;
 use crate::files::Files;
 use crate::folder::METADATA_ENDING;
 
-pub(super) async fn find(files: &Files, name: String) -> Result<Lookup<Listing>, LakeError> {
+pub(super) async fn find(files: &Files, name: String) -> Result<Lookup<CatalogEntry>, LakeError> {
     let key = files.folder.hint_key();
     // Read the tag first: if the object changes after that, replacing it fails.
     let tag = match files.store.head(&key).await {
@@ -25,9 +25,12 @@ pub(super) async fn find(files: &Files, name: String) -> Result<Lookup<Listing>,
             "{}/metadata/{version}{METADATA_ENDING}",
             files.folder.location()
         ),
-        token: tag.0.into(),
+        token: SwapToken::Store(tag),
     };
-    Ok(Lookup::Own((pointer, None)))
+    Ok(Lookup::Own(CatalogEntry {
+        pointer,
+        metadata: None,
+    }))
 }
 
 pub(super) async fn register(files: &Files, location: &str) -> Result<(), LakeError> {
@@ -35,10 +38,12 @@ pub(super) async fn register(files: &Files, location: &str) -> Result<(), LakeEr
 }
 
 pub(super) async fn swap(files: &Files, from: &Pointer, location: &str) -> Result<bool, LakeError> {
-    let tag = ObjectTag(from.token.as_str().unwrap_or_default().to_owned());
+    let SwapToken::Store(tag) = &from.token else {
+        unreachable!("a table commits to the catalogue in which it was found");
+    };
     match files
         .store
-        .put_if_match(&files.folder.hint_key(), &tag, hint(location))
+        .put_if_match(&files.folder.hint_key(), tag, hint(location))
         .await
     {
         Ok(_) => Ok(true),

@@ -8,7 +8,7 @@ use klamm_model::PartitionIndex;
 use klamm_tiering::StoreError;
 
 use super::Table;
-use crate::catalog::{Catalog, Listing, TOPIC_PROPERTY, resolve};
+use crate::catalog::{Catalog, CatalogEntry, Resolution, TOPIC_PROPERTY, resolve};
 use crate::error::LakeError;
 use crate::folder::{FileOrigin, uuid, version_of};
 use crate::format::metadata::Metadata;
@@ -24,9 +24,11 @@ pub struct Registration {
 }
 
 impl Table {
-    /// A new, empty table in the place of a dropped one would lose all rows, so the archive notes which
-    /// catalogue has the table.
-    pub(super) async fn find_or_create(&self) -> Result<Listing, LakeError> {
+    /// Finds the table in the catalogue, or creates it if it has never existed.
+    ///
+    /// A note in the archive names the catalogue that has the table. Without that note, a dropped table or a
+    /// changed setting would silently start an empty table.
+    pub(super) async fn find_or_create(&self) -> Result<CatalogEntry, LakeError> {
         let noted_catalog = self.noted_catalog().await?;
         if let Some(other) = noted_catalog
             .clone()
@@ -34,15 +36,16 @@ impl Table {
         {
             return Err(LakeError::InOtherCatalog(other));
         }
-        let listing = match self.resolve().await? {
-            Ok(listing) => listing,
-            Err(_) if noted_catalog.is_some() => return Err(LakeError::Dropped),
-            Err(name) => {
+        let entry = match self.resolve().await? {
+            Resolution::Found(entry) => entry,
+            Resolution::Free(_) if noted_catalog.is_some() => return Err(LakeError::Dropped),
+            Resolution::Free(name) => {
                 let metadata = self.empty_metadata();
                 let location = self.files.put_metadata(0, &metadata).await?;
                 self.register(&name, &location, &metadata).await?
             }
         };
+        // The note is written last. After a crash, a note without a table would make it look dropped.
         if noted_catalog.is_none() {
             self.files
                 .put(&self.files.folder.catalog_note_key(), self.catalog_note())
@@ -52,9 +55,11 @@ impl Table {
                 .noted_catalog()
                 .await?
                 .filter(|noted_catalog| *noted_catalog != self.catalog.setting());
-            other.map_or(Ok(()), |other| Err(LakeError::InOtherCatalog(other)))?;
+            if let Some(other) = other {
+                return Err(LakeError::InOtherCatalog(other));
+            }
         }
-        Ok(listing)
+        Ok(entry)
     }
 
     /// Adds the table to the catalogue: after it was dropped there, or to move it from the `previous` one, which
@@ -73,12 +78,13 @@ impl Table {
         let is_moving = noted_catalog
             .as_ref()
             .is_some_and(|noted_catalog| *noted_catalog != self.catalog.setting());
-        let listed = self.resolve().await?;
+        let resolution = self.resolve().await?;
         let newest = self.newest_metadata().await?;
-        if newest.is_empty() && listed.is_err() {
+        let is_missing = matches!(resolution, Resolution::Free(_));
+        if newest.is_empty() && is_missing {
             // The table was dropped with its files, so it begins again.
             files.store.delete(&files.folder.catalog_note_key()).await?;
-        } else if is_moving || noted_catalog.is_some() && listed.is_err() {
+        } else if is_moving || noted_catalog.is_some() && is_missing {
             let location = match self.location_in(previous).await? {
                 Some(location) => location,
                 None => {
@@ -91,7 +97,8 @@ impl Table {
                     location
                 }
             };
-            self.register_version(listed, &location).await?;
+            self.register_version(resolution, &location).await?;
+            // An empty setting means that the archive itself was the catalogue.
             if is_moving && noted_catalog.as_deref() == Some("") {
                 files.store.delete(&files.folder.hint_key()).await?;
             }
@@ -107,14 +114,16 @@ impl Table {
         })
     }
 
-    /// `listed` is the catalogue's entry, or the name for a new one.
+    /// Registers the metadata at `location`, unless the catalogue has that version or a later one.
     async fn register_version(
         &self,
-        listed: Result<Listing, String>,
+        resolution: Resolution<CatalogEntry>,
         location: &str,
     ) -> Result<(), LakeError> {
-        match listed {
-            Ok((pointer, _)) if version_of(&pointer.location) < version_of(location) => {
+        match resolution {
+            Resolution::Found(CatalogEntry { pointer, .. })
+                if version_of(&pointer.location) < version_of(location) =>
+            {
                 Err(LakeError::Refused {
                     remedy: format!(
                         "remove its outdated entry {} without deleting files; in Glue with `aws glue delete-table`, because \
@@ -124,8 +133,8 @@ impl Table {
                     reason: "the table was in this catalogue before".to_owned(),
                 })
             }
-            Ok(_) => Ok(()),
-            Err(name) => {
+            Resolution::Found(_) => Ok(()),
+            Resolution::Free(name) => {
                 let metadata = self.files.metadata(location).await?;
                 self.check_files(&metadata).await?;
                 self.register(&name, location, &metadata).await.map(drop)
@@ -143,8 +152,9 @@ impl Table {
         })
         .await
         {
-            Ok(listed) => Ok(listed.ok().map(|(pointer, _)| pointer.location)),
-            // That may be the reason for the move.
+            Ok(Resolution::Found(entry)) => Ok(Some(entry.pointer.location)),
+            Ok(Resolution::Free(_)) => Ok(None),
+            // A failure of the previous catalogue may be the reason for the move.
             Err(LakeError::Unavailable(_) | LakeError::Refused { .. } | LakeError::Foreign(_)) => {
                 Ok(None)
             }
@@ -182,11 +192,13 @@ impl Table {
         }
         let first = newest.first().ok_or(LakeError::Dropped)?;
         let metadata = files.metadata(first).await?;
-        // A writer builds on a version that it has got from the catalogue.
+        // The newest file may belong to a failed commit. Its predecessor was certainly committed, because a writer
+        // builds on a version that it has got from the catalogue.
         let Some(base) = metadata.previous_files().last() else {
             return Ok(first.clone());
         };
-        // Klamm's commits may take effect at any time, unless another one has won.
+        // A commit by Klamm is safe even if it takes effect late. So its file can be used, unless a competing file
+        // with the same number may have won.
         let base_sequence = files.metadata(base).await?.sequence();
         let is_own = metadata
             .snapshot()
@@ -200,7 +212,7 @@ impl Table {
 
     /// Notes in the archive that a version was committed, for the case that the table is dropped from its catalogue.
     pub(crate) async fn note_committed(&self, version: &Version) -> Result<(), LakeError> {
-        // Only other engines leave metadata of which that is unknown.
+        // The note is needed only for the metadata of other engines, and they cannot commit to this catalogue.
         if matches!(*self.catalog, Catalog::Store) {
             return Ok(());
         }
@@ -262,13 +274,17 @@ impl Table {
             .with_property(INCOMPLETE_PROPERTY, "it has begun again");
         let location = files.put_metadata(last_version + 1, &metadata).await?;
         match self.resolve().await? {
-            Ok((pointer, _))
-                if self
+            Resolution::Found(entry) => {
+                let swap = self
                     .catalog
-                    .swap(files, &pointer, &location, &metadata)
-                    .await? => {}
-            Ok(_) => return Err(LakeError::Contended),
-            Err(name) => drop(self.register(&name, &location, &metadata).await?),
+                    .swap(files, &entry.pointer, &location, &metadata);
+                if !swap.await? {
+                    return Err(LakeError::Contended);
+                }
+            }
+            Resolution::Free(name) => {
+                self.register(&name, &location, &metadata).await?;
+            }
         }
         self.current().await
     }
@@ -284,22 +300,25 @@ impl Table {
         }
     }
 
-    async fn resolve(&self) -> Result<Result<Listing, String>, LakeError> {
+    async fn resolve(&self) -> Result<Resolution<CatalogEntry>, LakeError> {
         let find = |name| self.catalog.find(&self.files, name);
         resolve(&self.name, self.files.folder.topic_id, find).await
     }
 
-    /// Returns the entry of whichever broker was first.
+    /// Adds the table to the catalogue. If another broker was faster, returns the entry of that broker.
     async fn register(
         &self,
         name: &str,
         location: &str,
         metadata: &Metadata,
-    ) -> Result<Listing, LakeError> {
+    ) -> Result<CatalogEntry, LakeError> {
         self.catalog
             .register(&self.files, name, location, metadata)
             .await?;
-        self.resolve().await?.map_err(|_| LakeError::Contended)
+        match self.resolve().await? {
+            Resolution::Found(entry) => Ok(entry),
+            Resolution::Free(_) => Err(LakeError::Contended),
+        }
     }
 
     /// The setting of the catalogue that has the table; `None` if none has had it.

@@ -1,8 +1,10 @@
 //! The committer: the one broker that puts the changes of a topic's tables in order.
 //!
-//! Other brokers send it their appends, and borrow its locks for everything else. So a slow store delays all
-//! changes, but starves none. If no committer answers, or two brokers take themselves for it, they compete for the
-//! catalogue's compare-and-swap, which is slower and just as correct.
+//! The committer is the leader of partition 0. Other brokers send it their appends, and borrow its locks for all
+//! other changes. The locks are granted in order, so a slow store delays every change but starves none.
+//!
+//! Correctness does not depend on the committer. If none answers, or two brokers both act as the committer, their
+//! commits compete for the catalogue's compare-and-swap, which is only slower.
 
 mod lock;
 mod round;
@@ -24,7 +26,7 @@ use crate::folder::Side;
 use crate::lake::Lake;
 use crate::table::Append;
 
-/// The answer of the committer; `None` if that is this broker, or none that answers.
+/// The answer of the committer; `None` if this broker is the committer, or if no committer answers.
 pub type CommitterAnswer<'a> = Pin<Box<dyn Future<Output = Option<Bytes>> + Send + 'a>>;
 
 /// The connection to a topic's committer.
@@ -33,7 +35,7 @@ pub trait CommitterLink: Send + Sync {
     fn ask(&self, query: Bytes) -> CommitterAnswer<'_>;
 }
 
-/// The committer, as any broker sees it.
+/// A handle for sending queries to the committer.
 #[derive(Clone)]
 pub(crate) struct Committer(pub(crate) Option<Arc<dyn CommitterLink>>);
 
@@ -51,7 +53,7 @@ pub(crate) enum Query {
         side: Side,
         append: Append,
     },
-    /// Is answered when the holder has the lock. Renews its lease if it has it already.
+    /// Requests a lock, and is answered when it is granted. If the holder has the lock already, renews its lease.
     Hold {
         lock: LockName,
         holder: u64,
@@ -62,7 +64,8 @@ pub(crate) enum Query {
     },
 }
 
-/// The result of [`Query::Append`], or else `true`.
+/// The answer to a query: the result of [`Query::Append`], and `Ok(true)` for all others. An error is only shown,
+/// so it is sent as text.
 type Outcome = Result<bool, String>;
 
 impl Committer {
@@ -100,7 +103,8 @@ impl Lake {
         Some(wire::encode(&outcome))
     }
 
-    /// Waits until nothing else replaces files of these tables, and keeps it that way. Rows can still be added.
+    /// Takes the lock that merges, redrives, rebuilds and erasures hold while they replace files. New rows can
+    /// still be added.
     pub async fn lock_rewrites(&self) -> LockGuard {
         self.rewrites.lock(&*self.rows.files.host).await
     }

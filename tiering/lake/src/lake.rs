@@ -3,8 +3,8 @@
 //! No catalogue can change two tables at once. So one commit decides, and leaves enough behind for any
 //! broker to make the other one:
 //!
-//! - A plan is decided in the table of rows. Its files of errors have its name.
-//! - A redrive is decided in the table of errors. A property names its files of rows.
+//! - A plan is decided in the table of rows. Its error files can be found by the plan's name, which is in their keys.
+//! - A redrive is decided in the table of errors. The same commit sets a property with the keys of the new row files.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,14 +25,15 @@ use crate::progress::Progress;
 use crate::table::{Append, Change, Condition, Replacement, Table};
 use crate::version::{GENERATION_PROPERTY, INCOMPLETE_PROPERTY, LiveFile, Version};
 
-/// With a partition, in the table of errors: the number of its last redrive, and the keys of its rows.
+/// Prefix of a property in the table of errors, followed by a partition. Its value is the last [`RedriveNote`].
 const REDRIVE_PROPERTY: &str = "klamm.redrive.";
-/// With a partition, in the table of rows: the number of the last redrive whose rows it has.
+/// Prefix of a property in the table of rows, followed by a partition. Its value is the number of the last redrive
+/// whose rows were added.
 const REDRIVEN_PROPERTY: &str = "klamm.redriven.";
 /// How long the errors of a plan wait for those of the plans that shared its commit of rows.
 const ERRORS_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Where a topic's tables are.
+/// The location of a topic's tables, and the services that they need from the broker.
 pub struct LakeConfig {
     /// The archive.
     pub store: Arc<dyn ObjectStore>,
@@ -56,7 +57,7 @@ pub struct LakeConfig {
 pub struct Lake {
     /// The records that became rows.
     pub rows: Table,
-    /// The others.
+    /// The records that could not be converted.
     pub errors: Table,
     /// Held from reading files until they are replaced, so that merges, erasures and rebuilds do not fail each other.
     pub(crate) rewrites: SharedLock,
@@ -108,12 +109,17 @@ impl Lake {
         files: Vec<NewFile>,
     ) -> Result<bool, LakeError> {
         let (errors, rows): (Vec<_>, _) = files.into_iter().partition(NewFile::has_errors);
+        // 1. Announce the errors first, so that the partitions which share the commit of rows can share the commit
+        //    of errors, too.
         if !errors.is_empty() {
             self.errors.announce(partition, ERRORS_WAIT_MAX).await;
         }
+        // 2. Commit the rows and the new position, even if there are no rows. This decides the plan.
         let is_listed = self
             .list_rows(partition, Some(from), Progress::after(plan), rows)
             .await?;
+        // 3. Commit the errors only after that. If the plan is rejected, its records get another plan, and their
+        //    errors would be listed twice. After a crash at this point, the next leader calls `complete_plan`.
         if is_listed {
             self.list_errors(partition, plan, errors).await?;
         }
@@ -174,11 +180,11 @@ impl Lake {
             to: Progress::after(last),
             files: errors,
         };
-        let has_errors = append.files.is_empty() || self.errors.append(append).await?;
-        Ok(has_errors
-            && self
-                .list_rows(partition, from, Progress::after(last), rows)
-                .await?)
+        if !append.files.is_empty() && !self.errors.append(append).await? {
+            return Ok(false);
+        }
+        self.list_rows(partition, from, Progress::after(last), rows)
+            .await
     }
 
     /// Moves a partition from one position to another without adding rows. Removes the rows and errors
@@ -193,8 +199,10 @@ impl Lake {
         from: Option<Progress>,
         to: Progress,
     ) -> Result<bool, LakeError> {
-        let is_beyond = |at: &Progress| at.end > to.end;
-        if let Some(at) = self
+        let is_beyond = |position: &Progress| position.end > to.end;
+        // The position in the table of rows moves last. Until then, that table is still ahead of the partition's
+        // group, so the leader repeats an interrupted reset.
+        if let Some(position) = self
             .errors
             .current()
             .await?
@@ -203,20 +211,20 @@ impl Lake {
         {
             let append = Append {
                 partition,
-                condition: Condition::At(Some(at)),
+                condition: Condition::At(Some(position)),
                 to,
                 files: Vec::new(),
             };
             // If the partition has moved on, these errors belong to its new leader.
-            let is_cut = self.rows.current().await?.progress(partition) == from
-                && self.errors.truncate(partition, at, to.end).await?
+            let is_truncated = self.rows.current().await?.progress(partition) == from
+                && self.errors.truncate(partition, position, to.end).await?
                 && self.errors.append(append).await?;
-            if !is_cut {
+            if !is_truncated {
                 return Ok(false);
             }
         }
-        if let Some(at) = from.filter(is_beyond)
-            && !self.rows.truncate(partition, at, to.end).await?
+        if let Some(position) = from.filter(is_beyond)
+            && !self.rows.truncate(partition, position, to.end).await?
         {
             return Ok(false);
         }
@@ -265,7 +273,7 @@ impl Lake {
     /// remaining errors. Returns `false` if the file has changed meanwhile.
     ///
     /// # Errors
-    /// A commit has failed. If it was the second one, the keeper repeats it.
+    /// A commit has failed. If it was the commit of the rows, the table's maintenance repeats it.
     pub async fn redrive(
         &self,
         partition: PartitionIndex,
@@ -275,20 +283,20 @@ impl Lake {
         rest: Option<Bytes>,
     ) -> Result<bool, LakeError> {
         let property = format!("{REDRIVE_PROPERTY}{}", partition.0);
-        let last = self.errors.current().await?;
-        self.complete_redrives(&last).await?;
-        let last = last.metadata.property(&property);
+        // 1. Complete the previous redrive, because step 3 overwrites the note that names its rows.
+        let errors = self.errors.current().await?;
+        self.complete_redrives(&errors).await?;
+        let previous_note = errors.metadata.property(&property);
         let table = self.rows.current().await?;
-        // The table of errors may have begun again.
+        // The number has to exceed those in both tables, because a rebuild may have restarted the table of errors.
         let completed = table
             .metadata
             .property(&format!("{REDRIVEN_PROPERTY}{}", partition.0));
-        let number = last
-            .into_iter()
-            .chain(completed)
-            .map(|note| parse_redrive(note).0)
-            .max();
-        let mut note = (number.unwrap_or(0) + 1).to_string();
+        let last_number =
+            RedriveNote::number_in(previous_note).max(RedriveNote::number_in(completed));
+        let mut note = (last_number + 1).to_string();
+
+        // 2. Write the rows, so that any broker can commit them after step 3.
         let files = &self.rows.files;
         for file in rows {
             // The commit that removes the errors cannot be undone, so the rows have to fit before it.
@@ -303,6 +311,8 @@ impl Lake {
             files.put(&key, file.content).await?;
             note = format!("{note} {key}");
         }
+
+        // 3. Remove the errors and store the note, in one commit. This decides the redrive.
         let deletes = self.errors.deletes(version).await?;
         let mut replacement = Replacement::new(&self.errors, version, &deletes);
         replacement.replace(vec![file], rest).await?;
@@ -311,14 +321,16 @@ impl Lake {
             .properties
             .insert(property.clone(), note.clone());
         replacement
-            .commit(|base| base.metadata.property(&property) == last)
+            .commit(|base| base.metadata.property(&property) == previous_note)
             .await?;
+
+        // 4. Commit the rows. The note shows whether step 3 has succeeded, even if its response was lost.
         let current = self.errors.current().await?;
         self.complete_redrives(&current).await?;
         Ok(current.metadata.property(&property) == Some(&note))
     }
 
-    /// Makes sure that no file which was rewritten so far is added to a table any more. Returns the new generation.
+    /// Makes both tables reject all rewritten files that are not committed yet. Returns the new generation.
     pub(crate) async fn fence_rewrites(&self) -> Result<u64, LakeError> {
         let current = self
             .rows
@@ -326,6 +338,7 @@ impl Lake {
             .await?
             .generation()
             .max(self.errors.current().await?.generation());
+        // A table still accepts files of the previous generation, so raising it by one would not be enough.
         self.raise_generation(current + 2).await?;
         Ok(current + 2)
     }
@@ -348,52 +361,71 @@ impl Lake {
         }
         let rows = self.rows.current().await?;
         for (partition, note) in redrives {
-            let (property, (number, keys)) = (
-                format!("{REDRIVEN_PROPERTY}{partition}"),
-                parse_redrive(note),
-            );
-            let is_due = |rows: &Version| {
-                rows.metadata
-                    .property(&property)
-                    .map_or(0, |text| parse_redrive(text).0)
-                    < number
-            };
-            if is_due(&rows) {
-                let added = match self.rows.describe(keys).await {
-                    // The table has begun again without its files. Its rebuild makes these rows, too.
-                    Err(LakeError::Store(StoreError::NotFound(_)))
-                        if rows.incompleteness().is_some() =>
-                    {
-                        Vec::new()
-                    }
-                    described => described?,
-                };
-                let mut change = Change {
-                    added,
-                    ..Change::default()
-                }
-                .with_property(&property, number);
-                // An earlier version of Klamm has decided redrives without checking their keys.
-                let columns = change.added.iter().map(|new| &*new.columns);
-                if rows.metadata.schema_for(columns, &change.columns).is_err() {
-                    change.columns.makes_keys_binary = true;
-                    change = change
-                        .with_property(INCOMPLETE_PROPERTY, "a redrive has made its keys binary");
-                }
-                self.rows
-                    .commit(|base| is_due(base).then(|| change.clone()))
-                    .await?;
-            }
+            let property = format!("{REDRIVEN_PROPERTY}{partition}");
+            self.complete_redrive(&rows, &property, RedriveNote::parse(note))
+                .await?;
         }
+        Ok(())
+    }
+
+    /// Adds the rows of one redrive. The same commit stores its number in `property`, so they are added only once.
+    async fn complete_redrive(
+        &self,
+        rows: &Version,
+        property: &str,
+        note: RedriveNote,
+    ) -> Result<(), LakeError> {
+        let RedriveNote { number, keys } = note;
+        let is_due =
+            |rows: &Version| RedriveNote::number_in(rows.metadata.property(property)) < number;
+        if !is_due(rows) {
+            return Ok(());
+        }
+        let added = match self.rows.describe(keys).await {
+            // The table has begun again without its files. Its rebuild makes these rows, too.
+            Err(LakeError::Store(StoreError::NotFound(_))) if rows.incompleteness().is_some() => {
+                Vec::new()
+            }
+            described => described?,
+        };
+        let mut change = Change {
+            added,
+            ..Change::default()
+        }
+        .with_property(property, number);
+        // An earlier version of Klamm has decided redrives without checking their keys.
+        let columns = change.added.iter().map(|new| &*new.columns);
+        if rows.metadata.schema_for(columns, &change.columns).is_err() {
+            change.columns.makes_keys_binary = true;
+            change =
+                change.with_property(INCOMPLETE_PROPERTY, "a redrive has made its keys binary");
+        }
+        self.rows
+            .commit(|base| is_due(base).then(|| change.clone()))
+            .await?;
         Ok(())
     }
 }
 
-fn parse_redrive(note: &str) -> (u64, Vec<ObjectKey>) {
-    let mut words = note.split(' ');
-    let number = words.next().and_then(|number| number.parse().ok());
-    (
-        number.unwrap_or(0),
-        words.filter_map(|key| ObjectKey::new(key).ok()).collect(),
-    )
+/// A decided redrive. It is stored as its number and its keys, separated by spaces.
+struct RedriveNote {
+    number: u64,
+    /// The files with the new rows.
+    keys: Vec<ObjectKey>,
+}
+
+impl RedriveNote {
+    fn parse(note: &str) -> Self {
+        let mut words = note.split(' ');
+        let number = words.next().and_then(|number| number.parse().ok());
+        Self {
+            number: number.unwrap_or(0),
+            keys: words.filter_map(|key| ObjectKey::new(key).ok()).collect(),
+        }
+    }
+
+    /// The number with which a property begins; 0 if there has been no redrive.
+    fn number_in(property: Option<&str>) -> u64 {
+        property.map_or(0, |note| Self::parse(note).number)
+    }
 }

@@ -4,11 +4,31 @@
 //! stores how far each partition is listed ([`Progress`]), and the same commit updates that. So any broker
 //! may commit, even twice or late, and each record is in the table once.
 //!
-//! Start with [`Lake`], then [`Table`]. A [`TableMaintenance`] merges small files and deletes unused ones,
-//! a [`Rebuild`] makes rows again,
-//! and a [`RowSearch`] erases rows, also from tables that are only folders.
-//! `format` has Iceberg's files, versions 2 and 3 of its specification, and `rewrite` turns Parquet files into
-//! other Parquet files. Both perform no IO.
+//! # Where to start
+//!
+//! | operation | entry point |
+//! |---|---|
+//! | commit new rows | [`Lake::list_plan`], then `table/append.rs`, then `Table::commit` |
+//! | merge small files, delete unused ones | [`TableMaintenance::run`] |
+//! | convert the records again | [`Rebuild`] |
+//! | erase rows, also from tables that are only folders | [`RowSearch::erase`] |
+//!
+//! `format` reads and writes Iceberg's files, in versions 2 and 3 of its specification. `rewrite` turns Parquet
+//! files into other Parquet files. Neither performs IO.
+//!
+//! # Terms
+//!
+//! - A *plan* is a range of offsets that a partition's Raft group has agreed to turn into files. The plans of a
+//!   partition are numbered.
+//! - A plan is *listed* once a commit has added its files to the table.
+//! - An *error* is a record that could not be converted to a row. A *redrive* tries to convert it again.
+//! - An *engine* is another program that uses the table, such as Spark or Trino. The files and rows that it writes
+//!   are *foreign*, and a table that it has committed to is *shared*.
+//! - A file is *live* if the current snapshot has it, and *unused* if no snapshot has it.
+//! - A *rewritten* file comes from a merge, redrive, rebuild, truncation or erasure, and not from a plan. Its name
+//!   contains the table's *generation*, a counter that limits how long the file can be committed
+//!   (`Version::generation`).
+//! - A *note* is a small object that Klamm keeps in the archive, outside the table's folder.
 #![forbid(unsafe_code)]
 
 mod lake;

@@ -27,6 +27,7 @@ pub(crate) use self::reading::{rewriter_for, run_blocking};
 pub use self::registration::Registration;
 pub(crate) use self::replace::Replacement;
 pub(crate) use self::snapshot::Change;
+use self::snapshot::PreparedCommit;
 use crate::catalog::{Catalog, CatalogEntry, CommittedMetadata, Lookup};
 use crate::committer::{Committer, LockName, Round, SharedLock};
 use crate::error::LakeError;
@@ -39,21 +40,21 @@ use crate::version::{LiveFile, Version};
 
 /// Attempts at one commit.
 const ATTEMPTS_MAX: u32 = 12;
-/// Attempts among them whose outcome is unknown.
+/// Retries of one commit after the catalogue has not answered.
 const UNANSWERED_MAX: u32 = 3;
 /// The longest pause after the first attempt. It grows by this much with each one.
 const PAUSE: Duration = Duration::from_millis(40);
-/// Metadata files that stay for readers which have just asked the catalogue. Each can have megabytes, so the others
-/// do not wait for the delete delay.
+/// Number of replaced metadata files that are kept for readers which have just asked the catalogue. Older ones are
+/// deleted without the delete delay, because each can have megabytes.
 const SUPERSEDED_KEPT: usize = 100;
-/// More of them are left to the search for unused files.
+/// Number of replaced metadata files to remember. The garbage collector finds any others.
 const SUPERSEDED_MAX: usize = 1000;
 
 /// A table. All its operations may run concurrently, on any number of brokers.
 pub struct Table {
     pub(crate) files: Files,
     catalog: Arc<Catalog>,
-    /// The usual name.
+    /// The table's name in the catalogue, unless another topic's table has taken it.
     name: String,
     /// Whether its first files will bring further partition fields, if the table is new.
     expects_partition_fields: bool,
@@ -65,6 +66,7 @@ pub struct Table {
     /// Held during a commit, so that commits do not compete.
     pub(crate) commits: SharedLock,
     pub(crate) round: Round,
+    /// The appends that the next commit on this broker includes.
     pending_appends: Mutex<Vec<append::PendingAppend>>,
 }
 
@@ -128,34 +130,54 @@ impl Table {
         Ok(self.cached.lock().insert(Arc::new(version)).clone())
     }
 
-    /// Commits the change that `decide` makes for the current version, until one succeeds or there is
-    /// none. Returns whether this call knows that it has committed.
+    /// Commits a change, and retries if another writer was faster.
+    ///
+    /// Each attempt calls `decide` with the current version. It returns the change, or `None` if the change is not
+    /// needed or not allowed in that version.
+    ///
+    /// Returns `true` if the catalogue has confirmed the commit. `false` does not prove that nothing was committed:
+    /// an earlier attempt may have succeeded without a response.
     pub(crate) async fn commit(
         &self,
         decide: impl FnMut(&Version) -> Option<Change>,
     ) -> Result<bool, LakeError> {
-        let _turn = self.commits.lock(&*self.files.host).await;
+        let _commit_lock = self.commits.lock(&*self.files.host).await;
         self.commit_locked(decide).await
     }
 
+    /// Like [`commit`](Self::commit), for a caller that holds the commit lock.
     async fn commit_locked(
         &self,
         mut decide: impl FnMut(&Version) -> Option<Change>,
     ) -> Result<bool, LakeError> {
         let mut unanswered = 0;
         for attempt in 1..=ATTEMPTS_MAX {
+            // 1. Read the table for each attempt. This shows the commits of other writers, and also whether an
+            //    unanswered attempt has succeeded.
             let base = self.current().await?;
+
+            // 2. Decide on the change. If an engine has rolled the table back, commit the repair first: any other
+            //    commit would overwrite the property by which the rollback is detected.
             let repair = self.rollback_repair(&base).await?;
             let is_repair = repair.is_some();
             let Some(change) = repair.or_else(|| decide(&base)) else {
                 return Ok(false);
             };
-            let Some((update, manifests)) = snapshot::write(self, &base, change).await? else {
+
+            // 3. Write the manifests, which have to exist before a reader can see the snapshot. If the attempt
+            //    fails, nothing refers to them, and the garbage collector deletes them.
+            let Some(PreparedCommit { update, manifests }) =
+                snapshot::write(self, &base, change).await?
+            else {
                 return Ok(false);
             };
+
+            // 4. Compare and swap in the catalogue. This one step changes files and properties together.
             match self.try_commit(&base, &update, manifests).await {
                 Ok(true) if !is_repair => return Ok(true),
+                // Another writer was faster, or only the repair is committed so far.
                 Ok(_) => {}
+                // The commit may have succeeded, so its files must not be deleted.
                 Err(LakeError::Unavailable(_)) if unanswered < UNANSWERED_MAX => unanswered += 1,
                 // Some REST catalogues report a conflict with 400 instead of 409, so the status alone does not tell.
                 Err(refusal @ LakeError::Refused { .. }) => {
@@ -165,8 +187,9 @@ impl Table {
                 }
                 Err(error) => return Err(error),
             }
-            let share = (self.files.host.random() % 1000) as u32;
-            tokio::time::sleep(PAUSE * attempt * share / 1000).await;
+            // A random pause keeps competing writers from colliding again.
+            let per_mille = (self.files.host.random() % 1000) as u32;
+            tokio::time::sleep(PAUSE * attempt * per_mille / 1000).await;
         }
         Err(LakeError::Contended)
     }
@@ -185,7 +208,7 @@ impl Table {
             return Ok(false);
         };
         self.note_superseded(base);
-        // A REST catalogue may answer with a later version.
+        // Cache the new version. A REST catalogue may answer with a later one, which has other manifests.
         if metadata
             .snapshot()
             .is_some_and(|snapshot| snapshot.id == update.snapshot.numbers.id)
@@ -255,7 +278,7 @@ impl Table {
         Ok(selected)
     }
 
-    /// Passes all files of a version's snapshots to `each`, and its last metadata files.
+    /// Calls `each` for every file that is in use: the files of all snapshots, and the recent metadata files.
     pub(crate) async fn visit_used(
         &self,
         version: &Version,

@@ -16,7 +16,7 @@ use crate::format::schema::{self, KEY_ID, OFFSET_ID, athena};
 use crate::progress::{self, Progress};
 use crate::rewrite::RecordId;
 
-/// Counts the keeper's searches for unused files. See [`Version::generation`].
+/// See [`Version::generation`].
 pub(crate) const GENERATION_PROPERTY: &str = "klamm.generation";
 /// Why the table may lack rows; empty after a rebuild.
 pub(crate) const INCOMPLETE_PROPERTY: &str = "klamm.incomplete";
@@ -38,13 +38,15 @@ pub struct LiveFile {
     pub(crate) entry: Entry,
     /// The URI of its manifest.
     pub(crate) manifest: Arc<str>,
-    /// Whether its figures show that it has neither offsets nor keys, like a file that was imported from Firehose.
+    /// Whether the file's metrics show that it has neither offsets nor keys, like a file imported from Firehose.
     pub lacks_records: bool,
 }
 
 impl LiveFile {
-    /// Keeps only the figures that Klamm needs, because there may be very many files. With
-    /// `covers_offsets_and_keys`, no property of the table tells writers to leave out the figures of offsets or keys.
+    /// Keeps only the metrics that Klamm needs, because there may be very many files.
+    ///
+    /// Missing metrics prove that a file has no offsets and keys only if the table tells all writers to record
+    /// them, which `covers_offsets_and_keys` says.
     pub(crate) fn new(mut entry: Entry, manifest: Arc<str>, covers_offsets_and_keys: bool) -> Self {
         let file = &mut entry.file;
         file.details.referenced_file = file.only_target();
@@ -167,8 +169,15 @@ impl Version {
         self.generation() <= generation + 1
     }
 
-    /// Rewritten files have this number in their names. They can be added to the table until it has risen by
-    /// two, and can be deleted from then on. So a broker that was paused never adds a deleted file.
+    /// A counter that fences rewritten files. Each has in its name the generation in which it was written.
+    ///
+    /// ```text
+    /// table's generation ≤ file's generation + 1    the file can be committed, and is not garbage
+    /// table's generation ≥ file's generation + 2    the file is rejected, and is garbage if it is unused
+    /// ```
+    ///
+    /// So a broker that was paused never commits a deleted file. The garbage collector raises the generation by
+    /// one, which lets running work finish. An erasure or a rebuild raises it by two, which makes that work fail.
     pub(crate) fn generation(&self) -> u64 {
         let text = self.metadata.property(GENERATION_PROPERTY);
         text.and_then(|text| text.parse().ok()).unwrap_or(0)

@@ -1,6 +1,7 @@
 //! A lock of the committer that other brokers can borrow. It is granted in the order of the requests.
 //!
-//! It only prevents wasted work. A holder may lose it without knowing, when its lease ends or the committer changes.
+//! The lock only prevents wasted work. A holder may lose it without knowing, when its lease ends or the committer
+//! changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,12 +53,12 @@ impl SharedLock {
         }
     }
 
-    /// Takes the lock of this broker alone.
+    /// Takes the lock on this broker, without asking the committer.
     pub(crate) async fn lock_locally(&self) -> OwnedMutexGuard<()> {
         self.local.clone().lock_owned().await
     }
 
-    /// Takes the lock here and at the committer. If that changes, the next renewal asks the new one.
+    /// Takes the lock on this broker and at the committer. If the committer changes, the next renewal asks the new one.
     pub(crate) async fn lock(&self, host: &dyn Host) -> LockGuard {
         let local = self.lock_locally().await;
         let committer = self.committer.clone();

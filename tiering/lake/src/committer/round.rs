@@ -10,7 +10,8 @@ use klamm_model::PartitionIndex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// The first announcement leaves this fraction of its patience for the others: the clocks of brokers differ a little.
+/// A round stays open for this fraction of its first announcement's `wait_max`, because the clocks of brokers
+/// differ a little.
 const GRACE_DIVISOR: u32 = 25;
 
 #[derive(Default)]
@@ -20,7 +21,7 @@ pub(crate) struct Round(watch::Sender<Announcements>);
 struct Announcements {
     /// The time until which each partition is awaited.
     deadlines: BTreeMap<PartitionIndex, Instant>,
-    /// The time until which further announcements are.
+    /// The time until which the commit waits for further announcements.
     open_until: Option<Instant>,
 }
 
@@ -45,7 +46,7 @@ impl Round {
         if let Some(end) = open_until.filter(|end| *end > Instant::now()) {
             sleep_until(end).await;
         }
-        // Later announcements do not move this, so the wait ends even if there is always one.
+        // The deadline is read once, so the wait ends even if announcements keep arriving.
         let last = self.0.borrow().deadlines.values().max().copied();
         if let Some(deadline) = last {
             let mut changes = self.0.subscribe();

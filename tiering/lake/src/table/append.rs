@@ -1,4 +1,7 @@
-//! Adds the files of plans to a table, each plan once. Partitions that wait share one commit.
+//! Adds the files of plans to a table, each plan exactly once. Partitions that wait share one commit.
+//!
+//! The commit that adds a plan's files also moves the partition's position, on the condition that the position is
+//! where the plan begins. So an append that is repeated or late changes nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +23,7 @@ pub(crate) struct Append {
     /// The partition whose records the files contain.
     #[serde(with = "PartitionNumber")]
     pub(crate) partition: PartitionIndex,
-    /// Where the partition has to be.
+    /// The position that the partition must have before the commit.
     pub(crate) condition: Condition,
     /// Its new position.
     pub(crate) to: Progress,
@@ -37,10 +40,22 @@ pub(crate) enum Condition {
     EarlierPlan,
 }
 
-pub(super) type PendingAppend = (Append, oneshot::Sender<Result<bool, LakeError>>);
+/// An append that waits for the next commit.
+pub(super) struct PendingAppend {
+    append: Append,
+    result: oneshot::Sender<Result<bool, LakeError>>,
+}
+
+/// The effect of some appends on one version of a table.
+struct AppendDecision {
+    /// `None` if no append changes the table.
+    change: Option<Change>,
+    /// The result of each append, once the change is committed. See [`Table::append`].
+    outcomes: Vec<bool>,
+}
 
 impl Table {
-    /// Asks the committer to wait for an append of this partition, for so long at most.
+    /// Asks the committer to hold its next commit back for an append of this partition, for at most `wait_max`.
     pub async fn announce(&self, partition: PartitionIndex, wait_max: Duration) {
         let query = Query::Expect {
             side: self.files.folder.side,
@@ -64,53 +79,62 @@ impl Table {
         };
         match self.committer.ask(&query).await {
             Some(outcome) => outcome,
-            // If the committer has got the query all the same, only one of the two commits has an effect.
+            // The committer may have received the query without answering. The condition then lets only one of the
+            // two commits have an effect.
             None => self.append_locally(append).await,
         }
     }
 
+    /// Commits an append on this broker, together with all others that are waiting here.
     pub(crate) async fn append_locally(&self, append: Append) -> Result<bool, LakeError> {
         let partition = append.partition;
         let (sender, result) = oneshot::channel();
-        self.pending_appends.lock().push((append, sender));
+        // 1. Queue the append before reporting its arrival, because the last arrival starts the commit.
+        self.pending_appends.lock().push(PendingAppend {
+            append,
+            result: sender,
+        });
+        // 2. Wait for the other partitions that have announced files.
         self.round.arrive(partition).await;
-        let turn = self.commits.lock_locally().await;
+        // 3. The first caller that gets the lock commits the whole queue. The others only collect their results.
+        let commit_lock = self.commits.lock_locally().await;
         let (appends, senders): (Vec<_>, Vec<_>) =
             std::mem::take(&mut *self.pending_appends.lock())
                 .into_iter()
+                .map(|pending| (pending.append, pending.result))
                 .unzip();
         if !appends.is_empty() {
             let mut outcomes = Vec::new();
             let committed = self.commit_locked(|base| {
-                let change;
-                (change, outcomes) = decide(base.progress.clone(), &appends);
-                change
+                let decision = decide(base.progress.clone(), &appends);
+                outcomes = decision.outcomes;
+                decision.change
             });
             let committed = committed.await;
             for (index, sender) in senders.into_iter().enumerate() {
                 sender.send(committed.clone().map(|_| outcomes[index])).ok();
             }
         }
-        drop(turn);
-        // Otherwise the caller that took this append along was cancelled.
+        drop(commit_lock);
+        // There is no result if another caller took this append from the queue, and was then cancelled.
         result.await.unwrap_or(Err(LakeError::Contended))
     }
 }
 
-/// The change for a table with this progress, and the outcome of each append if it is committed.
-fn decide(
-    mut positions: BTreeMap<PartitionIndex, Progress>,
-    appends: &[Append],
-) -> (Option<Change>, Vec<bool>) {
-    let (mut change, mut outcomes) = (None, Vec::new());
+/// Checks the condition of each append against a table's positions.
+fn decide(mut positions: BTreeMap<PartitionIndex, Progress>, appends: &[Append]) -> AppendDecision {
+    let mut change = None;
+    let mut outcomes = Vec::new();
     for append in appends {
         let current = positions.get(&append.partition).copied();
-        let (is_due, is_done) = match append.condition {
-            Condition::At(expected) => (current == expected, current == Some(append.to)),
-            Condition::EarlierPlan => {
-                let is_earlier = current.is_none_or(|current| current.plan < append.to.plan);
-                (is_earlier, !is_earlier)
-            }
+        let is_due = match append.condition {
+            Condition::At(expected) => current == expected,
+            Condition::EarlierPlan => current.is_none_or(|current| current.plan < append.to.plan),
+        };
+        // An earlier attempt or another broker may have committed the same append.
+        let is_done = match append.condition {
+            Condition::At(_) => current == Some(append.to),
+            Condition::EarlierPlan => !is_due,
         };
         if is_due && !is_done {
             positions.insert(append.partition, append.to);
@@ -123,5 +147,5 @@ fn decide(
     }
     let change =
         change.map(|change| change.with_property(progress::PROPERTY, progress::format(&positions)));
-    (change, outcomes)
+    AppendDecision { change, outcomes }
 }

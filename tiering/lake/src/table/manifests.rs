@@ -62,8 +62,10 @@ impl<'a> ManifestWriter<'a> {
         }
     }
 
-    /// Takes over the files of the previous snapshot, and writes the manifests again that `is_changed` selects.
-    /// Returns `false` unless all of `removed` are in those.
+    /// Carries the manifests of the previous snapshot over. Those that `is_changed` selects are rewritten, with the
+    /// `removed` files marked as deleted.
+    ///
+    /// Returns `false` if a file in `removed` was not found, because another commit has removed it already.
     pub(super) async fn carry_over(
         &mut self,
         base: &Version,
@@ -92,7 +94,7 @@ impl<'a> ManifestWriter<'a> {
                     if removed.remove(&EntryId::of(&entry.file)) {
                         entry.status = Status::Deleted;
                         entry.snapshot_id = self.snapshot.id;
-                        // The other bounds are values of rows, which should not outlast their file.
+                        // Bounds are values of rows, which may have been erased. Keep only those that Klamm needs.
                         entry.file.metrics.0.retain(|id, _| OWN_IDS.contains(id));
                     }
                     self.push(ManifestKind::of(manifest), entry).await?;

@@ -23,15 +23,16 @@ use crate::format::schema::OFFSET_ID;
 use crate::format::snapshot::{Operation, Snapshot};
 use crate::version::{INCOMPLETE_PROPERTY, LiveFile, Version};
 
-/// The id and the sequence number of the last snapshot that Klamm has added.
+/// The id and the sequence number of Klamm's last snapshot. A rollback is detected by this property.
 const LAST_PROPERTY: &str = "klamm.last-snapshot";
 
-/// The partition and offset of a row that Klamm has appended last; empty if it may have removed that itself.
+/// The partition and offset of the last row that Klamm has appended; empty if Klamm may have removed that row since.
 const NEWEST_ROW_PROPERTY: &str = "klamm.newest-row";
 
 /// How the current snapshot relates to Klamm's last one.
 #[derive(PartialEq, Eq)]
 enum Ancestry {
+    /// The current snapshot is Klamm's last one, or descends from it.
     Intact,
     /// An engine has expired the snapshots between them.
     Unknown,
@@ -40,7 +41,7 @@ enum Ancestry {
     },
 }
 
-/// The properties that note a new snapshot.
+/// The properties that each commit sets, so that a later rollback can be detected.
 pub(super) fn detection_properties(
     snapshot: SnapshotNumbers,
     change: &Change,
@@ -65,12 +66,13 @@ pub(super) fn detection_properties(
 }
 
 impl Table {
-    /// The current version, after a rollback has been made up for.
+    /// The current version. If an engine has rolled the table back, the repair is committed first.
     pub(crate) async fn current_after_repair(&self) -> Result<Arc<Version>, LakeError> {
         let version = self.current().await?;
         if ancestry(&version.metadata) == Ancestry::Intact {
             return Ok(version);
         }
+        // Every commit begins with the repair, even if it has no change of its own.
         self.commit(|_| None).await?;
         self.current().await
     }
@@ -86,6 +88,7 @@ impl Table {
             Ancestry::Unknown => return self.check_newest_row(base).await.map(Some),
             Ancestry::RolledBack { last_id } => last_id,
         };
+        // Find the snapshot at which the abandoned line and the current line part.
         let mut abandoned = ancestors(metadata, metadata.snapshot_by_id(last_id));
         let mut current = ancestors(metadata, metadata.snapshot());
         let current_ids: BTreeSet<_> = current
@@ -115,22 +118,36 @@ impl Table {
             .iter()
             .position(|snapshot| Some(snapshot.id) == abandoned[first].parent_id);
         current.truncate(common.unwrap_or(current.len()));
+        self.restore_appends(base, &abandoned, &current)
+            .await
+            .map(Some)
+    }
 
+    /// The change that lists the files of abandoned appends again. Both lines of snapshots begin after their common
+    /// ancestor.
+    async fn restore_appends(
+        &self,
+        base: &Version,
+        abandoned: &[&Snapshot],
+        current: &[&Snapshot],
+    ) -> Result<Change, LakeError> {
+        let metadata = &base.metadata;
         // If a rollback is undone, both lines of snapshots have added the same files.
         let present: BTreeSet<_> = self
-            .appended_files(metadata, &current)
+            .appended_files(metadata, current)
             .await?
             .into_iter()
             .map(|new| new.key)
             .collect();
-        let mut added = self.appended_files(metadata, &abandoned).await?;
+        let mut added = self.appended_files(metadata, abandoned).await?;
         added.retain(|new| !present.contains(&new.key));
         tracing::warn!(
             table = base.name(),
             files = added.len(),
             "the table was rolled back: listing the later rows again"
         );
-        // If Iceberg's Java library 1.9 expired these snapshots, it would delete the files that they have added.
+        // The repair expires the abandoned appends itself. If Iceberg's Java library 1.9 expired them, it would
+        // delete their files, which are live again.
         let expired = abandoned
             .iter()
             .filter(|snapshot| is_own(snapshot, Operation::Append))
@@ -146,13 +163,13 @@ impl Table {
             .any(|snapshot| is_own(snapshot, Operation::Overwrite));
         if has_undone_overwrite {
             let reason = "a rollback has undone a redrive, rebuild, recovery or erasure";
-            return Ok(Some(mark_incomplete(change, base, reason)));
+            return Ok(mark_incomplete(change, base, reason));
         }
-        Ok(Some(change))
+        Ok(change)
     }
 
-    /// Any rollback that loses rows loses the newest one. Even an empty change is committed, so that this is
-    /// checked once.
+    /// Detects a rollback without the snapshots: any rollback that loses rows also loses the newest row. The change
+    /// is committed even if it is empty, so that the check is not repeated.
     async fn check_newest_row(&self, base: &Version) -> Result<Change, LakeError> {
         let Some([partition, offset]) = number_pair(&base.metadata, NEWEST_ROW_PROPERTY) else {
             return Ok(Change::default());
@@ -194,8 +211,8 @@ impl Table {
         Ok(appended_files)
     }
 
-    /// The files of an abandoned snapshot that have only later records than `base`. A merged file may have earlier
-    /// ones, too.
+    /// The files of an abandoned snapshot whose records are all later than those in `base`. A merged file that also
+    /// has earlier records is left out, because it would duplicate them.
     async fn later_files(
         &self,
         base: &Version,
@@ -249,13 +266,13 @@ impl Table {
 }
 
 impl Version {
-    /// Whether its snapshot is that of an earlier version, or may have come from it.
+    /// Whether the current snapshot is that of an earlier version, or may descend from it.
     pub(crate) fn descends_from(&self, earlier: &Self) -> bool {
         earlier.metadata.snapshot().is_none_or(|ancestor| {
             let line = ancestors_while(&self.metadata, self.metadata.snapshot(), |snapshot| {
                 snapshot.sequence > ancestor.sequence
             });
-            // If the ancestor has expired, nothing speaks against it.
+            // If the line ends at an expired snapshot before it reaches the ancestor, assume that it would.
             line.last().is_some_and(|oldest| {
                 oldest.id == ancestor.id || oldest.sequence > ancestor.sequence
             })
@@ -263,7 +280,8 @@ impl Version {
     }
 }
 
-/// The sequence number makes each mark unique, so that a running rebuild can tell a second rollback from the first.
+/// Marks a table as incomplete. The sequence number makes each mark unique, so that a running rebuild can tell a
+/// second rollback from the first.
 fn mark_incomplete(change: Change, base: &Version, reason: &str) -> Change {
     let sequence = base.metadata.sequence();
     let mark = format!("{reason} (at sequence number {sequence})");

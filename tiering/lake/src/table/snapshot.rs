@@ -1,7 +1,7 @@
 //! Writes the manifests and the manifest list of a new snapshot.
 //!
-//! Each attempt at a commit writes its own, so none of them can be used once the table has a snapshot
-//! with their sequence number.
+//! Each attempt at a commit writes its own manifests, with its sequence number in their names. Once the table has
+//! reached that number, no commit can add them any more, so unused ones can be deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,8 +26,9 @@ pub(crate) struct Change {
     pub(crate) columns: ColumnChanges,
     pub(crate) removal: Option<Removal>,
     pub(crate) properties: BTreeMap<String, String>,
-    /// Whether all earlier snapshots are removed, except those of tags and other branches. The manifests then
-    /// lose the entries of removed files, too, and delete files that apply to nothing. Not with a removal.
+    /// Whether all earlier snapshots are expired, except those of tags and other branches. The commit then also
+    /// drops the entries of removed files, and the delete files that apply to no data file. It cannot have a
+    /// `removal`.
     pub(crate) expires_history: bool,
     /// Snapshots that are removed whatever their age is, unless a tag or another branch has them.
     pub(crate) expired: BTreeSet<i64>,
@@ -54,20 +55,34 @@ impl Change {
     }
 }
 
-/// Returns the commit, and the manifests of its snapshot. `None` if the files to remove have changed: one of
-/// them is gone, or another engine may have deleted some of their rows, or undone that.
+/// A commit whose manifests are in the store. Only the compare-and-swap is left.
+pub(super) struct PreparedCommit {
+    pub(super) update: Update,
+    /// All manifests of the new snapshot.
+    pub(super) manifests: Vec<ManifestFile>,
+}
+
+/// Writes the manifests and the manifest list for a change to `base`.
+///
+/// Returns `None` if the files to remove have changed since they were read. Committing their replacements would
+/// then duplicate rows, or bring deleted rows back.
 pub(super) async fn write(
     table: &Table,
     base: &Version,
     change: Change,
-) -> Result<Option<(Update, Vec<ManifestFile>)>, LakeError> {
+) -> Result<Option<PreparedCommit>, LakeError> {
     let files = &table.files;
     let metadata = &base.metadata;
+    // 1. Check that no engine has deleted or restored rows in the files to remove.
     let Some(removed) = removed_files(table, base, &change).await? else {
         return Ok(None);
     };
+    // 2. Note the foreign files among them before they leave the table. An erasure deletes a foreign file only with
+    //    proof that it was committed, and the snapshots that prove this will expire.
     let removed_keys = removed.iter().flat_map(|file| table.key_of(file)).collect();
     table.note_foreign_files(&removed_keys).await?;
+
+    // 3. Extend the schema for the new files. The manifests contain it.
     let next = metadata.schema_for(
         change.added.iter().map(|file| &file.columns[..]),
         &change.columns,
@@ -76,6 +91,7 @@ pub(super) async fn write(
     let mut specs = NextSpecs::new(metadata, &next.columns);
     let numbers = metadata.next_snapshot(files.host.random() as u64);
 
+    // 4. Write the manifests. This also checks that all files to remove are still in the table.
     let mut writer = ManifestWriter::new(files, schema, &mut specs, numbers);
     let sources: BTreeSet<_> = removed.iter().map(|file| &*file.manifest).collect();
     let is_changed = |manifest: &ManifestFile| {
@@ -101,6 +117,7 @@ pub(super) async fn write(
     }
     let mut manifests = writer.finish().await?;
 
+    // 5. Write the manifest list.
     let key = files
         .folder
         .manifest_key(numbers.sequence, files.host.random());
@@ -120,6 +137,7 @@ pub(super) async fn write(
         .put(&key, manifest_list::write(&manifests, numbers))
         .await?;
 
+    // 6. Collect the changes of the metadata.
     let default_spec_id = own_spec(&change.added, &mut specs)
         .filter(|id| metadata.property(SPEC_PROPERTY).unwrap_or("0") != id.to_string());
     let mut properties = rollback::detection_properties(numbers, &change);
@@ -141,7 +159,7 @@ pub(super) async fn write(
         properties,
         expired,
     };
-    Ok(Some((update, manifests)))
+    Ok(Some(PreparedCommit { update, manifests }))
 }
 
 /// The data files that a change removes, and the delete files that apply to no others. `None` if other deletes
@@ -152,6 +170,10 @@ async fn removed_files(
     change: &Change,
 ) -> Result<Option<Vec<LiveFile>>, LakeError> {
     if change.expires_history {
+        assert!(
+            change.removal.is_none(),
+            "a commit that expires the history replaces no files"
+        );
         return table.dangling_deletes(base).await.map(Some);
     }
     let Some(removal) = &change.removal else {

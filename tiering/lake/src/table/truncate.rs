@@ -33,7 +33,8 @@ impl Table {
         end: Offset,
     ) -> Result<bool, LakeError> {
         let is_unmoved = |version: &Version| version.progress(partition) == Some(position);
-        // The bounds of a file with several partitions do not show that it has no such rows.
+        // Files that were read and have no such rows. If a file has several partitions, its bounds may keep
+        // selecting it.
         let mut checked = BTreeSet::new();
         loop {
             let version = self.current().await?;
@@ -60,6 +61,7 @@ impl Table {
                         .folder
                         .rewritten_key(file.file().day(), 0, self.files.host.random());
                 let key = layout::lost_key(&key).expect("the key is short");
+                // The copy is written before the commit, so that a crash between the two loses nothing.
                 self.files.put(&key, lost).await?;
                 let mut replacement = Replacement::new(self, &version, &deletes);
                 replacement.replace(vec![file], kept).await?;

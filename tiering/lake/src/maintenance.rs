@@ -1,6 +1,7 @@
 //! Keeps the tables of a topic compact: merges small files, and deletes those that no snapshot has.
 //!
-//! One broker does this for each topic. If two do, one's work is wasted, and nothing else happens.
+//! The topic's committer does this. If two brokers do it at once, the work of one is wasted, but the tables stay
+//! correct.
 
 mod garbage_collection;
 mod merging;
@@ -18,15 +19,15 @@ use crate::error::LakeError;
 use crate::folder::Side;
 use crate::format::data_file::{PARQUET, day_of};
 use crate::lake::Lake;
-use crate::table::Table;
+use crate::table::{Deletes, Table};
 use crate::version::{LiveFile, Version};
 
 /// Small files of one table that are considered at a time. After a switch to Iceberg there can be millions.
 const CANDIDATES_MAX: usize = 20_000;
 /// A day is complete when it has ended, and has got no new rows for this long.
 const QUIET_MS: i64 = 60 * 60 * 1000;
-/// How often the sequence number of a table is noted, to tell which files are that old.
-const MARK_MS: i64 = 60 * 1000;
+/// How often a table's sequence number is sampled. The samples tell which files are older than [`QUIET_MS`].
+const SAMPLE_INTERVAL_MS: i64 = 60 * 1000;
 
 /// The settings of a topic and its broker that concern a [`TableMaintenance`].
 #[derive(Clone, Debug)]
@@ -56,25 +57,40 @@ pub struct MaintenanceReport {
     pub damage: Option<LakeError>,
 }
 
-/// The state of a topic's keeper between rounds. Losing it only delays work.
+/// The state of a topic's maintenance between rounds. Losing it only delays work.
 #[derive(Default)]
 pub struct TableMaintenance {
-    tables: [TableState; 2],
+    rows: TableState,
+    errors: TableState,
     garbage_collector: GarbageCollector,
 }
 
 #[derive(Default)]
 struct TableState {
     /// The URI of the last version that was noted as committed.
-    noted: String,
+    noted_location: String,
     /// The small files of each manifest, by its URI.
-    small: BTreeMap<String, Arc<[LiveFile]>>,
+    small_files: BTreeMap<String, Arc<[LiveFile]>>,
     /// The size of merged files for which they were selected.
     file_bytes: u64,
-    /// Earlier sequence numbers of the table, with their times.
-    marks: VecDeque<(Timestamp, i64)>,
-    /// The URIs of the files that cannot be merged, each with its damage if that is the reason.
-    left_out: BTreeMap<String, Option<LakeError>>,
+    /// The oldest sample comes first.
+    sequence_samples: VecDeque<SequenceSample>,
+    /// The files that cannot be merged, by their URIs.
+    excluded: BTreeMap<String, Exclusion>,
+}
+
+/// The sequence number that a table had at some time.
+struct SequenceSample {
+    at: Timestamp,
+    sequence: i64,
+}
+
+/// Why a file is left out of merges.
+enum Exclusion {
+    /// The file's columns cannot be converted exactly to those of the table.
+    Inconvertible,
+    /// The file, or a delete file that applies to it, cannot be read.
+    Damaged(LakeError),
 }
 
 impl TableMaintenance {
@@ -88,7 +104,10 @@ impl TableMaintenance {
         lake: &Lake,
         settings: &MaintenanceSettings,
     ) -> Result<MaintenanceReport, LakeError> {
+        // 1. Lock before reading the tables, so that no erasure, redrive or rebuild replaces the files meanwhile.
+        //    That would make the merge's commit fail.
         let _rewrites = lake.lock_rewrites().await;
+        // 2. Catch up on rollbacks and interrupted redrives. Both leave rows in files that are not live.
         let rows = lake.rows.current_after_repair().await?;
         let errors = lake.errors.current_after_repair().await?;
         lake.complete_redrives(&errors).await?;
@@ -97,28 +116,14 @@ impl TableMaintenance {
             damage: rows.incompleteness().or(errors.incompleteness()),
             ..MaintenanceReport::default()
         };
-        for ((side, version), memory) in Side::ALL
-            .into_iter()
-            .zip([&rows, &errors])
-            .zip(&mut self.tables)
-        {
-            if memory.noted != version.location() {
-                lake.table(side).note_committed(version).await?;
-                memory.noted = version.location().to_owned();
-            }
-            lake.table(side).delete_superseded(version).await?;
-            if let Some(file_bytes) = settings.file_bytes {
-                memory
-                    .merge(
-                        lake.table(side),
-                        side,
-                        version,
-                        (file_bytes, &settings.merge_permits),
-                        &mut report,
-                    )
-                    .await?;
-            }
-        }
+        // 3. Merge. The replaced files stay in the store, because earlier snapshots still have them.
+        self.rows
+            .maintain(&lake.rows, &rows, settings, &mut report)
+            .await?;
+        self.errors
+            .maintain(&lake.errors, &errors, settings, &mut report)
+            .await?;
+        // 4. Delete the files that no snapshot has any more.
         report.deleted_files = self
             .garbage_collector
             .collect_when_due(lake, settings)
@@ -128,42 +133,57 @@ impl TableMaintenance {
 }
 
 impl TableState {
-    async fn merge(
+    async fn maintain(
         &mut self,
         table: &Table,
-        side: Side,
         version: &Version,
-        (file_bytes, merge_permits): (u64, &Semaphore),
+        settings: &MaintenanceSettings,
         report: &mut MaintenanceReport,
     ) -> Result<(), LakeError> {
+        if self.noted_location != version.location() {
+            table.note_committed(version).await?;
+            self.noted_location = version.location().to_owned();
+        }
+        table.delete_superseded(version).await?;
+        let Some(file_bytes) = settings.file_bytes else {
+            return Ok(());
+        };
         let now = table.files.host.now();
         let policy = Policy {
             file_bytes,
-            // A redrive takes the errors of one partition.
-            joins_partitions: side == Side::Rows,
+            // A redrive needs files that have the errors of only one partition.
+            joins_partitions: table.files.folder.side == Side::Rows,
             today: day_of(now.plus_millis(-QUIET_MS)),
-            quiet_through: self.mark(now, version.metadata.sequence()),
+            quiet_through: self.sample_sequence(now, version.metadata.sequence()),
         };
         self.read_small_files(table, version, &policy).await?;
-        let all = || self.small.values().flat_map(|files| files.iter());
-        if !self.left_out.is_empty() {
-            let uris: BTreeSet<_> = all().map(|file| &file.file().path).collect();
-            self.left_out.retain(|uri, _| uris.contains(uri));
-        }
-        report.damage = report
-            .damage
-            .take()
-            .or(self.left_out.values().flatten().next().cloned());
-        if policy.choose(all()).is_empty() {
+        self.forget_removed_exclusions();
+        report.damage = report.damage.take().or(self.first_damage());
+        self.merge(table, version, &policy, &settings.merge_permits, report)
+            .await
+    }
+
+    /// Commits one merge, if the policy finds files for it.
+    async fn merge(
+        &mut self,
+        table: &Table,
+        version: &Version,
+        policy: &Policy,
+        permits: &Semaphore,
+        report: &mut MaintenanceReport,
+    ) -> Result<(), LakeError> {
+        let candidates = || self.small_files.values().flat_map(|files| files.iter());
+        // Most rounds end here, without reading the manifests of delete files.
+        if policy.choose(candidates()).is_empty() {
             return Ok(());
         }
 
         let deletes = table.deletes(version).await?;
         let is_readable = |file: &&LiveFile| {
-            !deletes.have_equality_for(file) && !self.left_out.contains_key(&file.file().path)
+            !deletes.have_equality_for(file) && !self.excluded.contains_key(&file.file().path)
         };
-        let bins = policy.choose(all().filter(is_readable));
-        let _turn = merge_permits.acquire().await;
+        let bins = policy.choose(candidates().filter(is_readable));
+        let _permit = permits.acquire().await;
         match table.merge(version, &deletes, &bins).await {
             Ok(outcome) => {
                 report.merged_files += outcome.merged.len() as u64;
@@ -172,50 +192,59 @@ impl TableState {
                     .iter()
                     .map(|live| live.file().bytes)
                     .sum::<u64>();
-                self.left_out.extend(
-                    outcome
-                        .inconvertible
-                        .into_iter()
-                        .map(|file| (file.entry.file.path, None)),
-                );
+                for file in outcome.inconvertible {
+                    self.excluded
+                        .insert(file.entry.file.path, Exclusion::Inconvertible);
+                }
             }
             Err(error) => {
-                let is_cause = |file: &LiveFile| matches!(&error, LakeError::Damaged { key, .. } if table.key_of(file).as_ref() == Ok(key));
-                let concerned: Vec<_> = bins
-                    .iter()
-                    .flatten()
-                    .filter(|file| is_cause(file) || deletes.of(file).any(is_cause))
-                    .collect();
-                if concerned.is_empty() {
+                // A damaged file is reported and excluded, so that it does not block all later merges.
+                let damaged = unreadable_files(table, &deletes, &bins, &error);
+                if damaged.is_empty() {
                     return Err(error);
                 }
-                self.left_out.extend(
-                    concerned
-                        .iter()
-                        .map(|live| (live.file().path.clone(), Some(error.clone()))),
-                );
+                for uri in damaged {
+                    self.excluded.insert(uri, Exclusion::Damaged(error.clone()));
+                }
                 report.damage = Some(error);
             }
         }
         Ok(())
     }
 
-    /// Notes the sequence number, and returns the highest that the table had when the quiet time began.
-    fn mark(&mut self, now: Timestamp, sequence: i64) -> Option<i64> {
-        if self
-            .marks
+    /// Forgets the excluded files that are not among the candidates any more.
+    fn forget_removed_exclusions(&mut self) {
+        if !self.excluded.is_empty() {
+            let candidates = self.small_files.values().flat_map(|files| files.iter());
+            let uris: BTreeSet<_> = candidates.map(|file| &file.file().path).collect();
+            self.excluded.retain(|uri, _| uris.contains(uri));
+        }
+    }
+
+    fn first_damage(&self) -> Option<LakeError> {
+        self.excluded
+            .values()
+            .find_map(|exclusion| match exclusion {
+                Exclusion::Inconvertible => None,
+                Exclusion::Damaged(error) => Some(error.clone()),
+            })
+    }
+
+    /// Samples the table's sequence number, and returns the latest sample that is at least [`QUIET_MS`] old.
+    fn sample_sequence(&mut self, now: Timestamp, sequence: i64) -> Option<i64> {
+        let samples = &mut self.sequence_samples;
+        if samples
             .back()
-            .is_none_or(|(at, _)| at.plus_millis(MARK_MS) <= now)
+            .is_none_or(|last| last.at.plus_millis(SAMPLE_INTERVAL_MS) <= now)
         {
-            self.marks.push_back((now, sequence));
+            samples.push_back(SequenceSample { at: now, sequence });
         }
-        let is_old = |mark: Option<&(Timestamp, i64)>| {
-            mark.is_some_and(|(at, _)| at.plus_millis(QUIET_MS) <= now)
-        };
-        while is_old(self.marks.get(1)) {
-            self.marks.pop_front();
+        let is_old = |sample: &SequenceSample| sample.at.plus_millis(QUIET_MS) <= now;
+        while samples.get(1).is_some_and(is_old) {
+            samples.pop_front();
         }
-        is_old(self.marks.front()).then(|| self.marks[0].1)
+        let oldest = samples.front()?;
+        is_old(oldest).then_some(oldest.sequence)
     }
 
     /// Reads the manifests that are new since the last round.
@@ -225,9 +254,9 @@ impl TableState {
         version: &Version,
         policy: &Policy,
     ) -> Result<(), LakeError> {
-        let mut before = std::mem::take(&mut self.small);
+        let mut cached = std::mem::take(&mut self.small_files);
         if std::mem::replace(&mut self.file_bytes, policy.file_bytes) != policy.file_bytes {
-            before.clear();
+            cached.clear();
         }
         // The newest come first, so that a backlog does not hold up the files that queries read most.
         let mut manifests: Vec<_> = version
@@ -238,7 +267,7 @@ impl TableState {
         manifests.sort_by_key(|manifest| -manifest.sequence);
         let mut count = 0;
         for manifest in manifests {
-            let files = match before.remove(&manifest.path) {
+            let files = match cached.remove(&manifest.path) {
                 _ if count >= CANDIDATES_MAX => break,
                 Some(files) => files,
                 None => {
@@ -249,14 +278,32 @@ impl TableState {
                 }
             };
             count += files.len();
-            self.small.insert(manifest.path.clone(), files);
+            self.small_files.insert(manifest.path.clone(), files);
         }
         Ok(())
     }
 }
 
-/// Files from outside the topic's folders stay where they are. Once they had left the table, no erasure would find
-/// them.
+/// The URIs of the files that an error makes unreadable, because it names them or one of their delete files.
+fn unreadable_files(
+    table: &Table,
+    deletes: &Deletes,
+    bins: &[Vec<LiveFile>],
+    error: &LakeError,
+) -> Vec<String> {
+    let LakeError::Damaged { key, .. } = error else {
+        return Vec::new();
+    };
+    let is_damaged = |file: &LiveFile| table.key_of(file).as_ref() == Ok(key);
+    bins.iter()
+        .flatten()
+        .filter(|file| is_damaged(file) || deletes.of(file).any(is_damaged))
+        .map(|file| file.file().path.clone())
+        .collect()
+}
+
+/// Whether a file is Parquet, and is in one of the topic's folders. An erasure lists only those folders, so it
+/// would not find any other file once a merge had removed it from the table.
 fn is_mergeable(table: &Table, file: &LiveFile) -> bool {
     let topic_id = table.files.folder.topic_id.to_string();
     file.file().format == PARQUET

@@ -14,12 +14,13 @@ use klamm_tiering::{ObjectKey, layout};
 
 use super::MaintenanceSettings;
 use crate::error::LakeError;
-use crate::folder::{FileOrigin, KeyHash, hash, version_of};
+use crate::folder::{FileOrigin, KeyHash, Side, hash, version_of};
 use crate::lake::Lake;
 use crate::version::Version;
 
-/// The shortest and the longest time between two searches, which is half the delete delay otherwise.
-const INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30 * 60));
+/// The time between two searches is half the delete delay, within these limits.
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
+const INTERVAL_MAX: Duration = Duration::from_secs(30 * 60);
 /// How often tables without commits are searched, for the files of brokers that were paused.
 const IDLE_INTERVAL_MS: i64 = 24 * 60 * 60 * 1000;
 /// Files that are deleted after one search.
@@ -27,16 +28,34 @@ const DELETED_MAX: usize = 100_000;
 
 #[derive(Default)]
 pub(super) struct GarbageCollector {
-    /// The time of the last search, and the metadata files that it has seen.
-    last: Option<(Timestamp, [String; 2])>,
+    last_search: Option<LastSearch>,
     /// When each unused file was first found. If two keys have the same hash, an unused file stays, or is deleted
     /// without the delay.
     unused: BTreeMap<KeyHash, Timestamp>,
 }
 
+struct LastSearch {
+    at: Timestamp,
+    /// The URIs of both tables' metadata at that time.
+    locations: [String; 2],
+}
+
+/// The unused files that one search has found.
+#[derive(Default)]
+struct Garbage {
+    deletable: Vec<ObjectKey>,
+    /// The files that have to wait, each with the time when it was first found.
+    waiting: BTreeMap<KeyHash, Timestamp>,
+    /// Whether a rewritten file can be deleted only after the generation has risen.
+    needs_next_generation: bool,
+}
+
 /// The versions by which a search judges files, in the order in which they were read.
+///
+/// A plan is committed to the rows first and a redrive to the errors first. So the table of rows is read both
+/// before and after the table of errors. Otherwise a file that waits for its second commit could look abandoned.
 struct Versions {
-    /// The table of rows. The errors of its last plans may not be listed yet, but all earlier ones are.
+    /// The table of rows. `errors` has the errors of all its plans, except perhaps each partition's last plan.
     decided: Arc<Version>,
     errors: Arc<Version>,
     /// The table of rows, with the rows of all redrives in `errors`.
@@ -50,73 +69,94 @@ impl GarbageCollector {
         lake: &Lake,
         settings: &MaintenanceSettings,
     ) -> Result<u64, LakeError> {
-        let (files, now) = (&lake.rows.files, lake.rows.files.host.now());
-        let interval = millis((settings.delete_delay / 2).clamp(INTERVALS.0, INTERVALS.1));
+        let now = lake.rows.files.host.now();
+        let interval = millis((settings.delete_delay / 2).clamp(INTERVAL_MIN, INTERVAL_MAX));
         if self
-            .last
+            .last_search
             .as_ref()
-            .is_some_and(|(at, _)| now < at.plus_millis(interval))
+            .is_some_and(|last| now < last.at.plus_millis(interval))
         {
             return Ok(0);
         }
         let versions = Versions::read(lake).await?;
+        let both = [&versions.rows, &versions.errors];
+        let locations = both.map(|version| version.location().to_owned());
+        let is_idle = self.last_search.as_ref().is_some_and(|last| {
+            last.locations == locations
+                && self.unused.is_empty()
+                && now < last.at.plus_millis(IDLE_INTERVAL_MS)
+        });
+        let allows_deleting = both
+            .iter()
+            .all(|version| version.metadata.allows_deleting());
+        if is_idle || !allows_deleting {
+            return Ok(0);
+        }
+
+        let garbage = self.find_garbage(lake, &versions, settings, now).await?;
+        let count = garbage.deletable.len() as u64;
+        lake.rows.files.delete_all(garbage.deletable).await?;
+        self.last_search = Some(LastSearch { at: now, locations });
+        self.unused = garbage.waiting;
+        if garbage.needs_next_generation {
+            let next = versions.rows.generation().max(versions.errors.generation()) + 1;
+            lake.raise_generation(next).await?;
+        }
+        Ok(count)
+    }
+
+    /// Lists the topic's folders for unused files. A file that is committed during the listing looks unused, but it
+    /// is safe: by `versions`, it can still be committed.
+    async fn find_garbage(
+        &self,
+        lake: &Lake,
+        versions: &Versions,
+        settings: &MaintenanceSettings,
+        now: Timestamp,
+    ) -> Result<Garbage, LakeError> {
         let both = [
             (&lake.rows, &versions.rows),
             (&lake.errors, &versions.errors),
         ];
-        let seen = both.map(|(_, version)| version.location().to_owned());
-        let is_idle = self.last.as_ref().is_some_and(|(at, before)| {
-            *before == seen && self.unused.is_empty() && now < at.plus_millis(IDLE_INTERVAL_MS)
-        });
-        if is_idle
-            || !both
-                .iter()
-                .all(|(_, version)| version.metadata.allows_deleting())
-        {
-            return Ok(0);
-        }
         let mut used = BTreeSet::new();
         for (table, version) in both {
             table
                 .visit_used(version, |key| used.extend([hash(&key)]))
                 .await?;
         }
-        let (mut unused, mut due, mut awaits_generation) = (BTreeMap::new(), Vec::new(), false);
+        let mut garbage = Garbage::default();
         let roots = both.map(|(table, _)| &table.files.folder.root);
         for root in roots.into_iter().chain(&settings.earlier_roots) {
-            let listed = files.list(root, |object| {
-                let (key, hash) = (&object.key, hash(&object.key));
-                let Some((origin, is_final)) =
-                    versions.judge(lake, key).filter(|_| !used.contains(&hash))
-                else {
+            let listed = lake.rows.files.list(root, |object| {
+                let key = object.key;
+                let hash = hash(&key);
+                if used.contains(&hash) {
+                    return;
+                }
+                let Some(origin) = versions.origin_if_collectable(lake, &key) else {
                     return;
                 };
+                let is_fenced = versions.is_fenced(origin, side_of(lake, &key));
+                garbage.needs_next_generation |=
+                    !is_fenced && matches!(origin, FileOrigin::Rewritten { .. });
                 let since = self.unused.get(&hash).copied().unwrap_or(now);
-                awaits_generation |= !is_final && matches!(origin, FileOrigin::Rewritten { .. });
-                match is_final
-                    && since.plus_millis(millis(settings.delete_delay)) <= now
-                    && due.len() < DELETED_MAX
-                {
-                    true => due.push(object.key),
-                    false => drop(unused.insert(hash, since)),
+                let has_waited = since.plus_millis(millis(settings.delete_delay)) <= now;
+                if is_fenced && has_waited && garbage.deletable.len() < DELETED_MAX {
+                    garbage.deletable.push(key);
+                } else {
+                    garbage.waiting.insert(hash, since);
                 }
             });
             listed.await?;
         }
-        let count = due.len() as u64;
-        files.delete_all(due).await?;
-        (self.last, self.unused) = (Some((now, seen)), unused);
-        if awaits_generation {
-            let next = versions.rows.generation().max(versions.errors.generation()) + 1;
-            lake.raise_generation(next).await?;
-        }
-        Ok(count)
+        Ok(garbage)
     }
 }
 
 impl Versions {
     async fn read(lake: &Lake) -> Result<Self, LakeError> {
-        let (decided, errors) = (lake.rows.current().await?, lake.errors.current().await?);
+        let decided = lake.rows.current().await?;
+        let errors = lake.errors.current().await?;
         lake.complete_redrives(&errors).await?;
         let rows = lake.rows.current().await?;
         Ok(Self {
@@ -126,29 +166,40 @@ impl Versions {
         })
     }
 
-    /// Where a file comes from, and whether it is too late to add it to a table. `None` if it is not Klamm's.
-    fn judge(&self, lake: &Lake, key: &ObjectKey) -> Option<(FileOrigin, bool)> {
-        let is_of_errors = key.as_str().starts_with(&lake.errors.files.folder.root);
-        let (table, version) = match is_of_errors {
-            true => (&lake.errors, &self.errors),
-            false => (&lake.rows, &self.rows),
-        };
-        let origin = table
+    fn latest(&self, side: Side) -> &Version {
+        match side {
+            Side::Rows => &self.rows,
+            Side::Errors => &self.errors,
+        }
+    }
+
+    /// The origin of an unused file; `None` if Klamm has not written the file, or has to keep it.
+    fn origin_if_collectable(&self, lake: &Lake, key: &ObjectKey) -> Option<FileOrigin> {
+        let side = side_of(lake, key);
+        let origin = lake
+            .table(side)
             .files
             .folder
             .origin(key)
             .filter(|_| !layout::is_lost(key))?;
         // After a rollback, an unused file may have the only copy of its rows.
         let has_rows = matches!(origin, FileOrigin::Plan(..) | FileOrigin::Rewritten { .. });
-        if has_rows && version.incompleteness().is_some() {
+        if has_rows && self.latest(side).incompleteness().is_some() {
             return None;
         }
-        let is_final = match origin {
+        Some(origin)
+    }
+
+    /// Whether no commit can add a file any more, not even that of a paused broker.
+    fn is_fenced(&self, origin: FileOrigin, side: Side) -> bool {
+        let version = self.latest(side);
+        match origin {
             FileOrigin::Plan(partition, plan) => {
                 let [decided, errors] = [&self.decided, &self.errors]
                     .map(|version| version.progress(partition).map(|listed| listed.plan));
                 let plan = Some(plan);
-                plan < decided || plan == decided && (!is_of_errors || plan <= errors)
+                // The errors of the last decided plan may still be waiting for their commit.
+                plan < decided || plan == decided && (side == Side::Rows || plan <= errors)
             }
             // The rows of a redrive have the generation of the table of errors.
             FileOrigin::Rewritten { generation } => {
@@ -158,8 +209,16 @@ impl Versions {
             FileOrigin::Metadata { version: number } => {
                 Some(number) <= version_of(version.location())
             }
-        };
-        Some((origin, is_final))
+        }
+    }
+}
+
+/// The table in whose folder a file is. Files from before the switch to Iceberg count as rows.
+fn side_of(lake: &Lake, key: &ObjectKey) -> Side {
+    if key.as_str().starts_with(&lake.errors.files.folder.root) {
+        Side::Errors
+    } else {
+        Side::Rows
     }
 }
 

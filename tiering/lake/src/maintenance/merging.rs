@@ -3,6 +3,8 @@
 //! Small files fall into classes whose sizes differ by the factor [`FAN_IN`], and only files of one class are
 //! merged. So a row is rewritten three times at most before its day ends, and once more after that. With further
 //! partition fields, merges begin earlier, and it can be four times as often.
+//!
+//! A *bin* is a list of files that become one file. "Partition" means Iceberg's partition here, unless it says Kafka.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,7 +12,8 @@ use std::collections::BTreeMap;
 use crate::format::schema::{OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
 use crate::version::LiveFile;
 
-/// Files of one class and day that cause a merge. A day has fewer than three times as many small files.
+/// Number of files of one class and day that cause a merge. There are three classes, so a day keeps fewer than
+/// three times as many small files.
 const FAN_IN: u64 = 64;
 /// The same for a partition with further fields, because a day may have hundreds of those.
 const PARTITION_FAN_IN: u64 = 16;
@@ -18,8 +21,8 @@ const PARTITION_FAN_IN: u64 = 16;
 const PARTITIONS_MAX: usize = 256;
 /// A day with fewer rows in its small files is sparse.
 const DAY_ROWS_MIN: u64 = 100;
-/// Earlier sparse days than so many are merged with each other. Wrong clocks would leave a file for each record
-/// otherwise.
+/// Number of sparse days that keep files of their own. Older ones are merged with each other: producers with wrong
+/// clocks could otherwise cause a file for each record.
 const SPARSE_DAYS_MAX: usize = 1000;
 /// Files in one merge.
 const FILES_MAX: usize = 1024;
@@ -27,9 +30,9 @@ const FILES_MAX: usize = 1024;
 pub(super) struct Policy {
     /// The size of merged files.
     pub(super) file_bytes: u64,
-    /// Whether a file may contain rows of several partitions.
+    /// Whether a file may contain rows of several Kafka partitions.
     pub(super) joins_partitions: bool,
-    /// Earlier days have ended.
+    /// The first day that has not ended yet, counted from 1970.
     pub(super) today: i32,
     /// Rows up to this sequence number have been in the table for a long time.
     pub(super) quiet_through: Option<i64>,
@@ -41,12 +44,31 @@ impl Policy {
         file.file().bytes < self.file_bytes / 2
     }
 
-    /// The files for the next commit. Each bin becomes one file, and is in the order of its rows. All of `small`
-    /// are small.
+    /// Chooses the bins for the next commit among a table's small files.
     pub(super) fn choose<'a>(
         &self,
         small: impl Iterator<Item = &'a LiveFile>,
     ) -> Vec<Vec<LiveFile>> {
+        let mut bins = self.due_bins(small);
+        // The bins that save most files come first, so that a busy partition cannot keep the others waiting.
+        bins.sort_by_key(|bin| Reverse(bin.len()));
+        let mut chosen = Vec::new();
+        let mut bytes = 0;
+        let mut files = 0;
+        for mut bin in bins {
+            bin.sort_by_key(|file| [PARTITION_ID, OFFSET_ID].map(|id| lower_bound(file, id)));
+            bytes += bytes_of(&bin);
+            files += bin.len();
+            chosen.push(bin.into_iter().cloned().collect());
+            if bytes >= self.file_bytes || files >= FILES_MAX {
+                break;
+            }
+        }
+        chosen
+    }
+
+    /// All bins that are worth merging: at most one for each partition of each day.
+    fn due_bins<'a>(&self, small: impl Iterator<Item = &'a LiveFile>) -> Vec<Vec<&'a LiveFile>> {
         let mut days: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
         for file in small {
             let kafka_partition = file.file().partition().filter(|_| !self.joins_partitions);
@@ -88,21 +110,7 @@ impl Policy {
                 .into_values()
                 .filter_map(|files| self.choose_in_day(None, files)),
         );
-        // Those that save most files come first, so that a busy partition cannot keep the others waiting.
-        bins.sort_by_key(|bin| Reverse(bin.len()));
-        let mut chosen = Vec::new();
-        let mut bytes = 0;
-        let mut files = 0;
-        for mut bin in bins {
-            bin.sort_by_key(|file| [PARTITION_ID, OFFSET_ID].map(|id| lower_bound(file, id)));
-            bytes += bytes_of(&bin);
-            files += bin.len();
-            chosen.push(bin.into_iter().cloned().collect());
-            if bytes >= self.file_bytes || files >= FILES_MAX {
-                break;
-            }
-        }
-        chosen
+        bins
     }
 
     fn choose_in_day<'a>(
@@ -116,7 +124,8 @@ impl Policy {
             .iter()
             .all(|file| Some(file.entry.sequence) <= self.quiet_through);
         if is_quiet && day < Some(self.today) {
-            return Some(self.first_bin(files.into_iter()).0).filter(|bin| bin.len() > 1);
+            // The day is complete, so its files get a last merge, whatever their classes are.
+            return Some(self.first_bin(files.into_iter())).filter(|bin| bin.len() > 1);
         }
         let fan_in = match files[0].file().partition_values.len() {
             0 | 1 => FAN_IN,
@@ -127,12 +136,13 @@ impl Policy {
                 .iter()
                 .copied()
                 .filter(|file| self.class(file) == class);
-            let (bin, is_full) = self.first_bin(in_class);
+            let bin = self.first_bin(in_class);
+            let is_full = !bin.is_empty() && bytes_of(&bin) >= self.file_bytes;
             (is_full || bin.len() as u64 >= fan_in).then_some(bin)
         })
     }
 
-    /// 0 for the smallest files.
+    /// The size class of a file, from 0 for the smallest to 2.
     fn class(&self, file: &LiveFile) -> usize {
         let limits = [self.file_bytes / FAN_IN / FAN_IN, self.file_bytes / FAN_IN];
         limits
@@ -141,20 +151,17 @@ impl Policy {
             .count()
     }
 
-    /// The first files, until they are as large as a merged file, and whether they are.
-    fn first_bin<'a>(
-        &self,
-        files: impl Iterator<Item = &'a LiveFile>,
-    ) -> (Vec<&'a LiveFile>, bool) {
+    /// Takes files until their total size reaches that of a merged file.
+    fn first_bin<'a>(&self, files: impl Iterator<Item = &'a LiveFile>) -> Vec<&'a LiveFile> {
         let (mut bin, mut bytes) = (Vec::new(), 0);
         for file in files.take(FILES_MAX) {
             bin.push(file);
             bytes += file.file().bytes;
             if bytes >= self.file_bytes {
-                return (bin, true);
+                break;
             }
         }
-        (bin, false)
+        bin
     }
 }
 
@@ -277,7 +284,7 @@ mod tests {
             let (mut small, mut rewritten, mut most) = (Vec::new(), 0, 0);
             for second in 0..86_400 {
                 small.extend(vec![file(10, bytes, 9); 6]);
-                // The keeper looks every five seconds.
+                // Maintenance runs every five seconds.
                 while let Some(bin) = (second % 5 == 0)
                     .then(|| POLICY.choose(small.iter()).pop())
                     .flatten()

@@ -1,4 +1,4 @@
-//! Merges small files. The keeper decides which.
+//! Merges small files. `maintenance/merging.rs` chooses them.
 
 use super::reading::{rewriter_for, run_blocking};
 use super::{Deletes, Replacement, Table};
@@ -31,6 +31,8 @@ impl Table {
             let first = self.key_of(&bin[0])?;
             let mut rewriter = rewriter_for(&version.metadata.columns)?;
             let mut sources = Vec::new();
+            // 1. Copy the rows, except those that engines have deleted by position. Such deletes name the old
+            //    files, and would not apply to the new one.
             for files in row_groups(bin) {
                 let mut accepted = Vec::new();
                 for (input, file) in self
@@ -49,6 +51,7 @@ impl Table {
                 rewriter = run_blocking(&first, move || rewriter.add(&accepted).map(|()| rewriter))
                     .await?;
             }
+            // 2. Write the merged file. No query sees it yet.
             if sources.len() > 1 {
                 let damaged = LakeError::damaged(&first);
                 let content =
@@ -56,6 +59,8 @@ impl Table {
                 replacement.replace(sources, content).await?;
             }
         }
+        // 3. Remove the old files and add the new ones in one commit, so that every snapshot has each row once. The
+        //    commit is rejected if one of the old files has changed meanwhile.
         let merged = replacement.removed().to_vec();
         if !merged.is_empty() && replacement.commit(|_| true).await? {
             outcome.merged = merged;
@@ -64,6 +69,7 @@ impl Table {
     }
 }
 
+/// Splits files into runs of about [`ROW_GROUP_BYTES`].
 fn row_groups(files: &[LiveFile]) -> Vec<&[LiveFile]> {
     let mut bytes = 0;
     let is_last = |file: &LiveFile| {

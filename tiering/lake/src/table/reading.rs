@@ -161,7 +161,8 @@ async fn open(files: Files, key: ObjectKey, mapping: NameMapping) -> Result<Inpu
     run_blocking(&key.clone(), move || Input::open(key, content, &mapping)).await
 }
 
-/// Runs work on Parquet files. Its reader panics on some damaged ones.
+/// Runs work on a Parquet file on a blocking thread. A panic counts as damage, because the Parquet reader panics on
+/// some damaged files.
 pub(crate) async fn run_blocking<T: Send + 'static>(
     key: &ObjectKey,
     work: impl FnOnce() -> Result<T, LakeError> + Send + 'static,

@@ -1,4 +1,10 @@
-//! Replaces files of a table with rewritten ones.
+//! Replaces files of a table with rewritten ones, for merges, redrives, rebuilds, truncations and erasures.
+//!
+//! The old files were read from an earlier version, so the commit is rejected unless
+//!
+//! 1. all of them are still in the table, or else their rows would be duplicated or come back;
+//! 2. the same delete files apply to them, or else an engine's change would be undone;
+//! 3. the table still accepts the [generation](Version::generation), or else the new files may have been deleted.
 
 use std::collections::BTreeSet;
 
@@ -51,7 +57,8 @@ impl<'a> Replacement<'a> {
         &self.removal.files
     }
 
-    /// Removes files, and writes the one that has their remaining rows, if there are any.
+    /// Adds files to the removal, and writes `content`, which has their remaining rows. The table does not change
+    /// until [`commit`](Self::commit).
     pub(crate) async fn replace(
         &mut self,
         old: Vec<LiveFile>,
@@ -67,6 +74,7 @@ impl<'a> Replacement<'a> {
                 .folder
                 .rewritten_key(file.day(), self.generation, files.host.random());
             files.put(&key, content).await?;
+            // The rows keep their age, so that later equality deletes still apply to them.
             let sequence = old.iter().map(|file| file.entry.sequence).max();
             self.change.added.push(NewFile {
                 key,
@@ -97,8 +105,8 @@ impl<'a> Replacement<'a> {
     }
 }
 
-/// The partition of a file that was made from others: theirs, if that is true of all its rows. Otherwise only its
-/// day, or nothing.
+/// The partition values of a rewritten file, which have to be true of all its rows. They are those of the old files
+/// if possible. Otherwise the file gets only its day, or no values if it has several days.
 fn partition_of(new: &DataFile, old: &[LiveFile]) -> Vec<PartitionValue> {
     let first = old[0].file();
     let day = new.metrics.only_value(DAY_ID);

@@ -1,8 +1,13 @@
 //! Erases rows from every Parquet file that a topic has in the archive.
 //!
-//! Files are found by listing, not through a table, because old snapshots, failed commits and recoveries
-//! leave copies. Those of an Iceberg table are replaced by a commit and then deleted. All others are
-//! replaced under their own keys.
+//! This is the last part of an erasure. The broker has already erased the records from its disks and the archive.
+//!
+//! The files are found by listing the topic's folders, because old snapshots, failed commits and recoveries leave
+//! copies that the current table does not have. A live file of an Iceberg table is replaced by a commit and then
+//! deleted. Files of tables in folders, and those under `lost/`, are rewritten under their own keys.
+//!
+//! [`RowSearch::erase`] has the steps. `searching` and `file_search` find the rows, `purging` deletes the old data
+//! files, and `metadata` deletes the manifests that describe them.
 
 mod file_search;
 mod manifest_index;
@@ -27,7 +32,7 @@ use crate::version::Version;
 
 type Keys = BTreeSet<ObjectKey>;
 
-/// How often the tables are read again, because another engine has copied rows meanwhile.
+/// Limit for the rounds of replacing files. Another round is needed if an engine copies selected rows meanwhile.
 const ROUNDS_MAX: usize = 20;
 /// Files that one commit replaces. It fails if an engine changes one of them.
 const FILES_IN_COMMIT: usize = 32;
@@ -51,19 +56,20 @@ pub trait RowFilter: Send + Sync {
 pub struct RowSearch {
     store: Arc<dyn ObjectStore>,
     topic_id: TopicId,
-    /// The starts of the keys of all files.
+    /// The key prefixes under which the topic may have files.
     roots: Vec<String>,
     lake: Option<Arc<Lake>>,
     filter: Arc<dyn RowFilter>,
-    /// The files that were read, or need not be.
+    /// The files that were searched, or whose bounds rule out a selected row.
     searched: Keys,
-    /// The files that this erasure has taken out of their table.
+    /// The files in which this erasure has found rows while they were live, and which it replaces.
     replaced: Keys,
-    /// Records that only unused files show to be selected, because an engine has changed their keys.
+    /// Records that have a selected key only in files that are not live. An engine may have changed the key in
+    /// their live rows, so these are selected by offset.
     with_changed_keys: Arc<BTreeSet<RecordId>>,
     /// The files with selected rows.
     pub found: BTreeMap<ObjectKey, FoundRows>,
-    /// Sentences about places that may have selected rows, and could not be searched or erased.
+    /// Messages for the user about places that may have selected rows, and could not be searched or erased.
     pub unresolved: BTreeSet<String>,
 }
 
@@ -113,32 +119,56 @@ impl RowSearch {
         let Some(lake) = self.lake.clone() else {
             return self.replace_in_place(|_| true).await;
         };
+        // 1. Keep merges, redrives and rebuilds away. They would copy the rows to new files, and make the commits
+        //    below fail.
         let _rewrites = lake.lock_rewrites().await;
-        // A rebuild that has lost the lock may have read the records while the archive had them.
+
+        // 2. Reject all rewritten files that are not committed yet. The lock is only a lease: a rebuild that has
+        //    lost it may have read the records while the archive had them. A rebuild that starts later cannot read
+        //    them.
         lake.fence_rewrites().await?;
+
+        // 3. Find the live rows whose keys an engine has changed. Only old files connect these rows with the
+        //    selected keys, and step 6 deletes those files.
         self.select_rows_with_changed_keys(&lake.rows).await?;
+
+        // 4. Take the rows out of both tables. Afterwards no commit can bring them back: a writer that has read
+        //    them fails, because the files that it wants to replace have left the table.
+        self.replace_all_live_files(&lake).await?;
+
+        // 5. List the folders again, for copies that were made since the first search. Files under `lost/` are
+        //    rewritten instead of deleted, because their other rows may exist nowhere else.
+        self.search().await?;
+        self.replace_in_place(layout::is_lost).await?;
+
+        // 6. Delete the old files. This comes last, because a table cannot be read if one of its files is missing.
+        self.purge(&lake, self.found.keys().cloned().collect())
+            .await
+    }
+
+    /// Replaces live files until a round finds no selected row in either table.
+    async fn replace_all_live_files(&mut self, lake: &Lake) -> Result<(), LakeError> {
         for _ in 0..ROUNDS_MAX {
-            // A redrive moves records from the errors to the rows.
+            // A redrive moves records from the errors to the rows, so the errors are erased first. An interrupted
+            // redrive is completed before that, because its rows are in neither table and would appear later.
             let errors = lake.errors.current_after_repair().await?;
             lake.complete_redrives(&errors).await?;
             let had_errors = self.replace_live_files(&lake.errors, &errors).await?;
             let had_rows = self
                 .replace_live_files(&lake.rows, &*lake.rows.current_after_repair().await?)
                 .await?;
-            // No commit can bring the rows back now: one that has read them fails, because its files are gone.
             if !had_errors && !had_rows {
-                self.search().await?;
-                self.replace_in_place(layout::is_lost).await?;
-                return self
-                    .purge(&lake, self.found.keys().cloned().collect())
-                    .await;
+                return Ok(());
             }
         }
         Err(LakeError::Contended)
     }
 
-    /// Deletes the manifests that describe files which no longer exist. Nobody can tell whose values their bounds are.
-    /// Also deletes the files that a tag has kept from an earlier erasure.
+    /// Deletes the leftovers that a search for rows cannot find:
+    ///
+    /// - Manifests that describe a missing file. Their bounds may be values of the selected rows, and without the
+    ///   file that cannot be checked.
+    /// - Files that an earlier erasure had to keep, for example because a tag used them.
     ///
     /// # Errors
     /// The store or the catalogue fails.
@@ -169,7 +199,7 @@ impl RowSearch {
         Ok(())
     }
 
-    /// Returns whether a version of a table had selected rows.
+    /// Replaces the live files that have selected rows with copies that lack them. Returns whether there were any.
     async fn replace_live_files(
         &mut self,
         table: &Table,
@@ -192,6 +222,7 @@ impl RowSearch {
                 });
                 replacement.replace(vec![file.clone()], rest.await?).await?;
             }
+            // If the commit is rejected, the next round finds the rows again.
             replacement.commit(|_| true).await?;
         }
         Ok(true)

@@ -27,7 +27,7 @@ pub(super) struct Candidate {
     pub(super) bytes: u64,
 }
 
-/// What the tasks that search single files have in common.
+/// The state that the searches of single files share.
 #[derive(Clone)]
 pub(super) struct FileSearch {
     pub(super) store: Arc<dyn ObjectStore>,
@@ -42,7 +42,7 @@ pub(super) struct FileSearch {
 /// The result of searching one file.
 pub(super) enum FileOutcome {
     Searched(FoundRows),
-    /// It was deleted after it had been listed.
+    /// The file was deleted after it had been listed.
     Gone,
     Damaged(LakeError),
 }
@@ -74,7 +74,7 @@ impl FileSearch {
         file: &Candidate,
         memory: &Semaphore,
     ) -> Result<FoundRows, LakeError> {
-        // The footer counts, too: that of a large file may have megabytes.
+        // The permit is taken before the footer is read, because a large file's footer may have megabytes.
         let share = file.bytes.min(BYTES_IN_MEMORY_MAX.into()) as u32;
         let _permit = memory
             .acquire_many(share)

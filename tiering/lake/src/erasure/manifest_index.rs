@@ -10,9 +10,11 @@ use crate::files::Files;
 use crate::format::manifest;
 use crate::version::Version;
 
-/// The manifests and manifest lists that may outlast a file, each with the files that it describes. Klamm's own
-/// need not be read: their names show when they can be deleted.
+/// The files that a table's manifests and manifest lists refer to.
+///
+/// Most of Klamm's own manifests are left out, because their names show when they can be deleted.
 pub(super) struct ManifestIndex {
+    /// The referenced files, by the key of the manifest or manifest list.
     files: BTreeMap<ObjectKey, Vec<ObjectKey>>,
     /// The described delete files, each with its data file if it has only one.
     pub(super) deletes: BTreeMap<ObjectKey, Option<ObjectKey>>,
@@ -21,11 +23,8 @@ pub(super) struct ManifestIndex {
 }
 
 impl ManifestIndex {
-    pub(super) async fn read(
-        files: &Files,
-        listed: &Keys,
-        version: &Version,
-    ) -> Result<Self, LakeError> {
+    /// The manifests and manifest lists to read, given all objects in the metadata folder.
+    fn keys_to_read(files: &Files, listed: &Keys, version: &Version) -> Keys {
         let is_foreign = |key: &&ObjectKey| {
             key.as_str().ends_with(".avro") && files.folder.origin(key).is_none()
         };
@@ -44,6 +43,15 @@ impl ManifestIndex {
                 keys.extend(files.folder.key_of(&manifest.path));
             }
         }
+        keys
+    }
+
+    pub(super) async fn read(
+        files: &Files,
+        listed: &Keys,
+        version: &Version,
+    ) -> Result<Self, LakeError> {
+        let keys = Self::keys_to_read(files, listed, version);
         let read = files.map_concurrently(keys, |files, key| async move {
             let references = match files
                 .get_if_exists(&key)
@@ -57,19 +65,19 @@ impl ManifestIndex {
             };
             Ok((key, references))
         });
-        let mut all = Self {
+        let mut index = Self {
             files: BTreeMap::new(),
             deletes: BTreeMap::new(),
             committed: Keys::new(),
         };
         for (manifest, references) in read.await? {
-            let described = all.files.entry(manifest).or_default();
+            let described = index.files.entry(manifest).or_default();
             for reference in references {
                 let Ok(key) = files.folder.key_of(&reference.uri) else {
                     continue;
                 };
                 if reference.has_deletes {
-                    all.deletes.insert(
+                    index.deletes.insert(
                         key.clone(),
                         reference
                             .target
@@ -77,12 +85,12 @@ impl ManifestIndex {
                     );
                 }
                 if reference.is_committed {
-                    all.committed.insert(key.clone());
+                    index.committed.insert(key.clone());
                 }
                 described.push(key);
             }
         }
-        Ok(all)
+        Ok(index)
     }
 
     /// The described files that do not exist.

@@ -37,28 +37,28 @@ struct MetadataListing {
 
 impl MetadataListing {
     /// Whether a manifest may describe a file that is gone.
-    fn may_have_traces(&self) -> bool {
+    fn may_have_stale_manifests(&self) -> bool {
         // In a shared table, an engine may have deleted a file that only unused manifests of Klamm describe.
         !self.missing.is_empty() || self.is_shared
     }
 }
 
-/// The metadata that may have values of erased rows.
-struct Traces {
+/// The metadata that may have values of erased rows, and the part of it that can be deleted.
+struct PurgePlan {
     manifest_index: ManifestIndex,
     /// The files that any snapshot still uses.
     used: Keys,
     /// The manifests that describe a file which is gone, or is about to be deleted.
-    tainted: Keys,
+    stale_manifests: Keys,
     /// The files that can be deleted.
-    due: Keys,
+    deletable: Keys,
 }
 
 /// Whether the table still has its earlier snapshots.
 enum History {
     Kept,
-    Ended {
-        /// The files of the snapshots that it had; empty if only Klamm has written to it.
+    Expired {
+        /// The files of the expired snapshots; empty if only Klamm has written to the table.
         committed: Keys,
     },
 }
@@ -66,22 +66,25 @@ enum History {
 impl MetadataPurge<'_> {
     /// Returns the files that should be deleted, but that the table still uses.
     pub(super) async fn run(&self) -> Result<Keys, LakeError> {
-        // Without erased files, the table keeps its history unless a snapshot uses a tainted manifest.
+        // Without erased files, the table keeps its history unless a snapshot uses a stale manifest.
         if self.erased.is_empty() {
             let listing = self.list().await?;
-            if !listing.may_have_traces() {
+            if !listing.may_have_stale_manifests() {
                 return Ok(Keys::new());
             }
-            let traces = self.find_traces(listing, &History::Kept).await?;
-            if traces.tainted.is_disjoint(&traces.used) {
-                return self.delete(traces).await;
+            let plan = self.plan_purge(listing, &History::Kept).await?;
+            if plan.stale_manifests.is_disjoint(&plan.used) {
+                return self.delete(plan).await;
             }
         }
-        // The commit comes before the listing, so that no manifest is added that describes an erased file.
+        // 1. Expire all earlier snapshots. They still use the erased files, and time travel would show the rows.
         let history = self.expire_history().await?;
+        // 2. List the metadata after that commit, so that no manifest which describes an erased file is added later.
         let listing = self.list().await?;
-        let traces = self.find_traces(listing, &history).await?;
-        self.delete(traces).await
+        // 3. Find the files that may have erased values, and that neither a snapshot nor a running job needs.
+        let plan = self.plan_purge(listing, &history).await?;
+        // 4. Delete them.
+        self.delete(plan).await
     }
 
     async fn expire_history(&self) -> Result<History, LakeError> {
@@ -91,10 +94,10 @@ impl MetadataPurge<'_> {
         } else {
             Keys::new()
         };
-        // Afterwards, no snapshot shows any more that these files were committed.
+        // Note the foreign files first. Once the snapshots have expired, nothing else proves that they were committed.
         self.table.note_foreign_files(&committed).await?;
         self.table.expire_history().await?;
-        Ok(History::Ended { committed })
+        Ok(History::Expired { committed })
     }
 
     async fn list(&self) -> Result<MetadataListing, LakeError> {
@@ -117,11 +120,11 @@ impl MetadataPurge<'_> {
         })
     }
 
-    async fn find_traces(
+    async fn plan_purge(
         &self,
         listing: MetadataListing,
         history: &History,
-    ) -> Result<Traces, LakeError> {
+    ) -> Result<PurgePlan, LakeError> {
         let files = &self.table.files;
         let MetadataListing {
             listed,
@@ -129,50 +132,52 @@ impl MetadataPurge<'_> {
             missing,
             ..
         } = listing;
-        // An engine may have committed one of the listed manifests meanwhile.
+        // Read the table after the listing, because an engine may have committed one of the listed manifests.
         let version = self.table.current().await?;
         let used = self.used_files(&version).await?;
         self.table
             .note_foreign_files(&manifest_index.committed)
             .await?;
-        let deletable =
-            self.erased - &possibly_uncommitted(self.lake, self.erased - self.pending).await?;
-        let gone = &(&deletable | &missing) - &used;
-        let spent = &spent_deletes(&manifest_index, history, &gone) - &used;
+        // A running job may still commit its data files, and then needs their manifests, too.
+        let uncommitted = possibly_uncommitted(self.lake, self.erased - self.pending).await?;
+        let deletable_data = self.erased - &uncommitted;
+        let gone = &(&deletable_data | &missing) - &used;
+        let obsolete_deletes = &obsolete_delete_files(&manifest_index, history, &gone) - &used;
         // Another engine's manifest is deleted only if it describes a file that has left the table. A commit that
         // still wants to use it fails, because it began with an earlier version.
-        let tainted = manifest_index.referring_to(&(&gone | &spent));
+        let stale_manifests = manifest_index.referring_to(&(&gone | &obsolete_deletes));
 
-        let mut due = &(&tainted - &used) | &spent;
-        due.extend(
+        let mut deletable = &(&stale_manifests - &used) | &obsolete_deletes;
+        deletable.extend(
             listed
                 .difference(&used)
                 .filter(|key| is_obsolete(files, &version, key))
                 .cloned(),
         );
-        if matches!(history, History::Ended { .. }) {
-            due.extend(
+        if matches!(history, History::Expired { .. }) {
+            deletable.extend(
                 listed
                     .into_iter()
                     .filter(|key| has_earlier_summaries(&version, key)),
             );
         }
-        Ok(Traces {
+        Ok(PurgePlan {
             manifest_index,
             used,
-            tainted,
-            due,
+            stale_manifests,
+            deletable,
         })
     }
 
     /// Returns the files that have to stay.
-    async fn delete(&self, traces: Traces) -> Result<Keys, LakeError> {
+    async fn delete(&self, plan: PurgePlan) -> Result<Keys, LakeError> {
         let files = &self.table.files;
-        // Manifest lists come before their manifests, so that a repetition finds what an interruption has left.
-        let lists = &traces.manifest_index.referring_to(&traces.due) - &traces.used;
+        // Manifest lists are deleted first. They are found through their manifests, so a repeated erasure still
+        // finds everything that an interruption has left.
+        let lists = &plan.manifest_index.referring_to(&plan.deletable) - &plan.used;
         files.delete_all(Vec::from_iter(lists)).await?;
-        files.delete_all(Vec::from_iter(traces.due)).await?;
-        Ok(&(self.erased | &traces.tainted) & &traces.used)
+        files.delete_all(Vec::from_iter(plan.deletable)).await?;
+        Ok(&(self.erased | &plan.stale_manifests) & &plan.used)
     }
 
     async fn used_files(&self, version: &Version) -> Result<Keys, LakeError> {
@@ -199,16 +204,16 @@ pub(super) async fn possibly_uncommitted(lake: &Lake, mut keys: Keys) -> Result<
 }
 
 /// The delete files that no running job can commit any more: they were committed before, or their data file is `gone`.
-fn spent_deletes(manifest_index: &ManifestIndex, history: &History, gone: &Keys) -> Keys {
-    let mut spent = Keys::new();
+fn obsolete_delete_files(manifest_index: &ManifestIndex, history: &History, gone: &Keys) -> Keys {
+    let mut obsolete_deletes = Keys::new();
     for (key, target) in &manifest_index.deletes {
         let was_committed =
-            matches!(history, History::Ended { committed } if committed.contains(key));
+            matches!(history, History::Expired { committed } if committed.contains(key));
         if was_committed || target.as_ref().is_some_and(|data| gone.contains(data)) {
-            spent.insert(key.clone());
+            obsolete_deletes.insert(key.clone());
         }
     }
-    spent
+    obsolete_deletes
 }
 
 /// Whether an unused file of the metadata may have values, and no commit needs it.

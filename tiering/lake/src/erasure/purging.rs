@@ -12,14 +12,16 @@ use crate::lake::Lake;
 impl RowSearch {
     /// Deletes the `erased` files and those that earlier erasures have left, and notes each one that has to stay.
     pub(super) async fn purge(&mut self, lake: &Lake, mut erased: Keys) -> Result<(), LakeError> {
-        // A later search may not find these files: their keys may be masked, or they are outside the table's folder.
+        // 1. Note the replaced files before anything is deleted. A repeated erasure may not find them by searching:
+        //    an engine may have changed the keys of their rows, or written them outside the table's folder.
         let files = &lake.rows.files;
         let earlier = read_pending_deletions(files).await?;
         erased.extend(earlier.iter().cloned());
         let pending = &earlier | &self.replaced;
         write_pending_deletions(files, &earlier, &pending).await?;
 
-        // The metadata is deleted first, so that an interrupted erasure still finds its rows when it is repeated.
+        // 2. Expire the old snapshots and delete their metadata, which has values of the rows as bounds. The data
+        //    files stay until then, so that an interrupted erasure finds its rows again and repeats this step.
         let mut kept = Keys::new();
         for table in Side::ALL.map(|side| lake.table(side)) {
             let purge = MetadataPurge {
@@ -35,13 +37,19 @@ impl RowSearch {
         self.unresolved
             .extend(kept.iter().map(|key| format!("{reason} {key}")));
 
+        // 3. Delete the data files. A foreign file that was never in the table is only reported: if a running job
+        //    committed it after its deletion, nobody could read the table.
         let unused = &erased - &kept;
-        let unknown = possibly_uncommitted(lake, &unused - &pending).await?;
+        let uncommitted = possibly_uncommitted(lake, &unused - &pending).await?;
         let reason = "an engine's file is not in the table, and may belong to a running job: erase again when that has \
             ended, or else delete the file";
         self.unresolved
-            .extend(unknown.iter().map(|key| format!("{reason} key={key}")));
-        files.delete_all(Vec::from_iter(&unused - &unknown)).await?;
+            .extend(uncommitted.iter().map(|key| format!("{reason} key={key}")));
+        files
+            .delete_all(Vec::from_iter(&unused - &uncommitted))
+            .await?;
+
+        // 4. Leave in the note only the files that a table still uses, for a later erasure.
         Ok(write_pending_deletions(files, &pending, &(&erased & &kept)).await?)
     }
 }

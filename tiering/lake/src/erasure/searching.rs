@@ -20,12 +20,14 @@ impl RowSearch {
     /// # Errors
     /// The store or the catalogue fails.
     pub async fn search(&mut self) -> Result<(), LakeError> {
+        // Live files are found through the manifests, because an engine may have written them to another folder.
         if let Some(lake) = self.lake.clone() {
             for table in Side::ALL.map(|side| lake.table(side)) {
                 let version = table.current().await?;
                 self.check_equality_deletes(&version, &table.deletes(&version).await?);
                 self.search_live_files(table, &version).await?;
             }
+            // A listing finds all other copies.
         }
         let id = self.topic_id.to_string();
         let mut candidates = Vec::new();
@@ -80,8 +82,10 @@ impl RowSearch {
         Ok(live)
     }
 
-    /// Lets the next search find the live rows of records that were found only in unused files. The archive cannot tell
-    /// their keys after an erasure that has failed.
+    /// Lets the next search find the live rows of records that were found only in old files.
+    ///
+    /// Normally the broker finds these records by key in the archive, and selects their rows by offset. But if an
+    /// earlier erasure has failed halfway, the archive no longer has them.
     pub(super) async fn select_rows_with_changed_keys(
         &mut self,
         table: &Table,
@@ -102,7 +106,7 @@ impl RowSearch {
             .collect();
         self.with_changed_keys = Arc::new(&all - &live);
         if !self.with_changed_keys.is_empty() {
-            // The file of a plan has the keys of its records.
+            // Search all files again, except those of plans, which have the original keys.
             self.searched
                 .retain(|key| TableFileName::of(key, self.topic_id).is_some());
         }
@@ -140,7 +144,8 @@ impl RowSearch {
         has_columns
     }
 
-    /// An equality delete stores the values by which it deletes, and nothing says to which record they belong.
+    /// Reports equality deletes on value columns. They store the values by which they delete, and nothing says to
+    /// which record a value belongs.
     fn check_equality_deletes(&mut self, version: &Version, deletes: &Deletes) {
         let searched_ids = [PARTITION_ID, OFFSET_ID, KEY_ID].map(i64::from);
         let mut used_ids = deletes
@@ -158,7 +163,8 @@ impl RowSearch {
         let mut seen = BTreeSet::new();
         candidates
             .retain(|file| !self.searched.contains(&file.key) && seen.insert(file.key.clone()));
-        // The table is read after the files were found, so it has listed every record that one of them has copied.
+        // Read the table after the files were found. Its positions then cover every record that was copied into one
+        // of them, so no such row is mistaken for a foreign one.
         let search = self.file_search().await?;
         let outcomes = search.search_all(candidates.clone()).await?;
         for (file, outcome) in candidates.into_iter().zip(outcomes) {

@@ -100,13 +100,14 @@ impl Table {
             .collect())
     }
 
-    /// Removes all earlier snapshots, and all entries that no query needs.
+    /// Expires all earlier snapshots, and drops the manifest entries that no query needs.
     pub(crate) async fn expire_history(&self) -> Result<(), LakeError> {
         let change = Change {
             expires_history: true,
             ..Change::default()
         };
-        // The commit that removes a file still has an entry for it.
+        // Dangling delete files need two commits. The first removes them, but keeps entries with their partition
+        // values. The second drops these entries.
         if !self
             .dangling_deletes(&*self.current().await?)
             .await?

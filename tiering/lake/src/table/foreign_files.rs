@@ -9,7 +9,7 @@ use super::Table;
 use crate::folder::{KeyHash, hash};
 
 impl Table {
-    /// The keys themselves are not stored, because they may have partition values.
+    /// The hashes of the noted files' keys. The keys are not stored, because they may contain partition values.
     pub(crate) async fn foreign_files(&self) -> Result<BTreeSet<KeyHash>, StoreError> {
         let note = self
             .files
@@ -20,8 +20,8 @@ impl Table {
         Ok(hashes.iter().copied().map(KeyHash::from_be_bytes).collect())
     }
 
-    /// Notes the data files of other engines among these. If two calls overlap, some may be forgotten, and an erasure
-    /// then names them instead of deleting them.
+    /// Notes the foreign data files among these keys. If two calls overlap, some files may be forgotten. An erasure
+    /// then reports them instead of deleting them.
     pub(crate) async fn note_foreign_files(
         &self,
         keys: &BTreeSet<ObjectKey>,

@@ -5,7 +5,7 @@
 //! 3. [`Rebuild::finish`] adds these files, and removes the other rows of the same records, in one commit for each
 //!    table.
 //!
-//! Only rows whose records were read are removed, so a rebuild loses nothing that the archive lacks.
+//! Only rows whose records were read again are removed. So a row stays if its record has left the archive.
 
 mod completeness;
 mod losses;
@@ -39,10 +39,10 @@ use crate::version::{INCOMPLETE_PROPERTY, Version};
 
 /// The generation of the last rebuild that a table has committed.
 const REBUILT_PROPERTY: &str = "klamm.rebuilt";
-/// How often a table is read, because other engines change its files meanwhile.
+/// Attempts at the commit of one table. An attempt fails if an engine changes the old files meanwhile.
 const ATTEMPTS_MAX: usize = 5;
 
-/// What to rebuild, and the settings of the topic that matter for it.
+/// The extent of a rebuild, and the settings of the topic that matter for it.
 #[derive(Clone, Debug, Default)]
 pub struct RebuildOptions {
     /// Days since 1970; `None` for the whole table. A record is rebuilt if its old or its new `dt` is among them.
@@ -68,17 +68,18 @@ pub struct Rebuild {
     generation: Option<u64>,
     /// The tables that can be read. In a dry run, the others count as empty.
     readable: Vec<Side>,
-    /// Later records are left to the ordinary plans.
+    /// The offset up to which each partition is rebuilt. Later records are left to the ordinary plans.
     ends: BTreeMap<PartitionIndex, Offset>,
-    /// The records whose rows have one of the days now.
+    /// The records whose old rows have one of the selected days as `dt`. They are rebuilt whatever their new day is.
     in_selected_days: RecordSet,
+    /// The records in the new files.
     rebuilt: RecordSet,
     /// The rebuilt records that are errors now.
     errors: RecordSet,
     files: Vec<NewFile>,
     /// The ids of the columns and structs that have values in these files.
     filled: BTreeSet<i32>,
-    /// They are read when all files are built.
+    /// The tables' marks of incompleteness, as they were when all files had been built.
     marks: Marks,
     outcome: RebuildOutcome,
 }
@@ -93,18 +94,21 @@ impl Rebuild {
         options: RebuildOptions,
         positions: BTreeMap<PartitionIndex, Progress>,
     ) -> Result<Self, LakeError> {
+        // 1. Keep merges, redrives and erasures from replacing files until the rebuild ends. This also pauses the
+        //    garbage collector, which would take the uncommitted new files for abandoned ones.
+        let rewrites = match options.is_dry_run {
+            true => None,
+            false => Some(lake.lock_rewrites().await),
+        };
         let mut rebuild = Self {
-            _rewrites: match options.is_dry_run {
-                true => None,
-                false => Some(lake.lock_rewrites().await),
-            },
+            _rewrites: rewrites,
             lake: lake.clone(),
             options,
             generation: None,
             readable: Vec::new(),
             ends: positions
                 .iter()
-                .map(|(partition, at)| (*partition, at.end))
+                .map(|(partition, position)| (*partition, position.end))
                 .collect(),
             in_selected_days: RecordSet::default(),
             rebuilt: RecordSet::default(),
@@ -114,15 +118,22 @@ impl Rebuild {
             marks: Marks::default(),
             outcome: RebuildOutcome::default(),
         };
-        rebuild.open(Side::Rows, &positions).await?;
-        rebuild.open(Side::Errors, &BTreeMap::new()).await?;
+        // 2. Make sure that both tables can be read, because the next steps commit to them.
+        rebuild.open_table(Side::Rows, &positions).await?;
+        rebuild.open_table(Side::Errors, &BTreeMap::new()).await?;
         if !rebuild.options.is_dry_run {
-            // An erasure raises the generation after its records have left the archive. So either they are not read
-            // from now on, or the new files are refused, or it finds them in the table.
+            // 3. Fix the generation of the new files before any record is read. This keeps erased rows from coming
+            //    back even if the lock is lost. An erasure raises the generation after its records have left the
+            //    archive, so there are three cases:
+            //    - It has done so already, and the rebuild cannot read the records.
+            //    - It does so before the rebuild's commit, which is then rejected.
+            //    - It does so after that commit, and finds the new rows in the table.
             rebuild.generation = Some(lake.fence_rewrites().await?);
+            // 4. Complete interrupted redrives. If their rows were added later, they would duplicate rebuilt ones.
             lake.complete_redrives(&*lake.errors.current().await?)
                 .await?;
         }
+        // 5. Find the records whose old rows are in the selected days. The leaders can only compute the new days.
         if rebuild.options.days.is_some() {
             for side in rebuild.readable.clone() {
                 let survey = rebuild.survey(side, &Arc::default()).await?;
@@ -132,8 +143,9 @@ impl Rebuild {
         Ok(rebuild)
     }
 
-    /// Checks that a table can be read. Otherwise it begins again, empty and at these positions.
-    async fn open(
+    /// Checks that a table can be read. If it cannot, a rebuild of all days replaces it with an empty table at
+    /// these positions, provided that the loss is accepted.
+    async fn open_table(
         &mut self,
         side: Side,
         positions: &BTreeMap<PartitionIndex, Progress>,
@@ -167,7 +179,8 @@ impl Rebuild {
             return Err(LakeError::WithoutOffsets);
         }
         if side == Side::Rows {
-            // A leader is going to list the records that the table's position does not cover.
+            // The leader is going to list the records beyond the table's position. Rebuilding them would duplicate
+            // them.
             for (partition, end) in &mut self.ends {
                 *end = version
                     .progress(*partition)
@@ -217,20 +230,28 @@ impl Rebuild {
     /// new rows.
     pub async fn finish(mut self, retyped: &[FieldColumns]) -> Result<RebuildOutcome, LakeError> {
         let rebuilt = Arc::new(std::mem::take(&mut self.rebuilt));
-        // The marks are read before the tables, so that the check covers each rollback whose mark is removed.
+        // 1. Read the marks that declare a table incomplete. This comes before step 2, so that the check covers
+        //    each rollback whose mark step 4 removes. Any later mark makes the rebuild fail.
         self.marks = self.read_marks().await?;
+        // 2. Check for rows that a rollback has removed and that the archive cannot restore. Nothing is swapped
+        //    yet, so the operator can still decline the loss.
         if !self.options.is_dry_run {
             self.check_missing_rows(&rebuilt).await?;
         }
         let mut old_rows = RecordSet::default();
         let mut old_errors = RecordSet::default();
         let mut kept = RecordSet::default();
+        // 3. Commit the rows, and then the errors. No catalogue can change both at once, so the first commit marks
+        //    the table as incomplete. If the rebuild stops between them, the mark tells the operator to repeat it.
         for side in self.readable.clone() {
             let survey = match self.generation {
-                Some(generation) => self.swap(side, &rebuilt, generation, retyped).await?,
+                Some(generation) => {
+                    self.commit_table(side, &rebuilt, generation, retyped)
+                        .await?
+                }
                 None => self.survey(side, &rebuilt).await?,
             };
-            self.note(side, &survey, retyped);
+            self.add_notes(side, &survey, retyped);
             match side {
                 Side::Rows => old_rows = survey.replaced,
                 Side::Errors => old_errors = survey.replaced,
@@ -240,8 +261,22 @@ impl Rebuild {
         if self.options.is_dry_run {
             self.note_missing_rows(&rebuilt, &kept);
         } else {
+            // 4. Remove the marks, since both tables are complete. Unused data files can be deleted again.
             self.remove_marks().await?;
         }
+        self.summarize_partitions(&rebuilt, &old_rows, &old_errors, &kept);
+        Ok(self.outcome)
+    }
+
+    /// `old_rows` and `old_errors` are the rebuilt records that each table had before. `kept` are the records whose
+    /// rows were not rebuilt.
+    fn summarize_partitions(
+        &mut self,
+        rebuilt: &RecordSet,
+        old_rows: &RecordSet,
+        old_errors: &RecordSet,
+        kept: &RecordSet,
+    ) {
         for partition in self.ends.keys().copied() {
             let outcome = self.outcome.partitions.entry(partition).or_default();
             outcome.rebuilt = rebuilt.of(partition).len();
@@ -254,10 +289,9 @@ impl Rebuild {
                 - old_errors.of(partition).len().cast_signed();
             outcome.kept = records::summary(&kept.of(partition));
         }
-        Ok(self.outcome)
     }
 
-    /// Finds out what a table has, without changing it.
+    /// Finds out which records a table has, without changing it.
     async fn survey(&self, side: Side, rebuilt: &Arc<RecordSet>) -> Result<Survey, LakeError> {
         let table = self.lake.table(side);
         let version = table.current().await?;
@@ -266,8 +300,9 @@ impl Rebuild {
             .await
     }
 
-    /// Commits the new files of one table.
-    async fn swap(
+    /// Adds the new files of one table and removes the old rows of the same records. It is one commit, so a query
+    /// sees each record once.
+    async fn commit_table(
         &self,
         side: Side,
         rebuilt: &Arc<RecordSet>,
@@ -278,6 +313,8 @@ impl Rebuild {
         let is_done = |version: &Version| {
             version.metadata.property(REBUILT_PROPERTY) == Some(&generation.to_string())
         };
+        // The new files are outdated after an erasure (a new generation), a rollback that may have lost rows (a new
+        // mark), or a recovery (an earlier position).
         let is_valid = |version: &Version| {
             version.accepts_generation(generation)
                 && !self.has_new_mark(side, version)
@@ -312,7 +349,7 @@ impl Rebuild {
         Err(LakeError::Contended)
     }
 
-    /// Whether no partition was taken back below its end.
+    /// Whether the table of rows still reaches the rebuild's end in each partition.
     fn is_covered_by(&self, rows: &Version) -> bool {
         self.ends.iter().all(|(partition, end)| {
             *end <= rows
@@ -343,12 +380,13 @@ impl Rebuild {
         }
     }
 
-    /// That needs all files to be converted.
+    /// Whether `kafka_key` becomes binary. All files have to be converted for that, so it needs a rebuild of all days.
     fn makes_keys_binary(&self) -> bool {
         self.options.has_binary_keys && self.options.days.is_none()
     }
 
-    /// If all values of a field are in one of its columns afterwards, that column gets the field's first name.
+    /// A field whose type has changed has one column for each type. If only one of them has values after the
+    /// rebuild, that column takes over the field's original name.
     fn name_claims(&self, side: Side, survey: &Survey, retyped: &[FieldColumns]) -> Vec<NameClaim> {
         if side == Side::Errors || self.options.days.is_some() || survey.keeps_rows {
             return Vec::new();
@@ -366,7 +404,7 @@ impl Rebuild {
         retyped.iter().filter_map(claim).collect()
     }
 
-    fn note(&mut self, side: Side, survey: &Survey, retyped: &[FieldColumns]) {
+    fn add_notes(&mut self, side: Side, survey: &Survey, retyped: &[FieldColumns]) {
         let claims = self.name_claims(side, survey, retyped);
         let outcome = &mut self.outcome;
         outcome.losses.extend_from_slice(&survey.losses);

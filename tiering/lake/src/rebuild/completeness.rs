@@ -1,7 +1,8 @@
 //! The marks that declare a table incomplete, and which of them a rebuild may remove.
 //!
-//! While a table has a mark, the keeper deletes none of its unused data files, because they may have the only copy of
-//! some rows. So a rebuild removes only its own mark, and those that were there when it counted the missing rows.
+//! A mark is a reason in the property `klamm.incomplete`. While a table has one, the garbage collector deletes none
+//! of its unused data files, because they may have the only copy of some rows. So a rebuild removes only its own
+//! mark, and those that were there when it counted the missing rows.
 
 use super::Rebuild;
 use crate::error::LakeError;

@@ -40,8 +40,8 @@ impl Rebuild {
         self.check_losses()
     }
 
-    /// Counts it as a loss if a marked table lacks rows whose records are not in the archive. `kept` are the rows that
-    /// it has of such records.
+    /// Notes a loss if a marked table lacks rows whose records are not in the archive either. `kept` are the
+    /// records that were not rebuilt, but still have rows.
     pub(super) fn note_missing_rows(&mut self, rebuilt: &RecordSet, kept: &RecordSet) {
         if !self.may_give_up_rows() {
             return;

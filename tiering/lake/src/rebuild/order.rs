@@ -17,7 +17,7 @@ use crate::lake::Lake;
 use crate::rewrite::Input;
 use crate::table::run_blocking;
 
-/// Offsets that one order names individually. It ends before further ones.
+/// Limit for the offsets that one order lists individually. If there are more, the order ends before them.
 const LISTED_OFFSETS_MAX: usize = 1_000_000;
 
 /// Asks for the files of a partition's next records.

@@ -1,4 +1,4 @@
-//! What a rebuild tells the operator, both in a dry run and afterwards.
+//! The report of a rebuild for the operator, both in a dry run and afterwards.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

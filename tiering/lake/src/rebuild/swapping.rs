@@ -17,7 +17,7 @@ use crate::rewrite::{Input, RecordId, Rewriter};
 use crate::table::{Deletes, Replacement, Table, rewriter_for};
 use crate::version::{LiveFile, Version};
 
-/// The rows that a rebuild concerns.
+/// The rows that a rebuild affects.
 pub(super) struct Scope {
     pub(super) days: Option<RangeInclusive<i32>>,
     pub(super) ends: BTreeMap<PartitionIndex, Offset>,
@@ -49,9 +49,9 @@ struct FileSurvey {
     survey: Survey,
     /// The positions of the rebuilt rows.
     replaced: RoaringTreemap,
-    /// The right value of `dt` for each row.
+    /// The correct value of `dt` for each row.
     days: Vec<Option<i32>>,
-    /// Whether one of the rows that stay has another value, or none in the file itself.
+    /// Whether `dt` has to be rewritten: a row that stays has a wrong value, or the file does not store the column.
     needs_days: bool,
     /// Whether its keys have to become binary.
     needs_keys: bool,
@@ -63,6 +63,15 @@ enum FileChange {
     Replace(Option<Bytes>),
 }
 
+impl Survey {
+    fn add_file(&mut self, file: Self) {
+        self.replaced.extend(file.replaced);
+        self.replaced_rows += file.replaced_rows;
+        self.kept.extend(file.kept);
+        self.keeps_rows |= file.keeps_rows;
+    }
+}
+
 impl Scope {
     /// Reads the files that the rebuild concerns, and adds their changes to `replacement` if there is one.
     pub(super) async fn examine(
@@ -72,7 +81,7 @@ impl Scope {
         deletes: &Deletes,
         mut replacement: Option<&mut Replacement<'_>>,
     ) -> Result<Survey, LakeError> {
-        let mut all = Survey {
+        let mut total = Survey {
             is_shared: version.is_shared(),
             ..Survey::default()
         };
@@ -81,48 +90,44 @@ impl Scope {
             schema::make_keys_binary(&mut columns);
         }
         let has_binary_keys = schema::has_binary_keys(&columns);
-        let is_concerned = |live: &LiveFile| {
+        let is_affected = |live: &LiveFile| {
             self.may_have_days(live.file()) || self.rebuilt.may_be_in(live.file())
         };
-        for file in table.select(version, is_concerned).await? {
+        for file in table.select(version, is_affected).await? {
             let is_imported =
                 table.key_of(&file).is_err() && file.file().metrics.range(OFFSET_ID).is_none();
             if file.lacks_records || is_imported {
-                all.keeps_rows = true;
+                total.keeps_rows = true;
                 continue;
             }
             let scope = self.clone();
             let rewrites = replacement.is_some();
             let rewriter = rewriter_for(&columns)?;
             let can_change_days = can_change_days(version, deletes, &file);
-            let listed = version.clone();
+            let table_version = version.clone();
             let examined = table.with_input(version, deletes, &file, move |input| {
-                let mut found = scope.survey(&input, &listed)?;
+                let mut found = scope.survey(&input, &table_version)?;
                 found.needs_days &= can_change_days;
                 found.needs_keys = has_binary_keys && input.has_text_keys();
                 let survey = std::mem::take(&mut found.survey);
-                Ok((
-                    survey,
-                    if rewrites {
-                        found.change(input, rewriter)?
-                    } else {
-                        FileChange::None
-                    },
-                ))
+                let change = if rewrites {
+                    found.change(input, rewriter)?
+                } else {
+                    FileChange::None
+                };
+                Ok((survey, change))
             });
             let change = match examined.await {
                 Ok((survey, change)) => {
-                    all.replaced.extend(survey.replaced);
-                    all.replaced_rows += survey.replaced_rows;
-                    all.kept.extend(survey.kept);
-                    all.keeps_rows |= survey.keeps_rows;
+                    total.add_file(survey);
                     change
                 }
-                // The rows of other days would not be made again.
+                // An unreadable file can be given up only if it lies within the selected days. Rows of other days
+                // would not be rebuilt.
                 Err(reason @ (LakeError::Damaged { .. } | LakeError::OutsideArchive(_)))
-                    if self.has_all_days(file.file()) =>
+                    if self.is_within_days(file.file()) =>
                 {
-                    all.losses.push(format!(
+                    total.losses.push(format!(
                         "{} rows leave the table, and only the archive's records return: {reason}",
                         file.file().rows
                     ));
@@ -134,7 +139,7 @@ impl Scope {
                 replacement.replace(vec![file], rest).await?;
             }
         }
-        Ok(all)
+        Ok(total)
     }
 
     fn survey(&self, input: &Input, version: &Version) -> Result<FileSurvey, LakeError> {
@@ -142,23 +147,26 @@ impl Scope {
         let stores_days = input.has_column(DAY_ID);
         input.scan(false, |row| {
             let mut day = row.day;
-            let right_day = row.record_day.filter(|_| self.corrects_days).or(day);
+            let correct_day = row.record_day.filter(|_| self.corrects_days).or(day);
             match row.record {
+                // An engine has deleted the row.
                 _ if input.dropped.contains(row.position) => {}
                 Some(record) if self.rebuilt.contains(record) => {
                     found.survey.replaced.insert(record);
                     found.replaced.insert(row.position);
                     found.survey.replaced_rows += 1;
                 }
+                // The row should have been rebuilt, but the archive lacks its record.
                 Some(record)
                     if self.is_below_end(record)
-                        && (self.has_day(day) || self.has_day(right_day)) =>
+                        && (self.has_day(day) || self.has_day(correct_day)) =>
                 {
                     found.survey.kept.insert(record);
                     found.survey.keeps_rows = true;
-                    day = right_day;
+                    day = correct_day;
                     found.needs_days |= day != row.day || !stores_days;
                 }
+                // The row is foreign, or lies outside the rebuild.
                 other => {
                     found.survey.keeps_rows |=
                         !other.is_some_and(|record| version.has_listed(record))
@@ -181,7 +189,7 @@ impl Scope {
             .is_none_or(|days| day.is_some_and(|day| days.contains(&day)))
     }
 
-    fn has_all_days(&self, file: &DataFile) -> bool {
+    fn is_within_days(&self, file: &DataFile) -> bool {
         self.has_day(file.day())
     }
 
@@ -193,13 +201,13 @@ impl Scope {
         let overlaps = |bounds: RangeInclusive<i32>| {
             bounds.start() <= days.end() && days.start() <= bounds.end()
         };
-        let of_column = file
+        let column_bounds = file
             .metrics
             .range(DAY_ID)
             .map(|bounds| *bounds.start() as i32..=*bounds.end() as i32);
         file.day()
             .map(|day| day..=day)
-            .or(of_column)
+            .or(column_bounds)
             .is_none_or(overlaps)
             || self.corrects_days && file.record_days().is_some_and(overlaps)
     }

@@ -84,8 +84,8 @@ pub struct FoundRows {
 }
 
 impl RowSearch {
-    /// `roots` are the starts of the keys of the topic's tables. `lake` is `None` unless it has Iceberg tables.
-    /// Sends no request yet.
+    /// `roots` are the key prefixes of the topic's tables. `lake` is `None` unless it has Iceberg tables. Sends no
+    /// request yet.
     pub fn new(
         store: Arc<dyn ObjectStore>,
         topic_id: TopicId,

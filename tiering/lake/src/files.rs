@@ -24,6 +24,8 @@ pub(crate) const BYTES_MAX: u64 = 4 << 30;
 const FOOTER_BYTES: u64 = 64 << 10;
 /// Requests that one operation sends at the same time.
 pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 16;
+/// The first bytes of a metadata file that an engine has compressed.
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// The clock and the random numbers of the broker.
 pub trait Host: Send + Sync {
@@ -33,7 +35,7 @@ pub trait Host: Send + Sync {
     fn random(&self) -> u128;
 }
 
-/// The archive, as one table sees it.
+/// Access to the archive for one table.
 #[derive(Clone)]
 pub(crate) struct Files {
     pub(crate) store: Arc<dyn ObjectStore>,
@@ -127,7 +129,7 @@ impl Files {
     pub(crate) async fn metadata(&self, uri: &str) -> Result<Metadata, LakeError> {
         let key = self.folder.key_of(uri)?;
         let content = self.get_listed(&key).await?;
-        let json = match content.starts_with(&[0x1f, 0x8b]) {
+        let json = match content.starts_with(&GZIP_MAGIC) {
             true => serde_json::from_reader(flate2::read::GzDecoder::new(&content[..])),
             false => serde_json::from_slice(&content),
         };

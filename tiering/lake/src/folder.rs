@@ -31,7 +31,7 @@ pub(crate) const METADATA_ENDING: &str = ".metadata.json";
 pub enum Side {
     /// The records that became rows.
     Rows,
-    /// The others.
+    /// The records that could not be converted.
     Errors,
 }
 
@@ -65,7 +65,7 @@ pub fn data_prefix(topic: &TopicName, topic_id: TopicId, side: Side) -> String {
     )
 }
 
-/// The start of the keys of both tables.
+/// The key prefix of both tables.
 pub fn folder_of(topic: &TopicName, topic_id: TopicId) -> String {
     format!("iceberg/{topic}/{topic_id}/")
 }
@@ -182,7 +182,7 @@ impl Folder {
         ObjectKey::new(&format!("{}.pending", self.catalog_note_key())).expect("it is short")
     }
 
-    /// The start of the keys of all metadata files and manifests.
+    /// The key prefix of all metadata files and manifests.
     pub(crate) fn metadata_prefix(&self) -> String {
         format!("{}metadata/", self.root)
     }

@@ -36,7 +36,7 @@ pub struct MaintenanceSettings {
     pub file_bytes: Option<u64>,
     /// How long a file stays after the last snapshot that has it, for queries that still run.
     pub delete_delay: Duration,
-    /// The starts of the keys of files from before the topic had Iceberg tables.
+    /// The key prefixes of files from before the topic had Iceberg tables.
     pub earlier_roots: Vec<String>,
     /// Limits the merges of all topics, each of which needs memory for a whole file.
     pub merge_permits: Arc<Semaphore>,

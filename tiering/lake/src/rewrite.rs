@@ -1,7 +1,7 @@
 //! Rewrites Parquet files as one file with the table's current columns, without some of their rows.
 //!
-//! It works on one stored column after the other, so it never assembles a row, and needs memory only for
-//! the compressed files. The records of the topic are not needed.
+//! The rewriter copies one stored column after the other. It never assembles a row, so it needs memory only for the
+//! compressed files. The records of the topic are not needed.
 
 mod input;
 mod leaf;
@@ -24,6 +24,7 @@ use parquet::schema::types::TypePtr;
 pub(crate) use self::input::Input;
 use self::leaf::Source;
 use self::projection::Projection;
+pub(crate) use self::scanning::KeyColumn;
 pub use self::scanning::RecordId;
 use self::tree::{Leaf, Leaves};
 use self::values::ColumnOutput;

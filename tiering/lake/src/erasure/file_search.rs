@@ -13,7 +13,7 @@ use crate::error::LakeError;
 use crate::files::{BYTES_MAX, map_concurrently, read_footer};
 use crate::format::metrics::Metrics;
 use crate::format::schema::{OFFSET_ID, PARTITION_ID};
-use crate::rewrite::{Input, RecordId};
+use crate::rewrite::{Input, KeyColumn, RecordId};
 use crate::table::run_blocking;
 use crate::version::Version;
 
@@ -134,7 +134,12 @@ impl FileSearch {
     ) -> Result<FoundRows, LakeError> {
         let is_listed = |record| version.is_none_or(|version| version.has_listed(record));
         let mut found = FoundRows::default();
-        input.scan(self.filter.needs_keys(), |row| {
+        let keys = if self.filter.needs_keys() {
+            KeyColumn::Read
+        } else {
+            KeyColumn::Skip
+        };
+        input.scan_with(keys, |row| {
             let is_selected = |record| {
                 self.filter.selects(record, row.key) || self.with_changed_keys.contains(&record)
             };

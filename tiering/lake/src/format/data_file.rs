@@ -1,4 +1,4 @@
-//! What a table knows about one of its files.
+//! The description of a data file or delete file in a table.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -141,8 +141,8 @@ pub struct NewFile {
     pub(crate) file: DataFile,
     /// The columns that the table needs for it; none if it was made from the table's files.
     pub(crate) columns: Arc<[Field]>,
-    /// The age of its rows, if they were in the table before. Equality deletes apply to them as they did, and
-    /// they do not make their day look busy.
+    /// The sequence number of the rows, if they were in the table before. Because they keep it, the same equality
+    /// deletes apply to them, and merging does not take them for new rows.
     pub(crate) sequence: Option<i64>,
 }
 
@@ -165,7 +165,8 @@ impl NewFile {
         let mut file = DataFile::of_footer(footer, bytes);
         file.partition_values =
             PartitionValue::of_footer(footer.file_metadata()).unwrap_or_else(|| {
-                // The file was written for a folder. That may be of another day than its rows, or of none.
+                // The file was written for a table in folders. Its folder may name another day than its rows have,
+                // or no day.
                 let of_rows = file
                     .record_days()
                     .filter(|days| days.start() == days.end())

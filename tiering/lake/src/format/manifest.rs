@@ -1,4 +1,6 @@
 //! Manifests: lists of data files, each with the snapshot that added or removed it.
+//!
+//! Fields are read by Iceberg's ids. The schema in [`writing`] has their names.
 
 mod writing;
 
@@ -64,7 +66,7 @@ pub(crate) fn read(
 /// A file in a manifest, or a manifest in a list.
 pub(crate) struct FileReference {
     pub(crate) uri: String,
-    /// Whether an earlier commit has added it. The manifest's own commit may still be running.
+    /// Whether an earlier commit has added the file. The manifest's own commit may still be running.
     pub(crate) is_committed: bool,
     pub(crate) has_deletes: bool,
     /// The URI of the only data file to which these deletes apply, if that is known.

@@ -1,4 +1,4 @@
-//! Manifest lists: the manifests of one snapshot, with what readers need to skip them.
+//! Manifest lists: the manifests of one snapshot, with the counts and bounds by which readers skip them.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -21,14 +21,40 @@ pub(crate) struct ManifestFile {
     pub(crate) sequence: i64,
     sequence_min: i64,
     pub(crate) snapshot_id: i64,
-    /// Numbers of added, existing and deleted files.
-    files: [i64; 3],
-    /// The same for rows.
-    rows: [i64; 3],
+    files: StatusCounts,
+    rows: StatusCounts,
     /// One for each field of the partition spec.
     partitions: Option<Vec<PartitionRange>>,
     /// In format version 3, the id of the first row among the files that have no id of their own.
     pub(crate) first_row_id: Option<i64>,
+}
+
+/// Numbers of files or rows in a manifest, by the status of their entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct StatusCounts {
+    added: i64,
+    existing: i64,
+    deleted: i64,
+}
+
+impl StatusCounts {
+    fn from_fn(count: impl Fn(Status) -> i64) -> Self {
+        Self {
+            added: count(Status::Added),
+            existing: count(Status::Existing),
+            deleted: count(Status::Deleted),
+        }
+    }
+
+    fn live(self) -> i64 {
+        self.added.saturating_add(self.existing)
+    }
+
+    fn write(self, output: &mut Output) {
+        output.number(self.added);
+        output.number(self.existing);
+        output.number(self.deleted);
+    }
 }
 
 /// The values that a partition field has in a manifest.
@@ -40,7 +66,7 @@ struct PartitionRange {
     bounds: [Option<Vec<u8>>; 2],
 }
 
-/// The snapshot that a commit adds.
+/// The identifiers of the snapshot that a commit adds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SnapshotNumbers {
     pub(crate) id: i64,
@@ -81,7 +107,6 @@ impl ManifestFile {
         header: &ManifestHeader<'_>,
         entries: &[Entry],
     ) -> Self {
-        let statuses = [Status::Added, Status::Existing, Status::Deleted];
         let with = |status| entries.iter().filter(move |entry| entry.status == status);
         let live = entries
             .iter()
@@ -106,8 +131,8 @@ impl ManifestFile {
                 .min()
                 .unwrap_or(snapshot.sequence),
             snapshot_id: snapshot.id,
-            files: statuses.map(|status| with(status).count() as i64),
-            rows: statuses.map(|status| {
+            files: StatusCounts::from_fn(|status| with(status).count() as i64),
+            rows: StatusCounts::from_fn(|status| {
                 with(status)
                     .map(|entry| entry.file.rows.cast_signed())
                     .sum()
@@ -119,19 +144,20 @@ impl ManifestFile {
 
     /// Number of files that are part of the table.
     pub(crate) fn live_files(&self) -> i64 {
-        self.files[0].saturating_add(self.files[1])
+        self.files.live()
     }
 
     /// Number of rows in these files.
     pub(crate) fn live_rows(&self) -> i64 {
-        self.rows[0].saturating_add(self.rows[1])
+        self.rows.live()
     }
 
-    /// Whether it still describes files that its snapshot has removed.
+    /// Whether the manifest has entries for files that its snapshot has removed.
     pub(crate) fn has_removed_files(&self) -> bool {
-        self.files[2] > 0
+        self.files.deleted > 0
     }
 
+    /// The numbers are Iceberg's field ids. [`avro_schema`] has their names.
     fn read(manifest: &Datum<'_>) -> Option<Self> {
         let number = |id| manifest.field(id).number();
         let range = |range: &Datum<'_>| PartitionRange {
@@ -148,8 +174,16 @@ impl ManifestFile {
             sequence: number(515)?,
             sequence_min: number(516)?,
             snapshot_id: number(503)?,
-            files: [number(504)?, number(505)?, number(506)?],
-            rows: [number(512)?, number(513)?, number(514)?],
+            files: StatusCounts {
+                added: number(504)?,
+                existing: number(505)?,
+                deleted: number(506)?,
+            },
+            rows: StatusCounts {
+                added: number(512)?,
+                existing: number(513)?,
+                deleted: number(514)?,
+            },
             first_row_id: number(520),
             partitions: partitions.map(|ranges| ranges.items().iter().map(range).collect()),
         })
@@ -157,18 +191,14 @@ impl ManifestFile {
 
     fn write(&self, output: &mut Output) {
         output.bytes(&self.path);
-        let (content, snapshot) = (self.has_deletes.into(), self.snapshot_id);
-        let own = [
-            self.bytes,
-            self.spec_id,
-            content,
-            self.sequence,
-            self.sequence_min,
-            snapshot,
-        ];
-        for number in own.into_iter().chain(self.files).chain(self.rows) {
-            output.number(number);
-        }
+        output.number(self.bytes);
+        output.number(self.spec_id);
+        output.number(self.has_deletes);
+        output.number(self.sequence);
+        output.number(self.sequence_min);
+        output.number(self.snapshot_id);
+        self.files.write(output);
+        self.rows.write(output);
         output.optional(self.partitions.as_ref(), |output, ranges| {
             output.list(ranges, |output, range| {
                 output.boolean(range.has_null);

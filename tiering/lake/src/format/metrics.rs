@@ -1,6 +1,6 @@
 //! The bounds and counts of a file's columns, by which engines skip it. Source: "Iceberg Table Spec", "Manifests".
 //!
-//! Each figure may be missing, but none may be wrong: engines also delete whole files by them.
+//! Each metric may be missing, but none may be wrong: engines also delete whole files by them.
 
 mod limits;
 
@@ -19,7 +19,7 @@ use super::value::{self, ValueType};
 /// The columns whose bounds Klamm needs itself.
 pub(crate) const OWN_IDS: [i32; 4] = [PARTITION_ID, OFFSET_ID, TIMESTAMP_ID, DAY_ID];
 
-/// The figures of one file, by the ids of its columns.
+/// The metrics of one file, by the ids of its columns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Metrics(pub(crate) BTreeMap<i32, ColumnMetrics>);
 
@@ -35,7 +35,7 @@ pub(crate) struct ColumnMetrics {
 }
 
 impl Metrics {
-    /// The figures of all stored columns that have an id.
+    /// The metrics of all stored columns that have an id.
     pub(crate) fn of_footer(footer: &ParquetMetaData) -> Self {
         let has_no_nans = has_no_nans(footer.file_metadata());
         let mut all = BTreeMap::new();
@@ -106,7 +106,7 @@ fn bounds_of(chunks: &[&ColumnChunkMetaData], kind: ValueType) -> Option<RangeIn
         .iter()
         .filter(|chunk| nulls_of(chunk) != Some(chunk.num_values()))
     {
-        // The deprecated ones compare bytes as if they had a sign.
+        // Parquet's deprecated bounds compare bytes as if they had a sign.
         let statistics = chunk
             .statistics()
             .filter(|statistics| !statistics.is_min_max_deprecated())?;

@@ -81,7 +81,7 @@ impl PartitionSpec {
                 .all(|(field, value)| field.describes(value))
     }
 
-    /// Whether it has other fields than `dt`.
+    /// Whether the spec has other fields than `dt`, whose values come from the content of records.
     pub(crate) fn has_values(&self) -> bool {
         self.fields.iter().any(|field| field.source_id != DAY_ID)
     }

@@ -100,7 +100,7 @@ impl Field {
         self.other.get("doc")?.as_str()
     }
 
-    /// Whether files that lack it have another value than null.
+    /// Whether the field has another value than null in files that lack it.
     pub(crate) fn has_default(&self) -> bool {
         self.other
             .get("initial-default")
@@ -290,7 +290,7 @@ pub(crate) fn evolve(
             continue;
         }
         let mut added = new.clone();
-        // Earlier files lack it.
+        // A new column has to be optional, because earlier files lack it.
         added.is_required = false;
         while table
             .iter()
@@ -313,7 +313,7 @@ fn widen(known: &mut Field, new: &Field, dropped: &BTreeSet<i32>) -> Result<(), 
             widen(&mut known[1], &new[1], dropped)
         }
         (Kind::Primitive(known), Kind::Primitive(new)) if is_readable_as(known, new) => Ok(()),
-        // Bytes cannot become text, which is no wider.
+        // A binary column can hold text, but only a rebuild may change a text column to binary.
         (Kind::Primitive(known), Kind::Primitive(new))
             if is_readable_as(new, known) && new != "binary" =>
         {
@@ -331,7 +331,9 @@ fn widen(known: &mut Field, new: &Field, dropped: &BTreeSet<i32>) -> Result<(), 
 /// Whether engines read values of the type `file` in a column of the type `table`.
 fn is_readable_as(table: &str, file: &str) -> bool {
     match (decimal(table), decimal(file)) {
-        (Some(table), Some(file)) => table.0 >= file.0 && table.1 == file.1,
+        (Some((table_precision, table_scale)), Some((file_precision, file_scale))) => {
+            table_precision >= file_precision && table_scale == file_scale
+        }
         _ => {
             let wider = [("long", "int"), ("double", "float"), ("binary", "string")];
             table == file || wider.contains(&(table, file))

@@ -165,7 +165,7 @@ impl BuildOrder {
         )?;
         let mut offsets = RoaringTreemap::new();
         let mut unwanted = RoaringTreemap::new();
-        input.scan(false, |row| {
+        input.scan(|row| {
             match row
                 .record
                 .filter(|record| self.wants(record.offset, row.day))

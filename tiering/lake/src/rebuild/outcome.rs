@@ -10,9 +10,9 @@ use klamm_model::PartitionIndex;
 pub struct RebuildOutcome {
     /// Its effect on the rows and errors of each partition.
     pub partitions: BTreeMap<PartitionIndex, PartitionOutcome>,
-    /// Sentences about the rows that are given up: they cannot be read, or a rollback has removed them.
+    /// Messages about the rows that are given up: they cannot be read, or a rollback has removed them.
     pub losses: Vec<String>,
-    /// Sentences about other effects.
+    /// Messages about other effects.
     pub notes: Vec<String>,
 }
 

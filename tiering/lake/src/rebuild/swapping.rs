@@ -39,7 +39,7 @@ pub(super) struct Survey {
     /// Whether there are such records, or rows that engines have added.
     pub(super) keeps_rows: bool,
     pub(super) is_shared: bool,
-    /// Sentences about the files that cannot be read, and leave the table.
+    /// Messages about the files that cannot be read, and leave the table.
     pub(super) losses: Vec<String>,
 }
 
@@ -145,7 +145,7 @@ impl Scope {
     fn survey(&self, input: &Input, version: &Version) -> Result<FileSurvey, LakeError> {
         let mut found = FileSurvey::default();
         let stores_days = input.has_column(DAY_ID);
-        input.scan(false, |row| {
+        input.scan(|row| {
             let mut day = row.day;
             let correct_day = row.record_day.filter(|_| self.corrects_days).or(day);
             match row.record {

@@ -29,6 +29,7 @@ pub(super) struct Source<'a> {
     target: &'a Leaf,
     /// The column with its index; `None` if no column shares a step.
     found: Option<(usize, &'a Leaf)>,
+    /// Number of steps with which the paths of both columns begin.
     shared: usize,
 }
 
@@ -47,7 +48,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// For a file with the same columns.
+    /// The source in a file that has the same columns as the new one.
     pub(super) fn same(target: &'a Leaf, index: usize) -> Self {
         Self {
             target,

@@ -44,6 +44,13 @@ pub(crate) struct Row<'a> {
     pub(crate) record_day: Option<i32>,
 }
 
+/// Whether a scan decodes `kafka_key`.
+#[derive(Clone, Copy)]
+pub(crate) enum KeyColumn {
+    Read,
+    Skip,
+}
+
 /// Reads a column of one row group. A column that the file lacks has only nulls.
 #[derive(Default)]
 struct Cursor(Option<StoredColumn>);
@@ -65,10 +72,15 @@ impl RecordId {
 }
 
 impl Input {
-    /// Passes all rows to `each`, including the dropped ones. They have no keys unless `needs_keys`.
-    pub(crate) fn scan(
+    /// Passes all rows to `each`, including the dropped ones, without their keys.
+    pub(crate) fn scan(&self, each: impl FnMut(&Row<'_>)) -> Result<(), LakeError> {
+        self.scan_with(KeyColumn::Skip, each)
+    }
+
+    /// Like [`scan`](Self::scan), but can read the keys, too.
+    pub(crate) fn scan_with(
         &self,
-        needs_keys: bool,
+        key_column: KeyColumn,
         mut each: impl FnMut(&Row<'_>),
     ) -> Result<(), LakeError> {
         let constant = |id| value::number(self.constants.get(&id)?);
@@ -92,15 +104,15 @@ impl Input {
                 let epochs = epochs.numbers(rows)?;
                 let times = times.numbers(rows)?;
                 let days = days.numbers(rows)?;
-                let keys = if needs_keys {
-                    keys.bytes(rows)?
-                } else {
-                    vec![None; rows]
+                let keys = match key_column {
+                    KeyColumn::Read => keys.bytes(rows)?,
+                    KeyColumn::Skip => vec![None; rows],
                 };
                 for index in 0..rows {
                     let id = RecordId::of(partitions[index].or(constant_partition), offsets[index]);
                     each(&Row {
                         position,
+                        // An engine's INSERT has to make up a partition and an offset, but needs no leader epoch.
                         record: id.filter(|_| lacks_epochs || epochs[index].is_some()),
                         id,
                         key: keys[index].as_ref().map(ByteArray::data),

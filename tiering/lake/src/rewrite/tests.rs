@@ -120,7 +120,7 @@ proptest! {
         let mut inputs = [old, new].map(open);
         for input in &mut inputs {
             let mut positions = Vec::new();
-            input.scan(false, |row| {
+            input.scan(|row| {
                 if dropped.contains(&row.record.unwrap().offset.get()) {
                     positions.push(row.position);
                 }

@@ -66,7 +66,7 @@ impl Values {
         }
     }
 
-    /// A value of a partition, for so many rows.
+    /// A partition value, repeated for each of `rows` rows.
     pub(super) fn repeated(physical: PhysicalType, value: &[u8], rows: usize) -> Result<Self> {
         let wrong_type = || parquet_error("a partition has another type than its column");
         let number = || value::number(value).ok_or_else(wrong_type);

@@ -33,7 +33,7 @@ impl Table {
     ) -> Result<Vec<RecordId>, LakeError> {
         let read = self.with_input(version, deletes, file, |input| {
             let mut records = Vec::new();
-            input.scan(false, |row| {
+            input.scan(|row| {
                 records.extend(row.record.filter(|_| !input.dropped.contains(row.position)))
             })?;
             Ok(records)

@@ -81,7 +81,7 @@ fn split(
 ) -> Result<Option<SplitFile>, LakeError> {
     let mut without_lost = input.dropped.clone();
     let mut without_kept = input.dropped.clone();
-    input.scan(false, |row| {
+    input.scan(|row| {
         match row
             .record
             .is_some_and(|record| record.partition == partition && offsets.contains(&record.offset))

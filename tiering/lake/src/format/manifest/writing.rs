@@ -99,17 +99,17 @@ fn write_file(output: &mut Output, file: &DataFile, header: &ManifestHeader<'_>)
     }
 }
 
-/// Writes one figure of all columns that have it. pyiceberg cannot inspect a table in which a map is null.
+/// Writes one metric of all columns that have it. pyiceberg cannot inspect a table in which a map is null.
 fn write_map<'a, T: Copy>(
     output: &mut Output,
     metrics: &'a Metrics,
-    figure: impl Fn(&'a ColumnMetrics) -> Option<T>,
+    metric: impl Fn(&'a ColumnMetrics) -> Option<T>,
     write: impl Fn(&mut Output, T),
 ) {
     let pairs = metrics
         .0
         .iter()
-        .filter_map(|(id, column)| Some((*id, figure(column)?)));
+        .filter_map(|(id, column)| Some((*id, metric(column)?)));
     output.optional(Some(Vec::from_iter(pairs)), |output, pairs| {
         output.list(&pairs, |output, (id, value)| {
             output.number(*id);

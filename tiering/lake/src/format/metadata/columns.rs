@@ -20,7 +20,8 @@ pub(crate) struct ColumnChanges {
     pub(crate) name_claims: Vec<NameClaim>,
 }
 
-/// Lets a column swap names with the rival that has this name, if there is one.
+/// Gives `name` to the column `id`. If one of the columns in `other_ids` has that name, the two swap names.
+/// Otherwise nothing changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NameClaim {
     pub(crate) id: i32,

@@ -38,7 +38,7 @@ impl NextSpecs {
         self.all.iter().find(|spec| spec.id == id)
     }
 
-    /// Returns the id of the spec for a partition, which loses the fields of dropped columns.
+    /// Returns the id of the spec for these partition values, after removing the values of dropped columns.
     pub(crate) fn find_or_add(&mut self, partition: &mut Vec<PartitionValue>) -> i64 {
         partition.retain(|value| {
             self.columns

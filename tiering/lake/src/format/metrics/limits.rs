@@ -1,4 +1,4 @@
-//! Decides which figures of a file go into its manifest. Source: Iceberg's table properties `write.metadata.metrics.*`.
+//! Decides which metrics of a file go into its manifest. Source: Iceberg's table properties `write.metadata.metrics.*`.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::format::value::ValueType;
 
 const PREFIX: &str = "write.metadata.metrics.";
 const DEFAULT_MODE: Mode = Mode::Bounds { length_max: 16 };
-/// Further columns have no figures by default: the manifests of a wide table would be larger than its small files.
+/// Further columns have no metrics by default: the manifests of a wide table would be larger than its small files.
 const DEFAULT_COLUMNS_MAX: usize = 100;
 
 /// The limits for the columns of one table, by their ids.
@@ -24,7 +24,7 @@ struct ColumnLimit {
 enum Mode {
     None,
     Counts,
-    /// Counts, and bounds of so many characters or bytes.
+    /// Counts, and bounds that are truncated to `length_max` characters or bytes.
     Bounds {
         length_max: usize,
     },

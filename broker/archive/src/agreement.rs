@@ -21,7 +21,7 @@ pub(crate) async fn delete_records(
 ) -> bool {
     // A new leader may not know of the archive yet. If it deleted only its own records, those in the
     // archive would stay readable.
-    if partition.config().remote.is_enabled && !is_settled(partition).await {
+    if partition.config().remote.is_enabled && !wait_until_settled(partition).await {
         return false;
     }
     loop {
@@ -32,12 +32,12 @@ pub(crate) async fn delete_records(
         if !partition.driver().is_leader() || partition.is_deleted() {
             return false;
         }
-        agree_to_begin_at(archiver, partition, before).await;
+        agree_on_start(archiver, partition, before).await;
     }
 }
 
 /// Has the group agree that nothing below an offset can be read from the archive.
-pub(super) async fn agree_to_begin_at(
+pub(super) async fn agree_on_start(
     archiver: &Rc<Archiver>,
     partition: &Rc<Partition>,
     before: Offset,
@@ -48,15 +48,15 @@ pub(super) async fn agree_to_begin_at(
     .await
 }
 
-fn may_go_on(partition: &Partition) -> bool {
+fn is_still_leader(partition: &Partition) -> bool {
     partition.driver().is_leader() && !partition.is_deleted()
 }
 
 /// Waits until the last agreed archive state is applied and no change is pending. Returns `false`
 /// if this replica is no longer the leader.
-pub(super) async fn is_settled(partition: &Rc<Partition>) -> bool {
+pub(super) async fn wait_until_settled(partition: &Rc<Partition>) -> bool {
     while !partition.driver().can_change_archive() {
-        if !may_go_on(partition) {
+        if !is_still_leader(partition) {
             return false;
         }
         partition.linger(AGREEMENT_PAUSE).await;
@@ -71,7 +71,7 @@ pub(super) async fn agree(
     partition: &Rc<Partition>,
     propose: impl FnOnce(&mut PartitionDriver, Instant, &mut Vec<Outcome>),
 ) -> bool {
-    if !is_settled(partition).await {
+    if !wait_until_settled(partition).await {
         return false;
     }
     let before = partition.driver().archive();
@@ -85,7 +85,7 @@ pub(super) async fn agree(
         driver.archive() != before || driver.can_change_archive()
     };
     while !is_decided() {
-        if !may_go_on(partition) {
+        if !is_still_leader(partition) {
             return false;
         }
         partition.linger(AGREEMENT_PAUSE).await;

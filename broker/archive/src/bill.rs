@@ -22,7 +22,7 @@ const GET_DOLLARS: f64 = 0.0004 / 1000.0;
 
 /// The request counters at the end of each of the last hours.
 #[derive(Debug, Default)]
-pub(super) struct Hours(RefCell<VecDeque<CountsSample>>);
+pub(super) struct HourlySamples(RefCell<VecDeque<CountsSample>>);
 
 #[derive(Debug, Default)]
 struct CountsSample {
@@ -31,33 +31,30 @@ struct CountsSample {
     topics: BTreeMap<TopicId, Counts>,
 }
 
-impl Hours {
+impl HourlySamples {
     /// Saves the counters once an hour has passed.
     pub(super) fn note(&self, now: Instant, requests: &Requests) {
-        let mut readings = self.0.borrow_mut();
-        if readings.is_empty() {
+        let mut samples = self.0.borrow_mut();
+        if samples.is_empty() {
             // At the start, no requests had been made.
-            readings.push_back(CountsSample::default());
+            samples.push_back(CountsSample::default());
         }
-        if readings
-            .back()
-            .is_some_and(|last| now.since(last.at) < HOUR)
-        {
+        if samples.back().is_some_and(|last| now.since(last.at) < HOUR) {
             return;
         }
-        readings.push_back(CountsSample {
+        samples.push_back(CountsSample {
             at: now,
             all: requests.all(),
             topics: requests.of_topics(),
         });
-        if readings.len() > HOURS_MAX + 1 {
-            readings.pop_front();
+        if samples.len() > HOURS_MAX + 1 {
+            samples.pop_front();
         }
     }
 
     /// Cost of all requests.
     pub(super) fn bill(&self, now: Instant, requests: &Requests) -> Bill {
-        self.of(now, requests.all(), |reading| reading.all)
+        self.estimate(now, requests.all(), |sample| sample.all)
     }
 
     /// Cost of the requests for a topic's objects; `None` if there were none.
@@ -67,19 +64,25 @@ impl Hours {
         requests: &Requests,
         topic: TopicId,
     ) -> Option<Bill> {
-        let asked = requests.of_topic(topic);
-        let then = |reading: &CountsSample| reading.topics.get(&topic).copied().unwrap_or_default();
-        (asked != Counts::default()).then(|| self.of(now, asked, then))
+        let total = requests.of_topic(topic);
+        let counts_of =
+            |sample: &CountsSample| sample.topics.get(&topic).copied().unwrap_or_default();
+        (total != Counts::default()).then(|| self.estimate(now, total, counts_of))
     }
 
-    /// Returns the requests since the start (`asked`), and the monthly cost at the average rate of
+    /// Returns the requests since the start (`total`), and the monthly cost at the average rate of
     /// the last whole hours. During the first hour, the cost assumes no further requests until its
     /// end.
-    fn of(&self, now: Instant, asked: Counts, then: impl Fn(&CountsSample) -> Counts) -> Bill {
-        let readings = self.0.borrow();
-        let (in_hours, hours) = match (readings.front(), readings.back()) {
+    fn estimate(
+        &self,
+        now: Instant,
+        total: Counts,
+        counts_of: impl Fn(&CountsSample) -> Counts,
+    ) -> Bill {
+        let samples = self.0.borrow();
+        let (in_hours, hours) = match (samples.front(), samples.back()) {
             (Some(first), Some(last)) if first.at < last.at => {
-                let (before, after) = (then(first), then(last));
+                let (before, after) = (counts_of(first), counts_of(last));
                 let counts = Verb::ALL.map(|verb| verb as usize);
                 let counts = counts.map(|verb| after[verb].saturating_sub(before[verb]));
                 (
@@ -87,7 +90,7 @@ impl Hours {
                     last.at.since(first.at).as_secs_f64() / HOUR.as_secs_f64(),
                 )
             }
-            _ => (asked, 0.0),
+            _ => (total, 0.0),
         };
         let per_hour = |verb| in_hours[verb as usize] as f64 / hours.max(1.0);
         let writes = per_hour(Verb::Put) + per_hour(Verb::List);
@@ -98,10 +101,10 @@ impl Hours {
             measured_hours: hours.round(),
             requests_per_hour: writes + per_hour(Verb::Get),
             dollars_per_month: dollars * HOURS_PER_MONTH,
-            put: asked[Verb::Put as usize],
-            get: asked[Verb::Get as usize],
-            list: asked[Verb::List as usize],
-            delete: asked[Verb::Delete as usize],
+            put: total[Verb::Put as usize],
+            get: total[Verb::Get as usize],
+            list: total[Verb::List as usize],
+            delete: total[Verb::Delete as usize],
             failed: None,
         }
     }
@@ -117,7 +120,7 @@ mod tests {
 
     #[test]
     fn a_month_is_reckoned_from_whole_hours() {
-        let (hours, requests) = (Hours::default(), Requests::default());
+        let (hours, requests) = (HourlySamples::default(), Requests::default());
         let check = |minutes, measured: f64, per_hour: f64| {
             hours.note(at(minutes), &requests);
             let bill = hours.bill(at(minutes), &requests);

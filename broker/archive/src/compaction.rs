@@ -36,7 +36,7 @@ pub(crate) struct LastCompaction {
     goal: Option<Offset>,
 }
 
-fn duty(partition: &ArchivedPartition) -> &TaskStatus {
+fn compaction_task(partition: &ArchivedPartition) -> &TaskStatus {
     &partition.local().compaction
 }
 
@@ -49,7 +49,7 @@ fn last(partition: &ArchivedPartition) -> Option<LastCompaction> {
 }
 
 /// The offset below which records are archived, and also rows if the topic has a table.
-fn bound(partition: &ArchivedPartition) -> Option<Offset> {
+fn compactable_end(partition: &ArchivedPartition) -> Option<Offset> {
     let state = partition
         .driver()
         .archive()
@@ -62,39 +62,39 @@ fn bound(partition: &ArchivedPartition) -> Option<Offset> {
 }
 
 /// Checks whether the archive of a partition that is led here needs a compaction, if it is time for that.
-pub(crate) fn tend_when_due(
+pub(crate) fn start_when_due(
     archiver: &Rc<Archiver>,
     archive: &Rc<OpenArchive>,
     partition: &Rc<ArchivedPartition>,
 ) {
     let config = partition.config();
     if !config.cleanup_policy.compact || !config.remote.is_enabled {
-        return duty(partition).forget_trouble();
+        return compaction_task(partition).forget_failure();
     }
     let (now, settings) = (archiver.shard.clock.now(), archiver.shard.config());
-    let is_due = bound(partition).is_some_and(|bound| {
+    let is_due = compactable_end(partition).is_some_and(|compactable_end| {
         last(partition).is_none_or(|last| {
             let is_time = now.since(last.checked_at) >= settings.log.retention_check_interval;
-            bound > last.end && (is_time || last.goal.is_some())
+            compactable_end > last.end && (is_time || last.goal.is_some())
         })
     });
     if is_due && settings.cleaner.enabled {
-        start_task(archiver, archive, partition, duty, tend);
+        start_task(archiver, archive, partition, compaction_task, compact);
     }
 }
 
-async fn tend(
+async fn compact(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), RevisionError> {
-    let _turn = archiver.compaction_turns.acquire().await;
+    let _permit = archiver.compaction_permits.acquire().await;
     let (now, epoch) = (
         archiver.shard.clock.now(),
         partition.driver().leader_epoch(),
     );
-    let (Some(bound), Some(reviser)) = (
-        bound(partition),
+    let (Some(compactable_end), Some(reviser)) = (
+        compactable_end(partition),
         Reviser::begin(archiver, archive, partition).await?,
     ) else {
         return Ok(());
@@ -109,7 +109,7 @@ async fn tend(
     let (config, cleaner) = (partition.config(), archiver.shard.config().cleaner.clone());
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let (wall, objects) = (archiver.shard.checked_wall(), &reviser.revision.objects);
-    let count = objects.partition_point(|object| object.end() <= bound);
+    let count = objects.partition_point(|object| object.end() <= compactable_end);
     let is_overdue = now.since(before.at) >= Duration::from_millis(config.max_compaction_lag_ms);
     let mut after = LastCompaction {
         checked_at: now,
@@ -147,7 +147,7 @@ async fn tend(
         tracing::debug!(partition = %partition.id(), %end, objects = written.len(), "archive compacted");
         removing::delete_later(archiver, partition, reviser.finish(written).await?);
         (after.end, after.at) = (end, now);
-        let goal = before.goal.unwrap_or(bound);
+        let goal = before.goal.unwrap_or(compactable_end);
         after.goal = (is_map_full && end < goal).then_some(goal);
     }
     partition.local().compacted.set(Some(after));

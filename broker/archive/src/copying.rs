@@ -36,7 +36,7 @@ pub(super) enum CopyError {
     Store(#[from] StoreError),
     /// The store has a different object under this key.
     #[error("the archive has an unexpected object key={0}")]
-    Taken(ObjectKey),
+    UnexpectedObject(ObjectKey),
 }
 
 /// An object that exists in the store.
@@ -173,7 +173,7 @@ impl Segment {
         if !is_created(store.put_if_absent(&key, self.records).await)?
             && !holds(store, &key, object.bytes, self.checksum).await?
         {
-            return Err(CopyError::Taken(key));
+            return Err(CopyError::UnexpectedObject(key));
         }
         let key = layout::index_key(objects.group(), &self.name);
         let index = Arc::new(self.index.encode());
@@ -182,7 +182,7 @@ impl Segment {
         if !is_created(store.put_if_absent(&key, index).await)?
             && objects.index(&object).await?.facts() != self.index.facts()
         {
-            return Err(CopyError::Taken(key));
+            return Err(CopyError::UnexpectedObject(key));
         }
         Ok(CopiedObject {
             object,

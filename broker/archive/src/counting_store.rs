@@ -26,9 +26,9 @@ impl CountingStore {
         &'a self,
         verb: Verb,
         path: &str,
-        asked: Completion<'a, T>,
+        request: Completion<'a, T>,
     ) -> Completion<'a, T> {
-        self.count_many(verb, path, 1, asked)
+        self.count_many(verb, path, 1, request)
     }
 
     fn count_many<'a, T: 'a>(
@@ -36,11 +36,11 @@ impl CountingStore {
         verb: Verb,
         path: &str,
         times: u64,
-        asked: Completion<'a, T>,
+        request: Completion<'a, T>,
     ) -> Completion<'a, T> {
         self.requests.add(verb, path, times);
         Box::pin(async move {
-            let answer = asked.await;
+            let answer = request.await;
             if let Err(StoreError::Unavailable { .. } | StoreError::Denied { .. }) = answer {
                 self.requests.note_failed(verb);
             }
@@ -56,8 +56,8 @@ impl ObjectStore for CountingStore {
         body: Arc<dyn ObjectBody>,
     ) -> Completion<'a, ObjectTag> {
         let times = self.store.requests_to_put(body.size_bytes());
-        let asked = self.store.put_if_absent(key, body);
-        self.count_many(Verb::Put, key.as_str(), times, asked)
+        let request = self.store.put_if_absent(key, body);
+        self.count_many(Verb::Put, key.as_str(), times, request)
     }
 
     fn put_in_parts<'a>(

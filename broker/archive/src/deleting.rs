@@ -35,18 +35,18 @@ pub(super) async fn delete_from_disk(
 ) -> Result<(), ErrorCode> {
     let wall = archiver.shard.clock.wall();
     let ticket = partition.driver_mut().delete_records(before, wall);
-    if let Some(ticket) = ticket.map_err(of_log)? {
+    if let Some(ticket) = ticket.map_err(log_and_convert)? {
         archiver
             .shard
             .drop_segments(partition, ticket)
             .await
-            .map_err(of_log)?;
+            .map_err(log_and_convert)?;
     }
     log_starts::tell_followers(&archiver.shard, partition).await;
     Ok(())
 }
 
-fn of_log(error: AppendError) -> ErrorCode {
+fn log_and_convert(error: AppendError) -> ErrorCode {
     tracing::error!(%error, "records cannot be deleted");
     ErrorCode::KafkaStorageError
 }

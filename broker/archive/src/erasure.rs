@@ -42,10 +42,10 @@ use crate::table::{TableError, places};
 use crate::{Archiver, OpenArchive, led_partitions, report_on_led};
 
 /// How long a replica may take to close its segment, and records to reach the archive and the table.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_MAX: Duration = Duration::from_secs(120);
 /// How long a follower may take to delete what its leader has deleted.
-const FOLLOWING_TIME: Duration = Duration::from_secs(15);
-const PAUSE: Duration = Duration::from_millis(20);
+const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why a step ended early. It can be repeated.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +57,7 @@ enum ErasureError {
     )]
     NotArchived,
     #[error("erasing needs a finalized upgrade: run `klamm cluster version --finalize`")]
-    Level,
+    UpgradeNotFinalized,
     #[error(
         "{0} does not get its newest records into the archive and the table: end open transactions, and see `klamm tier status`"
     )]
@@ -72,7 +72,7 @@ enum ErasureError {
     #[error(
         "the topic is deleted, and its table was dropped from its catalogue: delete its folder from the archive folder={0}"
     )]
-    Abandoned(String),
+    TableDropped(String),
     #[error("records cannot be deleted from the disks error={0}")]
     Disks(ErrorCode),
     #[error(transparent)]
@@ -95,7 +95,7 @@ pub async fn begin(
     request: ErasureRequest,
     selection: Selection,
 ) -> Result<Value, JobStartError> {
-    if is_for_deleted(archiver, &request)
+    if is_for_deleted_topic(archiver, &request)
         && deleted::candidates(archiver, &request)
             .await
             .is_ok_and(|ids| ids.is_empty())
@@ -116,7 +116,7 @@ pub async fn begin(
     )
 }
 
-fn is_for_deleted(archiver: &Archiver, request: &ErasureRequest) -> bool {
+fn is_for_deleted_topic(archiver: &Archiver, request: &ErasureRequest) -> bool {
     request.deleted_id.is_some() || archiver.shard.image().topic(&request.topic).is_none()
 }
 
@@ -126,9 +126,9 @@ async fn run(
     selection: Selection,
 ) -> Result<Value, ErasureError> {
     if archiver.shard.image().level() < LAKE_LEVEL {
-        return Err(ErasureError::Level);
+        return Err(ErasureError::UpgradeNotFinalized);
     }
-    if is_for_deleted(&archiver, &request) {
+    if is_for_deleted_topic(&archiver, &request) {
         if request.step == ErasureStep::Check {
             forget_cached(&archiver, &[]);
         }
@@ -200,9 +200,9 @@ async fn check_disks(
             .get(&replica.id().partition.0)
             .is_some_and(|last| replica.driver().log().stored_from().get() <= *last)
     };
-    let deadline = archiver.shard.clock.now() + FOLLOWING_TIME;
+    let deadline = archiver.shard.clock.now() + FOLLOWER_WAIT_MAX;
     while replicas.iter().any(is_stored) && archiver.shard.clock.now() < deadline {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let selection = Arc::new(selection);
     let broker = archiver.shard.node_id.0;
@@ -237,7 +237,7 @@ async fn search(
     report: &mut Erasure,
 ) -> Result<Vec<(PartitionIndex, FoundRecords)>, ErasureError> {
     let mut ends = BTreeMap::new();
-    let deadline = archiver.shard.clock.now() + PATIENCE;
+    let deadline = archiver.shard.clock.now() + WAIT_MAX;
     for partition in led {
         // Records are acknowledged before they are synced, and can only be searched afterwards.
         let end = partition.driver().high_watermark();
@@ -245,21 +245,21 @@ async fn search(
             if archiver.shard.clock.now() >= deadline {
                 return Err(ErasureError::Behind(partition.id().to_string()));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         ends.insert(partition.id().partition, end);
     }
-    let mut of_rows = selection.below(ends);
-    let of_records = Arc::new(of_rows.clone());
+    let mut row_selection = selection.below(ends);
+    let record_selection = Arc::new(row_selection.clone());
     let mut matches: BTreeMap<_, Matches> = BTreeMap::new();
     for partition in led {
-        let mut search = RecordSearch::new(archiver, archive, partition, of_records.clone());
+        let mut search = RecordSearch::new(archiver, archive, partition, record_selection.clone());
         search.search().await?;
         if *step == ErasureStep::Erase {
             search.erase().await?;
         }
         report.remains.append(&mut search.damages);
-        of_rows.add(partition.id().partition, &search.offsets);
+        row_selection.add(partition.id().partition, &search.offsets);
         let found = matches.entry(partition.id().partition).or_default();
         found.records = search.offsets;
         found.objects = search.objects.len() as u64;
@@ -278,7 +278,7 @@ async fn search(
         first.topic_id(),
         &roots,
         lake,
-        Arc::new(of_rows),
+        Arc::new(row_selection),
     );
     tables::take_step(archive, rows, step, &mut matches, report).await?;
     if settings.prefix.contains("partitionKeyFromQuery") {
@@ -301,6 +301,6 @@ fn forget_cached(archiver: &Archiver, replicas: &[Rc<ArchivedPartition>]) {
     }
     if let Some(archive) = archiver.opened() {
         archive.reader.set_cache_bytes_max(0);
-        archiver.tighten(&archiver.shard.config().archive);
+        archiver.apply_disk_pressure(&archiver.shard.config().archive);
     }
 }

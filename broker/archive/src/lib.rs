@@ -5,8 +5,9 @@
 //! needs it. The content of a partition's archive is agreed on in the partition's group
 //! ([`agreement`]). [`next`] decides the leader's next step, and [`worker`] takes it: [`copying`]
 //! writes an object, [`table`] writes the same records as Parquet, [`removing`] deletes expired
-//! objects. [`compaction`] and [`erasure`] replace objects with smaller ones. [`reading`] and [`lookup`] serve consumers, and [`pressure`] handles disks that are
-//! nearly full. [`location`] and [`reconciling`] check that archive and disks belong together.
+//! objects. [`compaction`] and [`erasure`] replace objects with smaller ones. [`reading`] and [`lookup`] serve
+//! consumers, and [`pressure`] handles disks that are nearly full. [`location`] and [`reconciling`] check that
+//! archive and disks belong together.
 //!
 //! The store's futures run on low-priority threads of their own. The data plane only waits for
 //! their results, and never for long.
@@ -62,7 +63,7 @@ use tokio::sync::{Notify, Semaphore};
 
 use crate::http_client::{CatalogConnector, WebClient};
 
-use bill::Hours;
+use bill::HourlySamples;
 use job::Job;
 use local_state::ArchivedPartition;
 pub use opening::{BucketOpener, OpeningBucket};
@@ -88,7 +89,7 @@ pub struct Archiver {
     /// Notified when the next attempt to open the archive should not wait.
     reopening: Notify,
     /// The last order to let the archive follow the disks.
-    disk_order: Cell<Option<reconciling::DiskOrder>>,
+    keep_disks_order: Cell<Option<reconciling::KeepDisksOrder>>,
     /// Whether this broker is the controller, and has found a later list of topics than its own.
     pub is_list_newer: Cell<bool>,
     /// Why the last attempt to open the archive failed.
@@ -96,16 +97,16 @@ pub struct Archiver {
     /// Local state of the archived partitions that have a replica here.
     partitions: RefCell<BTreeMap<GroupId, Rc<ArchivedPartition>>>,
     /// For writing an object. Each needs a thread to read and check it, and memory for its parts.
-    turns: Semaphore,
+    upload_permits: Semaphore,
     /// For writing to a table. Each needs memory for the records of a plan and for their files.
-    table_turns: Semaphore,
+    table_permits: Semaphore,
     /// Shared state of the Iceberg tables and catalogues of all topics.
     lakes: Lakes,
     /// The schema registry.
     pub registry: Arc<Registry>,
     throttle: Arc<Throttle>,
     read_throttle: Throttle,
-    hours: Hours,
+    request_samples: HourlySamples,
     pressures: Pressures,
     /// When we last checked that the archive still belongs to this cluster.
     checked_at: Cell<Option<Instant>>,
@@ -118,7 +119,7 @@ pub struct Archiver {
     /// Runs that rebuild an Iceberg table.
     pub rebuild: Job,
     /// One compaction at a time, because each needs memory for the keys of its partition.
-    compaction_turns: Semaphore,
+    compaction_permits: Semaphore,
 }
 
 /// An archive that belongs to this cluster and passed the checks.
@@ -157,23 +158,23 @@ impl Archiver {
             opened: RefCell::default(),
             is_opening: Cell::new(false),
             reopening: Notify::new(),
-            disk_order: Cell::default(),
+            keep_disks_order: Cell::default(),
             is_list_newer: Cell::new(false),
             trouble: RefCell::default(),
-            turns: Semaphore::new(memory.archive_uploads()),
-            table_turns: Semaphore::new(MemoryBudget::TABLE_WRITERS),
+            upload_permits: Semaphore::new(memory.archive_uploads()),
+            table_permits: Semaphore::new(MemoryBudget::TABLE_WRITERS),
             lakes: Lakes::new(connect_catalog),
             registry: Arc::new(registry),
             throttle: Arc::new(Throttle::new(clock)),
             read_throttle: Throttle::new(clock),
-            hours: Hours::default(),
+            request_samples: HourlySamples::default(),
             pressures: Pressures::default(),
             checked_at: Cell::default(),
             verification: Job::default(),
             redriving: Job::default(),
             erasure: Job::default(),
             rebuild: Job::default(),
-            compaction_turns: Semaphore::new(1),
+            compaction_permits: Semaphore::new(1),
         }
     }
 
@@ -184,13 +185,13 @@ impl Archiver {
     /// Returns a partition with its local archive state, which is kept until the partition is
     /// closed.
     pub fn partition(&self, partition: &Rc<Partition>) -> Rc<ArchivedPartition> {
-        let mut known = self.partitions.borrow_mut();
-        match known.get(&partition.group()) {
-            Some(known) if known.is_of(partition) => known.clone(),
+        let mut partitions = self.partitions.borrow_mut();
+        match partitions.get(&partition.group()) {
+            Some(existing) if existing.is_of(partition) => existing.clone(),
             _ => {
                 let new = Rc::new(ArchivedPartition::new(partition.clone()));
                 if !partition.is_deleted() {
-                    known.insert(partition.group(), new.clone());
+                    partitions.insert(partition.group(), new.clone());
                 }
                 new
             }
@@ -199,8 +200,8 @@ impl Archiver {
 
     /// Drops the local archive state of a partition that is out of service.
     pub fn forget(&self, partition: &Rc<Partition>) {
-        let mut known = self.partitions.borrow_mut();
-        if let Entry::Occupied(entry) = known.entry(partition.group())
+        let mut partitions = self.partitions.borrow_mut();
+        if let Entry::Occupied(entry) = partitions.entry(partition.group())
             && entry.get().is_of(partition)
         {
             entry.remove();
@@ -214,11 +215,11 @@ impl Archiver {
 
     /// Opens the archive, and waits a few seconds for that. A broker without archived partitions may not have it open.
     async fn await_opened(self: &Rc<Self>) -> Option<Rc<OpenArchive>> {
-        const PATIENCE: Duration = Duration::from_secs(5);
+        const TIMEOUT: Duration = Duration::from_secs(5);
         self.open_when_needed();
-        let deadline = self.shard.clock.now() + PATIENCE;
+        let deadline = self.shard.clock.now() + TIMEOUT;
         while self.place.is_some() && self.opened().is_none() && self.shard.clock.now() < deadline {
-            tokio::time::sleep(PATIENCE / 100).await;
+            tokio::time::sleep(TIMEOUT / 100).await;
         }
         self.opened()
     }
@@ -241,7 +242,7 @@ impl Archiver {
 
     /// Adapts to full disks: while one has too little room, records are copied without a rate
     /// limit, and records read from the archive are not cached.
-    fn tighten(&self, config: &ArchiveConfig) {
+    fn apply_disk_pressure(&self, config: &ArchiveConfig) {
         self.set_rates(config);
         if let Some(archive) = self.opened() {
             let cached = match self.pressures.is_any() {

@@ -29,9 +29,9 @@ pub struct LocalState {
     /// Held while objects are loaded, so that concurrent callers load them only once.
     loading: tokio::sync::Mutex<()>,
     /// The leader epoch in which this broker found that the archive has what the group agreed on.
-    pub(super) matched_in: Cell<Option<LeaderEpoch>>,
+    pub(super) reconciled_in: Cell<Option<LeaderEpoch>>,
     /// Whether it found the opposite, when it last looked.
-    pub(super) differs: Cell<bool>,
+    pub(super) differs_from_disks: Cell<bool>,
     /// Status of archiving the log.
     pub log: TaskStatus,
     /// Status of compacting the archive.
@@ -41,13 +41,13 @@ pub struct LocalState {
     /// Held while objects are replaced.
     pub(super) revising: tokio::sync::Mutex<()>,
     /// Records below this offset are archived and become rows without waiting for others.
-    pub(super) urgent_end: Cell<Option<Offset>>,
+    pub(super) flush_until: Cell<Option<Offset>>,
     /// Log end offsets at some earlier times.
     pub moments: Moments,
     /// Status of writing the table.
     pub table: TaskStatus,
     /// Status of merging and registering the topic's table, if this is its partition 0.
-    pub(super) keeper: TaskStatus,
+    pub(super) maintenance: TaskStatus,
     /// The Iceberg tables of the topic.
     pub lake: LakeState,
     /// The numbers of rows and errors in the table.
@@ -57,7 +57,7 @@ pub struct LocalState {
     /// Prefixes for rows and errors that are recorded in the archive.
     pub(super) prefixes: RefCell<[String; 2]>,
     /// Prefixes of the table that were checked to be free for its files.
-    pub(super) table_place: RefCell<Option<(String, String)>>,
+    pub(super) checked_prefixes: RefCell<Option<(String, String)>>,
     /// The last plan for the table that this broker has made.
     pub(super) table_plan: RefCell<Option<OwnPlan>>,
     /// The last manifest that this broker wrote.
@@ -89,20 +89,20 @@ pub(super) struct PublishedManifest {
 
 impl LocalState {
     /// Why records are not archived, or the archive is not compacted.
-    pub fn log_trouble(&self) -> Option<String> {
-        self.log.trouble().or_else(|| self.compaction.trouble())
+    pub fn log_failure(&self) -> Option<String> {
+        self.log.failure().or_else(|| self.compaction.failure())
     }
 
     /// Why the table gets no rows, or is not merged or registered.
-    pub fn table_trouble(&self) -> Option<String> {
-        self.table.trouble().or_else(|| self.keeper.trouble())
+    pub fn table_failure(&self) -> Option<String> {
+        self.table.failure().or_else(|| self.maintenance.failure())
     }
 
     /// Forgets what was read from the archive.
     pub(super) fn unload(&self) {
         self.objects.take();
         self.published.take();
-        self.matched_in.take();
+        self.reconciled_in.take();
     }
 
     /// Forgets the objects, which the leader may have replaced.
@@ -113,7 +113,7 @@ impl LocalState {
     /// Call this after `objects` have published a manifest. Others that were loaded meanwhile would take it
     /// for another leader's, so they are forgotten. Returns whether `objects` are still the current ones.
     pub(super) async fn keep_only(&self, objects: &Arc<PartitionArchive>) -> bool {
-        let _turn = self.loading.lock().await;
+        let _guard = self.loading.lock().await;
         let mut current = self.objects.borrow_mut();
         current.take_if(|(_, current)| !Arc::ptr_eq(current, objects));
         current.is_some()
@@ -205,8 +205,8 @@ impl ArchivedPartition {
         archive: &OpenArchive,
         through: Offset,
     ) -> Result<Arc<PartitionArchive>, ArchiveError> {
-        let known = &self.local;
-        let _turn = known.loading.lock().await;
+        let local = &self.local;
+        let _guard = local.loading.lock().await;
         let state = self.driver().archive();
         let range = state.map_or(through..through, |state| state.start()..state.end());
         // Objects beyond the agreed end belong to a history that was given up. An unclean election
@@ -216,7 +216,7 @@ impl ArchivedPartition {
             let end = objects.range().end;
             *loaded_in == epoch && end >= through.min(range.end) && end <= range.end
         };
-        if let Some((_, objects)) = known.loaded().filter(fits) {
+        if let Some((_, objects)) = local.loaded().filter(fits) {
             return Ok(objects);
         }
         let owner = ArchiveOwner {
@@ -228,7 +228,7 @@ impl ArchivedPartition {
         let objects = Arc::new(archive.run(loading).await?);
         // A new leader may not know yet what is archived.
         if state.is_some() {
-            known.objects.replace(Some((epoch, objects.clone())));
+            local.objects.replace(Some((epoch, objects.clone())));
         }
         Ok(objects)
     }

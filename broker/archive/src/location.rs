@@ -64,7 +64,9 @@ pub enum WrongLocation {
 /// on, so the replicas on this broker count, too.
 pub(crate) fn is_established(shard: &Shard) -> bool {
     let topics = shard.topics.borrow();
-    let mut states = topics.partitions().filter_map(|one| one.driver().archive());
+    let mut states = topics
+        .partitions()
+        .filter_map(|partition| partition.driver().archive());
     shard.image().archive_generation().is_some() || states.any(|state| state.plan_number() > 0)
 }
 
@@ -142,26 +144,26 @@ pub(crate) async fn check_shared(
         Ok(_) | Err(StoreError::ConditionFailed(_)) => {}
         Err(error) => return Err(error.into()),
     }
-    let mut asking = JoinSet::new();
+    let mut requests = JoinSet::new();
     for broker in shard.peers.alive() {
         let shard = shard.clone();
-        asking.spawn_local(async move {
+        requests.spawn_local(async move {
             let request = Request::FindToken(token);
-            let asked = tokio::time::timeout(TOKEN_TIMEOUT, shard.peers.ask(broker, &request));
-            (broker, asked.await.ok().flatten())
+            let answer = tokio::time::timeout(TOKEN_TIMEOUT, shard.peers.ask(broker, &request));
+            (broker, answer.await.ok().flatten())
         });
     }
     // A broker that cannot tell is no reason to doubt an archive that the cluster has used before.
     let mut result = is_established(shard)
         .then_some(())
         .ok_or(WrongLocation::Unconfirmed);
-    while let Some(Ok((broker, answer))) = asking.join_next().await {
+    while let Some(Ok((broker, answer))) = requests.join_next().await {
         match answer {
             Some(Answer::Done) => {
                 result = Ok(());
                 break;
             }
-            Some(Answer::Refused { code, .. }) if code == DIFFERS.code() => {
+            Some(Answer::Refused { code, .. }) if code == TOKEN_MISSING.code() => {
                 result = Err(WrongLocation::NotShared(broker));
             }
             Some(Answer::Refused { code, .. }) if code == ErrorCode::UnsupportedVersion.code() => {
@@ -181,7 +183,7 @@ pub(crate) async fn check_shared(
 }
 
 /// The answer of a broker whose location has the cluster's mark, but not the token.
-const DIFFERS: ErrorCode = ErrorCode::ResourceNotFound;
+const TOKEN_MISSING: ErrorCode = ErrorCode::ResourceNotFound;
 
 /// The answer to [`Request::FindToken`].
 pub async fn find_token(archiver: &Archiver, token: TopicId) -> Answer {
@@ -202,7 +204,7 @@ pub async fn find_token(archiver: &Archiver, token: TopicId) -> Answer {
     };
     let code = match find.await {
         Some(true) => return Answer::Done,
-        Some(false) => DIFFERS,
+        Some(false) => TOKEN_MISSING,
         None => ErrorCode::KafkaStorageError,
     };
     Answer::Refused {

@@ -147,7 +147,7 @@ async fn open(archiver: Rc<Archiver>, place: ArchivePlace) {
     archiver.trouble.take();
     archiver.opened.replace(Some(Rc::new(opened)));
     archiver.is_opening.set(false);
-    archiver.tighten(&archiver.shard.config().archive);
+    archiver.apply_disk_pressure(&archiver.shard.config().archive);
 }
 
 /// Opens and checks the store, whichever cluster owns the archive.
@@ -156,7 +156,7 @@ pub async fn open_store(
     open_bucket: BucketOpener,
     requests: Arc<Requests>,
 ) -> Result<Arc<dyn ObjectStore>, OpenError> {
-    let store = untested_store(place, open_bucket, requests).await?;
+    let store = open_without_probe(place, open_bucket, requests).await?;
     probe(&*store).await?;
     Ok(store)
 }
@@ -173,10 +173,12 @@ pub(crate) async fn connect(
             return Ok(None);
         }
     }
-    untested_store(place, open_bucket, requests).await.map(Some)
+    open_without_probe(place, open_bucket, requests)
+        .await
+        .map(Some)
 }
 
-async fn untested_store(
+async fn open_without_probe(
     place: ArchivePlace,
     open_bucket: BucketOpener,
     requests: Arc<Requests>,
@@ -210,9 +212,9 @@ async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArch
         Err(error) => return Err(error),
     };
     location::check_shared(archiver, &store).await?;
-    let asked = store.clone();
+    let queried_store = store.clone();
     for warning in archiver
-        .run(async move { asked.warnings().await })
+        .run(async move { queried_store.warnings().await })
         .await
         .unwrap_or_default()
     {

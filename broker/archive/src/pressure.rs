@@ -102,13 +102,13 @@ pub(super) fn review(archiver: &Rc<Archiver>) {
     }
     let archiver = archiver.clone();
     tasks::spawn(async move {
-        note(&archiver);
-        relieve(&archiver).await;
+        update_pressures(&archiver);
+        free_space(&archiver).await;
         archiver.pressures.is_under_review.set(false);
     });
 }
 
-fn note(archiver: &Archiver) {
+fn update_pressures(archiver: &Archiver) {
     let limits = archiver.shard.config().archive.disk;
     // A disk whose free space is unknown has other problems, which are handled elsewhere.
     let found = archiver.shard.disks.spaces().map(|space| {
@@ -135,10 +135,10 @@ fn note(archiver: &Archiver) {
             tracing::error!("a disk is nearly full: writes to archived topics are rejected");
         }
     }
-    archiver.tighten(&archiver.shard.config().archive);
+    archiver.apply_disk_pressure(&archiver.shard.config().archive);
 }
 
-async fn relieve(archiver: &Rc<Archiver>) {
+async fn free_space(archiver: &Rc<Archiver>) {
     if !archiver.pressures.is_any() {
         return;
     }
@@ -147,11 +147,16 @@ async fn relieve(archiver: &Rc<Archiver>) {
         if pressure == Pressure::None {
             continue;
         }
-        let left = match archiver.partition(&partition).local().differs.get() {
+        let deletion = match archiver
+            .partition(&partition)
+            .local()
+            .differs_from_disks
+            .get()
+        {
             true => Ok(None),
             false => partition.driver_mut().leave_to_archive(),
         };
-        match left {
+        match deletion {
             Ok(None) if pressure == Pressure::Full => drop_oldest(archiver, &partition).await,
             Ok(None) => {}
             Ok(Some(ticket)) => {

@@ -26,7 +26,7 @@ use crate::{Archiver, location};
 
 /// Failed reads in a row that a partition's consumers see as empty responses, before they receive
 /// an error.
-const FAILURES_UNTOLD_MAX: u32 = 5;
+const SILENT_FAILURES_MAX: u32 = 5;
 
 /// Offsets to remember. When there are more, all are forgotten.
 const OFFSETS_MAX: usize = 1_000;
@@ -118,9 +118,9 @@ pub async fn read(
     }
     // Credentials may expire for a moment, so a single denial says nothing yet.
     let times = failed.count(wanted.from);
-    let is_persistent = times > FAILURES_UNTOLD_MAX;
-    let is_lost = error.is_of_the_record(times - 1)
-        || is_persistent && is_of_one_object(archiver, &error).await;
+    let is_persistent = times > SILENT_FAILURES_MAX;
+    let is_lost = error.is_permanent(times - 1)
+        || is_persistent && is_denied_for_one_object(archiver, &error).await;
     // Consumers skip lost records, so these must not just be behind a missing mount.
     if is_lost
         && let Some(archive) = archiver.opened()
@@ -136,14 +136,14 @@ pub async fn read(
         tracing::warn!(partition = %partition.id(), offset = %wanted.from, %error, times,
             "a consumer requested archived records that are unavailable at the moment");
     }
-    match times > FAILURES_UNTOLD_MAX {
+    match times > SILENT_FAILURES_MAX {
         true => Err(ErrorCode::KafkaStorageError),
         false => Ok(None),
     }
 }
 
 /// Whether access is denied to the requested object only, so that waiting will not help.
-async fn is_of_one_object(archiver: &Archiver, error: &ReadError) -> bool {
+async fn is_denied_for_one_object(archiver: &Archiver, error: &ReadError) -> bool {
     let is_denied = matches!(
         error,
         ReadError::Objects(ArchiveError::Store(StoreError::Denied { .. }))
@@ -171,7 +171,7 @@ pub(super) enum ReadError {
     #[error("the archive is unavailable at the moment")]
     NotOpen,
     #[error("the archive does not hold the offset")]
-    NotThere,
+    OffsetNotArchived,
     #[error(transparent)]
     Objects(#[from] ArchiveError),
     #[error(transparent)]
@@ -181,9 +181,9 @@ pub(super) enum ReadError {
 impl ReadError {
     /// Whether the records themselves are the reason, so that waiting will not help. `failures`
     /// counts the failed reads in a row before this one.
-    fn is_of_the_record(&self, failures: u32) -> bool {
+    fn is_permanent(&self, failures: u32) -> bool {
         match self {
-            Self::NotOpen | Self::NotThere => false,
+            Self::NotOpen | Self::OffsetNotArchived => false,
             Self::Objects(error) => match error {
                 ArchiveError::Store(_) | ArchiveError::Manifest { .. } => false,
                 ArchiveError::Hole { .. } | ArchiveError::Index { .. } => true,
@@ -191,7 +191,7 @@ impl ReadError {
             Self::Records(error) => match error {
                 // The object may just have been deleted. Then the archive begins later when the
                 // consumer asks again.
-                ArchiveReadError::Missing { .. } => failures >= FAILURES_UNTOLD_MAX,
+                ArchiveReadError::Missing { .. } => failures >= SILENT_FAILURES_MAX,
                 ArchiveReadError::Unavailable { .. } | ArchiveReadError::Denied { .. } => false,
                 ArchiveReadError::Corrupt { .. } | ArchiveReadError::Newer { .. } => true,
             },
@@ -220,14 +220,14 @@ async fn read_from(
             let mut from = wanted.from;
             let records = loop {
                 let object = objects.find(from).await?;
-                let object = object.ok_or(ReadError::NotThere)?;
+                let object = object.ok_or(ReadError::OffsetNotArchived)?;
                 let records = reader.read(group, &object, from, wanted.bytes_max).await?;
                 from = records.next_offset;
-                let is_passed = records.records.is_empty()
+                let is_skipped = records.records.is_empty()
                     || wanted.wants_records
                         && without_empty_batches(&records.records).is_empty()
                         && objects.find(from).await?.is_some();
-                if !is_passed {
+                if !is_skipped {
                     break records;
                 }
             };

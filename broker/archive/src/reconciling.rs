@@ -23,7 +23,7 @@ const ORDER_TIME: Duration = Duration::from_secs(600);
 
 /// An operator's order to let the archive follow the disks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct DiskOrder {
+pub(crate) struct KeepDisksOrder {
     until: Instant,
     accepts_loss: bool,
 }
@@ -60,7 +60,7 @@ impl Archiver {
     pub fn may_delete_locally(&self, partition: &Rc<Partition>) -> bool {
         let driver = partition.driver();
         let is_checked =
-            || self.partition(partition).local().matched_in.get() == Some(driver.leader_epoch());
+            || self.partition(partition).local().reconciled_in.get() == Some(driver.leader_epoch());
         !driver.log().config().keeps_until_archived
             || self.opened().is_some() && driver.is_leader() && is_checked()
     }
@@ -68,7 +68,7 @@ impl Archiver {
     /// Carries out an operator's order to let the archive follow the disks. Partitions that would lose
     /// records take part only with `accepts_loss`.
     pub fn keep_disks(&self, accepts_loss: bool) {
-        self.disk_order.set(Some(DiskOrder {
+        self.keep_disks_order.set(Some(KeepDisksOrder {
             until: self.shard.clock.now() + ORDER_TIME,
             accepts_loss,
         }));
@@ -91,10 +91,12 @@ pub(crate) async fn matching_objects(
     let (local, epoch) = (partition.local(), partition.driver().leader_epoch());
     let difference = match partition.archived_objects(archive, state.end()).await {
         Ok(objects) => match objects.extended_to() {
-            Some((end, of)) if !is_given_up(&partition.driver(), of) => Difference::Newer(end),
+            Some((end, writer_epoch)) if !is_given_up(&partition.driver(), writer_epoch) => {
+                Difference::Newer(end)
+            }
             _ => {
-                local.matched_in.set(Some(epoch));
-                local.differs.set(false);
+                local.reconciled_in.set(Some(epoch));
+                local.differs_from_disks.set(false);
                 return Ok(Some(objects));
             }
         },
@@ -107,8 +109,8 @@ pub(crate) async fn matching_objects(
         Err(error) => return Err(error.into()),
     };
     local.unload();
-    local.differs.set(true);
-    let is_ordered = archiver.disk_order.get().is_some_and(|order| {
+    local.differs_from_disks.set(true);
+    let is_ordered = archiver.keep_disks_order.get().is_some_and(|order| {
         archiver.shard.clock.now() < order.until
             && (order.accepts_loss || matches!(difference, Difference::Older(_)))
     });

@@ -12,7 +12,7 @@ use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
 use klamm_tiering::{ArchiveError, ObjectKey, RetentionLimits, StoreError, layout, list_keys};
 
-use super::agreement::{agree, agree_to_begin_at};
+use super::agreement::{agree, agree_on_start};
 use super::step_error::StepError;
 use super::{OpenArchive, location, table};
 use crate::Archiver;
@@ -34,7 +34,7 @@ pub(super) fn is_due(archiver: &Archiver, partition: &ArchivedPartition) -> bool
 }
 
 /// Removes objects that exceed the retention time or size.
-pub(super) async fn review(
+pub(super) async fn apply_retention(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
@@ -47,9 +47,9 @@ pub(super) async fn review(
     };
     let beyond = partition.driver().log().size_bytes_from(state.end());
     let limits = limits(&partition.config(), archiver.shard.checked_wall(), beyond);
-    let asked = objects.clone();
+    let searched = objects.clone();
     let expired = archive
-        .run(async move { asked.expired(limits).await })
+        .run(async move { searched.expired(limits).await })
         .await?;
     // Records stay in the archive until the table has them.
     let start = match table::is_wanted(partition) {
@@ -59,28 +59,28 @@ pub(super) async fn review(
     if expired.objects > 0 && start > state.start() {
         tracing::info!(partition = %partition.id(), objects = expired.objects, bytes = expired.bytes,
             %start, "removing expired records from the archive");
-        agree_to_begin_at(archiver, partition, start).await;
+        agree_on_start(archiver, partition, start).await;
     }
-    let known = partition.local();
-    if known.count_review().is_multiple_of(REVIEWS_PER_LISTING) {
+    let local = partition.local();
+    if local.count_review().is_multiple_of(REVIEWS_PER_LISTING) {
         let left = archive
             .run(async move { objects.left_behind().await })
             .await?;
         delete_later(archiver, partition, left);
     }
-    known.reviewed.set(Some(archiver.shard.clock.now()));
+    local.reviewed.set(Some(archiver.shard.clock.now()));
     Ok(())
 }
 
 /// Whether this broker still has objects loaded that the group has removed from the archive.
-pub(super) fn is_behind(partition: &ArchivedPartition) -> bool {
+pub(super) fn has_removed_objects(partition: &ArchivedPartition) -> bool {
     let start = partition.driver().archive().map(|archive| archive.start());
     let known = partition.local().first_offset();
     known < start && known.is_some()
 }
 
 /// Unloads the removed objects, and deletes them later.
-pub(super) async fn catch_up(
+pub(super) async fn unload_removed_objects(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
@@ -103,7 +103,7 @@ pub(super) async fn clear(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
-    let _turn = partition.local().revising.lock().await;
+    let _guard = partition.local().revising.lock().await;
     location::confirm(archiver, archive).await?;
     let (store, group) = (archive.store.clone(), partition.group());
     let listed = archive.run(async move {

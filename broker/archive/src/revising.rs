@@ -35,7 +35,7 @@ pub(crate) struct Reviser<'a> {
     epoch: LeaderEpoch,
     pub(crate) objects: Arc<PartitionArchive>,
     pub(crate) revision: Arc<Revision>,
-    _turn: MutexGuard<'a, ()>,
+    _guard: MutexGuard<'a, ()>,
 }
 
 impl<'a> Reviser<'a> {
@@ -45,7 +45,7 @@ impl<'a> Reviser<'a> {
         archive: &'a OpenArchive,
         partition: &'a Rc<ArchivedPartition>,
     ) -> Result<Option<Self>, RevisionError> {
-        let turn = partition.local().revising.lock().await;
+        let guard = partition.local().revising.lock().await;
         let (epoch, state) = (
             partition.driver().leader_epoch(),
             partition.driver().archive(),
@@ -73,7 +73,7 @@ impl<'a> Reviser<'a> {
             epoch,
             objects,
             revision,
-            _turn: turn,
+            _guard: guard,
         }))
     }
 
@@ -110,9 +110,9 @@ impl<'a> Reviser<'a> {
                 driver.confirm_archive(now, outcomes)
             })
             .await;
-        let leads_still =
+        let is_still_leader =
             partition.driver().is_leader() && partition.driver().leader_epoch() == epoch;
-        (is_confirmed && leads_still)
+        (is_confirmed && is_still_leader)
             .then_some(unused)
             .ok_or(RevisionError::NotLeader)
     }

@@ -33,19 +33,21 @@ pub async fn take(archiver: &Rc<Archiver>) -> Value {
                 && (partition.config().remote.is_enabled || driver.archive().is_some())
         });
         found.extend(
-            archived.map(|partition| of_partition(archiver, &archiver.partition(partition))),
+            archived.map(|partition| partition_status(archiver, &archiver.partition(partition))),
         );
         tokio::task::yield_now().await;
     }
-    let asked = &archiver.shard.counters().archive_requests;
+    let requests = &archiver.shard.counters().archive_requests;
     let image = archiver.shard.image();
     let now = archiver.shard.clock.now();
     let topics = image.topics().filter_map(|topic| {
-        let bill = archiver.hours.bill_of_topic(now, asked, topic.id)?;
+        let bill = archiver
+            .request_samples
+            .bill_of_topic(now, requests, topic.id)?;
         let topic = Some(topic.name.to_string());
         Some(Bill { topic, ..bill })
     });
-    let failed = Verb::ALL.map(|verb| asked.failed(verb));
+    let failed = Verb::ALL.map(|verb| requests.failed(verb));
     to_json(&ArchiveStatus {
         broker: archiver.shard.node_id.0,
         archive: archiver.place.as_ref().map(described),
@@ -53,7 +55,7 @@ pub async fn take(archiver: &Rc<Archiver>) -> Value {
         disk: pressure::highest(archiver).level(),
         requests: Bill {
             failed: Some(failed.iter().sum()),
-            ..archiver.hours.bill(now, asked)
+            ..archiver.request_samples.bill(now, requests)
         },
         topics: topics.collect(),
         partitions: found,
@@ -63,12 +65,14 @@ pub async fn take(archiver: &Rc<Archiver>) -> Value {
 /// The partitions led here whose last attempt to archive records has failed, with the reasons.
 pub fn failing(archiver: &Archiver) -> Vec<(TopicPartition, String)> {
     let partitions = archiver.partitions.borrow();
-    let led = partitions.values().filter(|one| one.driver().is_leader());
-    led.filter_map(|one| Some((one.id().clone(), one.local().log.trouble()?)))
+    let led = partitions
+        .values()
+        .filter(|partition| partition.driver().is_leader());
+    led.filter_map(|partition| Some((partition.id().clone(), partition.local().log.failure()?)))
         .collect()
 }
 
-fn of_partition(archiver: &Archiver, partition: &ArchivedPartition) -> PartitionStatus {
+fn partition_status(archiver: &Archiver, partition: &ArchivedPartition) -> PartitionStatus {
     let driver = partition.driver();
     let now = archiver.shard.clock.now();
     let state = driver.archive();
@@ -77,7 +81,7 @@ fn of_partition(archiver: &Archiver, partition: &ArchivedPartition) -> Partition
         end: end.get(),
         backlog_bytes: driver.log().size_bytes_after(end),
         waits_ms: millis(task.waits_for(now)),
-        trouble: task.trouble(),
+        trouble: task.failure(),
     };
     let end = state.map_or(driver.log_start_offset(), |state| state.end());
     PartitionStatus {
@@ -87,12 +91,12 @@ fn of_partition(archiver: &Archiver, partition: &ArchivedPartition) -> Partition
         local_start: driver.log_start_offset().get(),
         log_end: driver.high_watermark().get(),
         log: TaskProgress {
-            trouble: local.log_trouble(),
+            trouble: local.log_failure(),
             ..progress(&local.log, end)
         },
         table: table::is_wanted(partition).then(|| TableProgress {
             task: TaskProgress {
-                trouble: local.table_trouble(),
+                trouble: local.table_failure(),
                 ..progress(&local.table, table::end(&driver))
             },
             counts: table::counts::current(partition).map(row_counts),

@@ -5,7 +5,7 @@
 //! archive ([`records`]), so a table that is enabled late also contains older records. All
 //! partitions of a topic share the columns for typed values ([`columns`]).
 //!
-//! The files of an [`iceberg`] table are also listed there before a plan is complete. The [`keeper`] merges
+//! The files of an [`iceberg`] table are also listed there before a plan is complete. The [`maintenance`] merges
 //! them, and registers tables in catalogues.
 
 mod columns;
@@ -16,7 +16,7 @@ pub(crate) mod earlier;
 mod files;
 mod first_file;
 pub mod iceberg;
-pub(crate) mod keeper;
+pub(crate) mod maintenance;
 mod occupied;
 pub mod orphans;
 pub(crate) mod places;
@@ -55,9 +55,9 @@ pub(super) use self::records::batches;
 pub use self::registry::Registry;
 use self::registry::RegistryError;
 pub use self::settings::TABLE_CHECKS;
-use self::settings::config as config_of;
+use self::settings::table_config;
 use super::OpenArchive;
-use super::agreement::{agree, is_settled};
+use super::agreement::{agree, wait_until_settled};
 use super::task_status::{TaskStatus, start_task};
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
@@ -87,7 +87,7 @@ pub enum TableError {
     Archived(ErrorCode),
     /// The archive is not open, or its store does not answer. A later attempt may succeed.
     #[error("the archive cannot be read at the moment")]
-    NotNow,
+    ArchiveUnavailable,
     /// A batch at or after this offset cannot be parsed.
     #[error("a batch is damaged from={0}")]
     Damaged(Offset),
@@ -138,7 +138,7 @@ pub enum TableError {
     /// The store has a different object under this key. An operator must investigate: only Klamm
     /// writes there, and always the same bytes for a key.
     #[error("the table has an unexpected file key={0}")]
-    Taken(ObjectKey),
+    UnexpectedObject(ObjectKey),
     /// A file that has to leave its table would get a key that the store does not accept.
     #[error(
         "a file cannot be moved to lost/, because its key would be too long: move it by hand key={0}"
@@ -146,7 +146,7 @@ pub enum TableError {
     Immovable(ObjectKey),
 }
 
-fn duty(partition: &ArchivedPartition) -> &TaskStatus {
+fn table_task(partition: &ArchivedPartition) -> &TaskStatus {
     &partition.local().table
 }
 
@@ -163,7 +163,7 @@ pub(crate) fn end(driver: &PartitionDriver) -> Offset {
 }
 
 /// Starts to write rows if enough records are waiting, or have waited for long enough.
-pub(super) fn tend_when_due(
+pub(super) fn start_when_due(
     archiver: &Rc<Archiver>,
     archive: &Rc<OpenArchive>,
     partition: &Rc<ArchivedPartition>,
@@ -172,16 +172,17 @@ pub(super) fn tend_when_due(
     if is_wanted(partition) && partition.config().table.is_iceberg {
         rounds::schedule(archiver, partition);
     }
-    let is_due = is_due(archiver, partition, now) || iceberg::is_out_of_step(archiver, partition);
+    let is_due =
+        is_due(archiver, partition, now) || iceberg::needs_synchronization(archiver, partition);
     let needs_counts = is_wanted(partition) && counts::needs_loading(partition);
     if is_due || needs_counts {
         start_task(
             archiver,
             archive,
             partition,
-            duty,
+            table_task,
             async move |archiver, archive, partition| {
-                tend(archiver, archive, partition, is_due).await
+                write_rows(archiver, archive, partition, is_due).await
             },
         );
     }
@@ -203,7 +204,7 @@ fn is_due(archiver: &Archiver, partition: &ArchivedPartition, now: Instant) -> b
     let driver = partition.driver();
     let end = end(&driver);
     let is_waiting = has_backlog(partition);
-    duty(partition).note_waiting(now, is_waiting);
+    table_task(partition).note_waiting(now, is_waiting);
     if !is_waiting {
         return false;
     }
@@ -220,20 +221,20 @@ fn is_due(archiver: &Archiver, partition: &ArchivedPartition, now: Instant) -> b
     // those of earlier leaders have.
     is_planned
         || config.is_iceberg && !counts::has_plans(partition)
-        || Some(end) < partition.local().urgent_end.get()
+        || Some(end) < partition.local().flush_until.get()
         || end < driver.log_start_offset().max(driver.epoch_start())
         || driver.log().size_bytes_after(end) >= plan_bytes(archiver, partition)
-        || duty(partition).waits_for(now) >= wait_max
+        || table_task(partition).waits_for(now) >= wait_max
 }
 
-async fn tend(
+async fn write_rows(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     is_due: bool,
 ) -> Result<(), TableError> {
     if counts::needs_loading(partition) {
-        let _turn = archiver.table_turns.acquire().await;
+        let _permit = archiver.table_permits.acquire().await;
         counts::load(archive, partition).await?;
     }
     if is_due {
@@ -249,15 +250,15 @@ async fn catch_up(
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
     let wanted = partition.driver().decided_offset();
-    duty(partition).planned(archiver.shard.clock.now());
+    table_task(partition).note_planned(archiver.shard.clock.now());
     let is_behind =
-        || end(&partition.driver()) < wanted || iceberg::is_out_of_step(archiver, partition);
+        || end(&partition.driver()) < wanted || iceberg::needs_synchronization(archiver, partition);
     while is_wanted(partition) && is_behind() {
         if !advance(archiver, archive, partition).await? {
             return Ok(());
         }
     }
-    duty(partition).written();
+    table_task(partition).note_written();
     Ok(())
 }
 
@@ -269,14 +270,14 @@ async fn advance(
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, TableError> {
     // While the archive catches up, a change is almost always pending.
-    if !is_settled(partition).await {
+    if !wait_until_settled(partition).await {
         return Ok(false);
     }
-    if iceberg::is_out_of_step(archiver, partition) {
+    if iceberg::needs_synchronization(archiver, partition) {
         return iceberg::synchronize(archiver, archive, partition).await;
     }
-    let turn = archiver.table_turns.acquire().await;
-    if !is_settled(partition).await {
+    let permit = archiver.table_permits.acquire().await;
+    if !wait_until_settled(partition).await {
         return Ok(false);
     }
     let known = partition.driver().archive();
@@ -308,15 +309,15 @@ async fn advance(
     };
     location::confirm(archiver, archive).await?;
     match files::write(archiver, archive, partition, state, part).await? {
-        PlanOutput::Files(name, audit, last_error, listing) => {
+        PlanOutput::Files(name, audit, last_error, commit) => {
             // A slow catalogue must not hold up other tables, and partitions can share a commit.
-            drop(turn);
+            drop(permit);
             let add = |counts: &mut TableCounts| counts.add_plan(name, audit, last_error.clone());
             counts::change(archive, partition, name.base(), add).await?;
             location::confirm(archiver, archive).await?;
             let note = note_written(archiver, partition, state, part, audit);
-            match listing {
-                Some(listing) => listing.commit(archive, partition, name, note).await,
+            match commit {
+                Some(commit) => commit.commit(archive, partition, name, note).await,
                 None => Ok(note.await),
             }
         }

@@ -20,17 +20,17 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub struct TaskStatus {
     /// Whether the task is running.
-    is_tended: Cell<bool>,
+    is_running: Cell<bool>,
     /// When the oldest record that is not written yet began to wait.
     waiting_since: Cell<Option<Instant>>,
     /// When the current plan was made. Records that arrived later are not in it.
     planned_at: Cell<Option<Instant>>,
-    trouble: RefCell<Option<Trouble>>,
+    failure: RefCell<Option<LastFailure>>,
 }
 
 /// The last failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Trouble {
+struct LastFailure {
     reason: String,
     /// Failures in a row.
     times: u32,
@@ -50,70 +50,70 @@ impl TaskStatus {
         since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    pub(super) fn planned(&self, now: Instant) {
+    pub(super) fn note_planned(&self, now: Instant) {
         self.planned_at.set(Some(now));
     }
 
     /// Notes that the current plan is written.
-    pub(super) fn written(&self) {
+    pub(super) fn note_written(&self) {
         self.waiting_since.set(self.planned_at.take());
     }
 
     /// Whether the task failed recently and its retry is not due yet.
-    fn is_put_off(&self, now: Instant) -> bool {
-        let trouble = self.trouble.borrow();
-        trouble
+    fn is_backing_off(&self, now: Instant) -> bool {
+        let failure = self.failure.borrow();
+        failure
             .as_ref()
-            .is_some_and(|trouble| now < trouble.retry_at)
+            .is_some_and(|failure| now < failure.retry_at)
     }
 
     /// Forgets the last failure, because the task is no longer this broker's.
-    pub(super) fn forget_trouble(&self) {
-        self.trouble.take();
+    pub(super) fn forget_failure(&self) {
+        self.failure.take();
     }
 
     /// Ends the pause after a failure.
     pub(super) fn retry_now(&self) {
-        if let Some(trouble) = &mut *self.trouble.borrow_mut() {
-            trouble.retry_at = Instant::START;
+        if let Some(failure) = &mut *self.failure.borrow_mut() {
+            failure.retry_at = Instant::START;
         }
     }
 
     /// Reason for the last failure, unless an attempt has succeeded since.
-    pub(super) fn trouble(&self) -> Option<String> {
-        let trouble = self.trouble.borrow();
-        trouble.as_ref().map(|trouble| trouble.reason.clone())
+    pub(super) fn failure(&self) -> Option<String> {
+        let failure = self.failure.borrow();
+        failure.as_ref().map(|failure| failure.reason.clone())
     }
 
     /// Whether the last attempt failed.
     pub fn is_failing(&self) -> bool {
-        self.trouble.borrow().is_some()
+        self.failure.borrow().is_some()
     }
 
     /// Notes the result of an attempt.
-    fn tried<E: Display>(
+    fn note_result<E: Display>(
         &self,
         partition: &ArchivedPartition,
         now: Instant,
         result: Result<(), E>,
     ) {
         match result {
-            Ok(()) => self.mended(partition.id()),
+            Ok(()) => self.note_success(partition.id()),
             // Another replica is the leader now and continues the task.
             Err(_) if !partition.driver().is_leader() || partition.is_deleted() => {}
-            Err(error) => self.failed(partition.id(), now, error.to_string()),
+            Err(error) => self.note_failure(partition.id(), now, error.to_string()),
         }
     }
 
-    fn failed(&self, partition: &TopicPartition, now: Instant, reason: String) {
-        let mut trouble = self.trouble.borrow_mut();
-        let before = trouble.as_ref();
+    fn note_failure(&self, partition: &TopicPartition, now: Instant, reason: String) {
+        let mut failure = self.failure.borrow_mut();
+        let before = failure.as_ref();
         let times = before.map_or(0, |before| before.times);
         if before.is_none_or(|before| before.reason != reason) {
             tracing::error!(%partition, "cannot be archived at the moment: {reason}");
         }
         let wait = RETRY_AFTER * 2_u32.saturating_pow(times.min(8));
-        *trouble = Some(Trouble {
+        *failure = Some(LastFailure {
             reason,
             times: times + 1,
             retry_at: now + wait.min(RETRY_AFTER_MAX),
@@ -121,8 +121,8 @@ impl TaskStatus {
     }
 
     /// Notes that an attempt, or a step of it, has succeeded.
-    pub(super) fn mended(&self, partition: &TopicPartition) {
-        if self.trouble.take().is_some() {
+    pub(super) fn note_success(&self, partition: &TopicPartition) {
+        if self.failure.take().is_some() {
             tracing::info!(%partition, "archived again");
         }
     }
@@ -136,20 +136,20 @@ pub(super) fn start_task<E: Display>(
     archiver: &Rc<Archiver>,
     archive: &Rc<OpenArchive>,
     partition: &Rc<ArchivedPartition>,
-    which: TaskSelector,
+    status_of: TaskSelector,
     task: impl AsyncFnOnce(&Rc<Archiver>, &OpenArchive, &Rc<ArchivedPartition>) -> Result<(), E>
     + 'static,
 ) {
-    let status = which(partition);
-    if status.is_put_off(archiver.shard.clock.now()) || status.is_tended.replace(true) {
+    let status = status_of(partition);
+    if status.is_backing_off(archiver.shard.clock.now()) || status.is_running.replace(true) {
         return;
     }
     let (archiver, archive) = (archiver.clone(), archive.clone());
-    let running = TaskGuard(partition.clone(), which);
+    let running = TaskGuard(partition.clone(), status_of);
     tasks::spawn(async move {
         let partition = &running.0;
         let result = task(&archiver, &archive, partition).await;
-        which(partition).tried(partition, archiver.shard.clock.now(), result);
+        status_of(partition).note_result(partition, archiver.shard.clock.now(), result);
     });
 }
 
@@ -158,6 +158,6 @@ struct TaskGuard(Rc<ArchivedPartition>, TaskSelector);
 
 impl Drop for TaskGuard {
     fn drop(&mut self) {
-        self.1(&self.0).is_tended.set(false);
+        self.1(&self.0).is_running.set(false);
     }
 }

@@ -64,7 +64,7 @@ pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, JobStartEr
     archiver.open_when_needed();
     job::begin(
         archiver,
-        |archive| &archive.verification,
+        |archiver| &archiver.verification,
         verify(archiver.clone(), topic),
     )
 }
@@ -85,7 +85,7 @@ async fn verify(archiver: Rc<Archiver>, topic: String) -> Result<Value, Verifica
     let mut rows = Vec::new();
     for partition in led_partitions(&archiver, &topic) {
         let table = tables.remove(&partition.id().partition);
-        let result = of_partition(&archive, &reader, &partition, table).await?;
+        let result = verify_partition(&archive, &reader, &partition, table).await?;
         rows.push((partition.id().partition, result));
     }
     Ok(to_json(&report_on_led(&archiver, &topic, rows)))
@@ -111,7 +111,10 @@ async fn tables(
     match first.filter(|first| first.config().table.is_iceberg) {
         Some(first) => {
             let lake = archiver.lake_of(archive, first)?;
-            let partitions = ends.iter().map(|(it, _)| it.id().partition).collect();
+            let partitions = ends
+                .iter()
+                .map(|(partition, _)| partition.id().partition)
+                .collect();
             let read = archive.run(async move { verifying::read(&lake, partitions).await });
             listed = read.await.map_err(TableError::from)?;
         }
@@ -146,7 +149,7 @@ fn reader(archiver: &Archiver, archive: &OpenArchive) -> ArchiveReader {
     ArchiveReader::open(archive.store.clone(), &config, archive.runtime.clone())
 }
 
-async fn of_partition(
+async fn verify_partition(
     archive: &OpenArchive,
     reader: &Arc<ArchiveReader>,
     partition: &Rc<ArchivedPartition>,
@@ -166,14 +169,14 @@ async fn of_partition(
         Ok(objects) => {
             let newer = objects
                 .extended_to()
-                .filter(|_| partition.local().differs.get());
+                .filter(|_| partition.local().differs_from_disks.get());
             let newer = newer.map(|(end, _)| Difference::Newer(end).to_string());
             found.damages.extend(newer);
             vec![objects]
         }
         Err(ArchiveError::Store(error)) => {
             let store = archive.store.clone();
-            let damage = archive.run(async move { damage_of(&*store, error.into()).await });
+            let damage = archive.run(async move { describe_denial(&*store, error.into()).await });
             found.damages.push(damage.await?);
             Vec::new()
         }
@@ -200,7 +203,7 @@ async fn of_partition(
         let looked = archive.run(async move {
             let (mut table, listed) = match files {
                 TableFiles::Folders(plans) => (read_table(&*store, group, plans, end).await?, None),
-                TableFiles::Iceberg(mut rows) => (of_listed(&mut rows, end), Some(rows)),
+                TableFiles::Iceberg(mut rows) => (iceberg_findings(&mut rows, end), Some(rows)),
             };
             let is_row = |batch: &RecordBatch| listed.as_ref().is_some_and(|rows| rows.has(batch));
             for hole in std::mem::take(&mut table.holes) {
@@ -289,7 +292,7 @@ struct ObjectFindings {
 
 /// Describes an object to which access is denied, for the report. If the store denies everything,
 /// or does not answer, the verification ends with its error.
-async fn damage_of(
+async fn describe_denial(
     store: &dyn ObjectStore,
     error: VerificationError,
 ) -> Result<String, VerificationError> {
@@ -324,7 +327,9 @@ async fn read_all(
                 return Ok(());
             }
             Err(ArchiveError::Store(error)) => {
-                found.damages.push(damage_of(store, error.into()).await?);
+                found
+                    .damages
+                    .push(describe_denial(store, error.into()).await?);
                 return Ok(());
             }
             Err(error) => {
@@ -344,7 +349,9 @@ async fn read_all(
             Err(
                 error @ (ArchiveReadError::Unavailable { .. } | ArchiveReadError::Denied { .. }),
             ) => {
-                found.damages.push(damage_of(store, error.into()).await?);
+                found
+                    .damages
+                    .push(describe_denial(store, error.into()).await?);
                 at = object.end();
             }
             Err(
@@ -361,7 +368,7 @@ async fn read_all(
 }
 
 /// Content of a partition's table, according to its files.
-struct Table {
+struct TableFindings {
     audit: String,
     damages: Vec<String>,
     /// Offsets missing between the files. Plans without a record for the table have no files.
@@ -369,9 +376,9 @@ struct Table {
 }
 
 /// An Iceberg table does not know its plans, so each archived batch has to be looked up in it.
-fn of_listed(rows: &mut ListedRows, end: Offset) -> Table {
+fn iceberg_findings(rows: &mut ListedRows, end: Offset) -> TableFindings {
     let all = rows.start().unwrap_or(Offset::ZERO)..end;
-    let mut table = Table {
+    let mut table = TableFindings {
         audit: rows.audit(end),
         damages: std::mem::take(&mut rows.damages),
         holes: vec![all],
@@ -382,7 +389,7 @@ fn of_listed(rows: &mut ListedRows, end: Offset) -> Table {
     table
 }
 
-impl Table {
+impl TableFindings {
     /// Notes that an Iceberg table differs from the archive. That is no damage if an engine may have wanted it.
     fn note_difference(&mut self, rows: &ListedRows, difference: &str, from: Offset) {
         match rows.is_shared {
@@ -407,7 +414,7 @@ async fn read_table(
     group: GroupId,
     plans: Plans,
     end: Offset,
-) -> Result<Table, VerificationError> {
+) -> Result<TableFindings, VerificationError> {
     let (mut audit, mut damages, mut holes) = (Audit::default(), Vec::new(), Vec::new());
     // Earlier files may have been deleted on purpose.
     let mut next = plans.keys().next().map_or(end, ObjectName::base);
@@ -434,7 +441,7 @@ async fn read_table(
                 damages.push(missing(plan.base()));
             }
         }
-        for file in &files.again {
+        for file in &files.redriven {
             match note_of(store, file, plan).await? {
                 Ok(note) => {
                     audit.rows += note.audit.rows;
@@ -446,7 +453,7 @@ async fn read_table(
     }
     holes.push(next..end);
     let audit = audit.to_string();
-    Ok(Table {
+    Ok(TableFindings {
         audit,
         damages,
         holes,
@@ -498,7 +505,7 @@ async fn note_of(
     let content = match store.get_range(file, 0..table::FILE_BYTES_MAX).await {
         Ok(content) => content,
         Err(StoreError::NotFound(_)) => return Ok(Err(damage)),
-        Err(error) => return Ok(Err(damage_of(store, error.into()).await?)),
+        Err(error) => return Ok(Err(describe_denial(store, error.into()).await?)),
     };
     let note = PlanNote::of_file(&content).filter(|note| note.range == plan);
     Ok(note.filter(|_| is_whole(&content)).ok_or(damage))

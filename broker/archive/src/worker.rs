@@ -7,7 +7,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
 
-use super::agreement::{agree, agree_to_begin_at, is_settled};
+use super::agreement::{agree, agree_on_start, wait_until_settled};
 use super::completeness::Moment;
 use super::copying::{self, CopyError};
 use super::local_state::PublishedManifest;
@@ -33,7 +33,7 @@ pub fn tend_all(archiver: &Rc<Archiver>) {
     }
     let now = archiver.shard.clock.now();
     let requests = &archiver.shard.counters().archive_requests;
-    archiver.hours.note(now, requests);
+    archiver.request_samples.note(now, requests);
     let partitions = archiver.shard.partitions();
     if partitions
         .iter()
@@ -50,22 +50,22 @@ pub fn tend_all(archiver: &Rc<Archiver>) {
             return;
         };
         if !partition.driver().is_leader() {
-            table::keeper::resign(archiver, &partition);
+            table::maintenance::release_state(archiver, &partition);
             continue;
         }
         let partition = archiver.partition(&partition);
-        table::tend_when_due(archiver, &archive, &partition);
-        table::keeper::tend_when_due(archiver, &archive, &partition);
-        compaction::tend_when_due(archiver, &archive, &partition);
+        table::start_when_due(archiver, &archive, &partition);
+        table::maintenance::start_when_due(archiver, &archive, &partition);
+        compaction::start_when_due(archiver, &archive, &partition);
         note_waiting(&partition, now);
         note_end(archiver, &partition);
         if !is_idle(archiver, &partition) {
-            start_task(archiver, &archive, &partition, log, tend);
+            start_task(archiver, &archive, &partition, log_task, archive_log);
         }
     }
 }
 
-fn log(partition: &ArchivedPartition) -> &TaskStatus {
+fn log_task(partition: &ArchivedPartition) -> &TaskStatus {
     &partition.local().log
 }
 
@@ -81,7 +81,7 @@ fn note_waiting(partition: &ArchivedPartition, now: Instant) {
     let driver = partition.driver();
     let end = driver.archive().map(|archive| archive.end());
     let is_waiting = driver.committed_offset() > end.unwrap_or(driver.log_start_offset());
-    log(partition).note_waiting(now, is_waiting);
+    log_task(partition).note_waiting(now, is_waiting);
 }
 
 /// Notes the current log end offset of a partition that is led here, if it is archived.
@@ -99,7 +99,7 @@ pub fn note_end(archiver: &Archiver, partition: &Rc<Partition>) {
 fn is_idle(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
     partition.driver().can_change_archive()
         && next(archiver, partition) == Step::Rest
-        && !removing::is_behind(partition)
+        && !removing::has_removed_objects(partition)
         && !wants_publishing(archiver, partition)
         && !removing::is_due(archiver, partition)
 }
@@ -110,7 +110,7 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
     let state = driver.archive();
     let (log_start, committed) = (driver.log_start_offset(), driver.decided_offset());
     let end = state.map_or(log_start, |state| state.end());
-    let waits_for = log(partition).waits_for(archiver.shard.clock.now());
+    let waits_for = log_task(partition).waits_for(archiver.shard.clock.now());
     let interval = archiver.shard.config().archive.interval;
     let situation = Situation {
         is_settled: driver.can_change_archive(),
@@ -124,43 +124,43 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
         // Nobody knows how long the records of earlier leaders have waited.
         is_due: waits_for >= interval
             || end < driver.epoch_start()
-            || Some(end) < partition.local().urgent_end.get(),
+            || Some(end) < partition.local().flush_until.get(),
     };
     situation.next()
 }
 
-async fn tend(
+async fn archive_log(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), StepError> {
     // While a table catches up, a change is almost always pending.
-    while is_settled(partition).await {
+    while wait_until_settled(partition).await {
         // One turn per object, so that a partition with a long backlog does not hold up the others.
-        let _turn = archiver.turns.acquire().await;
-        if !tend_once(archiver, archive, partition).await? {
+        let _permit = archiver.upload_permits.acquire().await;
+        if !archive_next_object(archiver, archive, partition).await? {
             break;
         }
-        log(partition).mended(partition.id());
+        log_task(partition).note_success(partition.id());
     }
     Ok(())
 }
 
 /// Writes an object if there is something to write, then does other work that is due. Returns
 /// whether there may be more to do.
-async fn tend_once(
+async fn archive_next_object(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
     let mut is_written = false;
     while !is_written {
-        let goes_on = match next(archiver, partition) {
+        let continues = match next(archiver, partition) {
             Step::Rest => break,
             Step::Clear => removing::clear(archiver, archive, partition).await?,
-            Step::Shorten(before) => agree_to_begin_at(archiver, partition, before).await,
+            Step::Shorten(before) => agree_on_start(archiver, partition, before).await,
             Step::Plan(end) => {
-                log(partition).planned(archiver.shard.clock.now());
+                log_task(partition).note_planned(archiver.shard.clock.now());
                 agree(archiver, partition, |driver, now, outcomes| {
                     driver.plan_archive(now, end, outcomes);
                 })
@@ -171,15 +171,15 @@ async fn tend_once(
                 is_written
             }
         };
-        if !goes_on {
+        if !continues {
             return Ok(false);
         }
     }
     if removing::is_due(archiver, partition) {
-        removing::review(archiver, archive, partition).await?;
+        removing::apply_retention(archiver, archive, partition).await?;
     }
-    if removing::is_behind(partition) {
-        removing::catch_up(archiver, archive, partition).await?;
+    if removing::has_removed_objects(partition) {
+        removing::unload_removed_objects(archiver, archive, partition).await?;
     }
     if wants_publishing(archiver, partition) {
         publish(archiver, archive, partition).await?;
@@ -206,7 +206,7 @@ async fn write_planned(
     };
     location::confirm(archiver, archive).await?;
     let copied = copying::copy(archiver, archive, partition, &objects, state).await;
-    if let (Err(CopyError::Taken(_)), Some(plan)) = (&copied, state.plan()) {
+    if let (Err(CopyError::UnexpectedObject(_)), Some(plan)) = (&copied, state.plan()) {
         // The last leader may have written other content, if records were deleted before or since.
         // The next attempt uses another key.
         agree(archiver, partition, |driver, now, outcomes| {
@@ -226,7 +226,7 @@ async fn write_planned(
     if !is_agreed.await {
         return Ok(false);
     }
-    log(partition).written();
+    log_task(partition).note_written();
     let counters = archiver.shard.counters();
     counters.archived_objects.add(1);
     counters.archived_bytes.add(copied.object.bytes);

@@ -11,7 +11,7 @@ use klamm_metadata::TableSettings;
 use klamm_model::{PartitionIndex, TopicId, TopicName};
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
 
-use super::selection::PARTITION_OF_OTHERS;
+use super::selection::FOREIGN_ROWS_PARTITION;
 use super::tables::{self, Matches};
 use super::{ErasureError, Selection};
 use crate::table::places;
@@ -108,12 +108,12 @@ pub(super) async fn take_step(
         .iter()
         .map(|(partition, _)| PartitionIndex(*partition));
     let mut matches: BTreeMap<_, _> = named
-        .chain([PARTITION_OF_OTHERS])
+        .chain([FOREIGN_ROWS_PARTITION])
         .map(|partition| (partition, Matches::default()))
         .collect();
     let search = RowSearch::new(archive.store.clone(), id, &roots, lake, Arc::new(selection));
     match tables::take_step(&archive, search, &request.step, &mut matches, &mut report).await {
-        Err(LakeError::Dropped) => return Err(ErasureError::Abandoned(folder)),
+        Err(LakeError::Dropped) => return Err(ErasureError::TableDropped(folder)),
         taken => taken?,
     }
     report
@@ -139,9 +139,9 @@ async fn lake_of(
     id: TopicId,
 ) -> Result<Arc<Lake>, ErasureError> {
     let mut settings = TableSettings::default();
-    let anywhere = archiver.lake(archive, (topic, id), &settings)?;
+    let without_catalog = archiver.lake(archive, (topic, id), &settings)?;
     settings.catalog = archive
-        .run(async move { anywhere.rows.noted_catalog().await })
+        .run(async move { without_catalog.rows.noted_catalog().await })
         .await?
         .unwrap_or_default();
     Ok(archiver.lake(archive, (topic, id), &settings)?)

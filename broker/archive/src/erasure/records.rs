@@ -10,7 +10,7 @@ use std::sync::Arc;
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 use klamm_tiering::{BatchFilter, ObjectName, PartitionArchive, RewriteError, StoreError};
 
-use super::{ErasureError, PATIENCE, PAUSE, Selection};
+use super::{ErasureError, POLL_INTERVAL, Selection, WAIT_MAX};
 use crate::deleting::delete_from_disk;
 use crate::local_state::ArchivedPartition;
 use crate::revising::{Reviser, RevisionError};
@@ -32,7 +32,7 @@ pub(super) struct RecordSearch<'a> {
 }
 
 /// Collects the selected records of batches, and as a filter removes them.
-struct Finder {
+struct RecordFilter {
     selection: Arc<Selection>,
     partition: PartitionIndex,
     offsets: Vec<Offset>,
@@ -40,7 +40,7 @@ struct Finder {
     unreadable: Option<Offset>,
 }
 
-impl BatchFilter for Finder {
+impl BatchFilter for RecordFilter {
     const REMOVES_ABORTED: bool = false;
 
     fn filter(&mut self, batch: RecordBatch, _: bool) -> Option<RecordBatch> {
@@ -74,7 +74,7 @@ impl<'a> RecordSearch<'a> {
 
     /// Reads the log, and then the archive, to which its records move.
     pub(super) async fn search(&mut self) -> Result<(), ErasureError> {
-        self.search_deleted().await?;
+        self.search_below_log_start().await?;
         let (start, end) = {
             let driver = self.partition.driver();
             // The archive has the same records as the log, unless it is compacted.
@@ -100,7 +100,7 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// Reads the oldest segment if it has records below the log start offset, which the archive may lack.
-    async fn search_deleted(&mut self) -> Result<(), ErasureError> {
+    async fn search_below_log_start(&mut self) -> Result<(), ErasureError> {
         let stored_from = self.partition.driver().log().stored_from();
         let log_start = self.partition.driver().log_start_offset();
         let committed = self.partition.driver().committed_offset();
@@ -116,7 +116,8 @@ impl<'a> RecordSearch<'a> {
         Ok(())
     }
 
-    /// Whether a segment has a selected record below the log start offset, or below `end`. This also works on a follower.
+    /// Whether a segment has a selected record below the log start offset, or below `end`. This also works on a
+    /// follower.
     pub(super) async fn finds_any_below(mut self, end: Offset) -> Result<bool, ErasureError> {
         let stored_from = self.partition.driver().log().stored_from();
         let committed = self.partition.driver().committed_offset();
@@ -124,7 +125,7 @@ impl<'a> RecordSearch<'a> {
             // A follower that is behind cannot search them.
             true if committed < end => return Ok(true),
             true => self.search_log(stored_from..committed).await?,
-            false => self.search_deleted().await?,
+            false => self.search_below_log_start().await?,
         }
         Ok(self
             .offsets
@@ -134,17 +135,19 @@ impl<'a> RecordSearch<'a> {
 
     async fn search_log(&mut self, offsets: Range<Offset>) -> Result<(), ErasureError> {
         if offsets.is_empty()
-            || !self
-                .selection
-                .concerns(self.partition.id().partition, offsets.start, offsets.end)
+            || !self.selection.may_select_in(
+                self.partition.id().partition,
+                offsets.start,
+                offsets.end,
+            )
         {
             return Ok(());
         }
         let log = self.archive.export(self.partition, offsets).await?;
-        let mut finder = self.finder();
+        let mut record_filter = self.record_filter();
         let read = self.archive.run_blocking(move || {
-            log.run(|batch| drop(finder.filter(batch, false)))
-                .map(|_| finder)
+            log.run(|batch| drop(record_filter.filter(batch, false)))
+                .map(|_| record_filter)
         });
         self.note(read.await?);
         Ok(())
@@ -163,21 +166,28 @@ impl<'a> RecordSearch<'a> {
             .filter_map(|(name, bytes)| Some((*name, (*bytes)?)));
         for (name, bytes) in used.chain(unused) {
             if !self.searched.insert(name)
-                || !self
-                    .selection
-                    .concerns(self.partition.id().partition, name.base(), name.end())
+                || !self.selection.may_select_in(
+                    self.partition.id().partition,
+                    name.base(),
+                    name.end(),
+                )
             {
                 continue;
             }
             match self
                 .archive
-                .run(read(reviser.objects.clone(), name, bytes, self.finder()))
+                .run(read(
+                    reviser.objects.clone(),
+                    name,
+                    bytes,
+                    self.record_filter(),
+                ))
                 .await
             {
-                Ok(finder) => {
+                Ok(record_filter) => {
                     self.objects
-                        .extend((!finder.offsets.is_empty()).then_some(name));
-                    self.note(finder);
+                        .extend((!record_filter.offsets.is_empty()).then_some(name));
+                    self.note(record_filter);
                 }
                 Err(damage @ RewriteError::Damaged(_)) => self.damages.push(damage.to_string()),
                 // An unused object may have been deleted meanwhile.
@@ -231,16 +241,18 @@ impl<'a> RecordSearch<'a> {
             .iter()
             .filter(|object| self.objects.contains(&object.name))
         {
-            let (objects, revision, old, finder) = (
+            let (objects, revision, old, record_filter) = (
                 reviser.objects.clone(),
                 reviser.revision.clone(),
                 [object.clone()],
-                self.finder(),
+                self.record_filter(),
             );
             let object_bytes = self.archiver.memory().rewritten_object_bytes() as u64;
-            let rewritten = self
-                .archive
-                .run(async move { objects.rewrite(&revision, &old, object_bytes, finder).await });
+            let rewritten = self.archive.run(async move {
+                objects
+                    .rewrite(&revision, &old, object_bytes, record_filter)
+                    .await
+            });
             written.extend(rewritten.await.map_err(RevisionError::from)?.1);
         }
         let unused = reviser.finish(written).await?;
@@ -250,8 +262,8 @@ impl<'a> RecordSearch<'a> {
     /// Waits until the archive reaches `end`, and the table `table_end`.
     async fn await_archived(&self, end: Offset, table_end: Offset) -> Result<(), ErasureError> {
         let (partition, clock) = (self.partition, self.archiver.shard.clock);
-        partition.local().urgent_end.set(Some(end));
-        let deadline = clock.now() + PATIENCE;
+        partition.local().flush_until.set(Some(end));
+        let deadline = clock.now() + WAIT_MAX;
         loop {
             let state = partition.driver().archive();
             let has_rows = !table::is_wanted(partition)
@@ -262,13 +274,13 @@ impl<'a> RecordSearch<'a> {
                 false if clock.now() >= deadline => {
                     return Err(ErasureError::Behind(partition.id().to_string()));
                 }
-                false => tokio::time::sleep(PAUSE).await,
+                false => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
 
-    fn finder(&self) -> Finder {
-        Finder {
+    fn record_filter(&self) -> RecordFilter {
+        RecordFilter {
             selection: self.selection.clone(),
             partition: self.partition.id().partition,
             offsets: Vec::new(),
@@ -276,9 +288,9 @@ impl<'a> RecordSearch<'a> {
         }
     }
 
-    fn note(&mut self, finder: Finder) {
-        self.offsets.extend(finder.offsets);
-        let unreadable = finder.unreadable.map(|offset| {
+    fn note(&mut self, record_filter: RecordFilter) {
+        self.offsets.extend(record_filter.offsets);
+        let unreadable = record_filter.unreadable.map(|offset| {
             format!(
                 "a batch of {} cannot be decompressed offset={offset}",
                 self.partition.id()
@@ -292,19 +304,19 @@ async fn read(
     objects: Arc<PartitionArchive>,
     name: ObjectName,
     bytes: u64,
-    mut finder: Finder,
-) -> Result<Finder, RewriteError> {
+    mut record_filter: RecordFilter,
+) -> Result<RecordFilter, RewriteError> {
     let mut input = objects.batches(name, bytes);
     while let Some(batches) = input.next().await? {
         let searched = tokio::task::spawn_blocking(move || {
             batches
                 .into_iter()
-                .for_each(|batch| drop(finder.filter(batch, false)));
-            finder
+                .for_each(|batch| drop(record_filter.filter(batch, false)));
+            record_filter
         });
-        finder = searched.await.expect("searching does not panic");
+        record_filter = searched.await.expect("searching does not panic");
     }
-    Ok(finder)
+    Ok(record_filter)
 }
 
 /// Closes the active segment of a replica, and returns its end.
@@ -313,12 +325,12 @@ pub(super) async fn roll(
     replica: &ArchivedPartition,
 ) -> Result<Offset, ErasureError> {
     let clock = archiver.shard.clock;
-    let deadline = clock.now() + PATIENCE;
+    let deadline = clock.now() + WAIT_MAX;
     while clock.now() < deadline {
         if replica.driver_mut().end_segment(clock.wall())? {
             return Ok(replica.driver().log_end_offset());
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(ErasureError::Behind(replica.id().to_string()))
 }

@@ -12,7 +12,7 @@ use klamm_model::{Offset, PartitionIndex, RecordBatch};
 /// The largest batch that is decompressed.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
 /// The leader of this partition erases the rows that engines have added, and reports them as its own.
-pub(super) const PARTITION_OF_OTHERS: PartitionIndex = PartitionIndex(0);
+pub(super) const FOREIGN_ROWS_PARTITION: PartitionIndex = PartitionIndex(0);
 
 /// Keys and offsets. It has no `Debug`, so that keys cannot end up in a log.
 #[derive(Clone, Default)]
@@ -81,7 +81,12 @@ impl Selection {
     }
 
     /// Whether a range of offsets can have a selected record.
-    pub(super) fn concerns(&self, partition: PartitionIndex, start: Offset, end: Offset) -> bool {
+    pub(super) fn may_select_in(
+        &self,
+        partition: PartitionIndex,
+        start: Offset,
+        end: Offset,
+    ) -> bool {
         self.needs_keys()
             || self
                 .offsets
@@ -100,7 +105,7 @@ impl Selection {
         let header = batch.header();
         if header.is_control()
             || header.record_count() == 0
-            || !self.concerns(partition, batch.base_offset(), batch.next_offset())
+            || !self.may_select_in(partition, batch.base_offset(), batch.next_offset())
         {
             return Some((Vec::new(), None));
         }
@@ -133,7 +138,7 @@ impl RowFilter for Selection {
     }
 
     fn selects_foreign(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool {
-        self.has_key(key) && self.end_of(PARTITION_OF_OTHERS).is_some()
+        self.has_key(key) && self.end_of(FOREIGN_ROWS_PARTITION).is_some()
             || id.is_some_and(|id| self.has_offset(id) && self.end_of(id.partition).is_some())
     }
 

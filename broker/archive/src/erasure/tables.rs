@@ -6,7 +6,7 @@ use klamm_admin_api::job::{Erasure, ErasureStep, FoundRecords};
 use klamm_lake::{FoundRows, LakeError, RowSearch};
 use klamm_model::{Offset, PartitionIndex};
 
-use super::selection::PARTITION_OF_OTHERS;
+use super::selection::FOREIGN_ROWS_PARTITION;
 use crate::OpenArchive;
 
 /// The selected records and rows of one partition.
@@ -16,7 +16,7 @@ pub(super) struct Matches {
     pub(super) objects: u64,
     rows: BTreeSet<Offset>,
     /// Rows that engines have added. Each copy counts, because nothing identifies them.
-    other_rows: u64,
+    foreign_rows: u64,
     files: u64,
 }
 
@@ -30,13 +30,14 @@ pub(super) async fn take_step(
 ) -> Result<(), LakeError> {
     let erases = *step == ErasureStep::Erase;
     // This is needed even if no rows were found, and one broker is enough.
-    let erases_traces = *step == ErasureStep::Check && matches.contains_key(&PARTITION_OF_OTHERS);
+    let purges_leftovers =
+        *step == ErasureStep::Check && matches.contains_key(&FOREIGN_ROWS_PARTITION);
     let searched = archive.run(async move {
         search.search().await?;
         let found = search.found.clone();
         if erases {
             search.erase().await?;
-        } else if erases_traces {
+        } else if purges_leftovers {
             search.purge_leftovers().await?;
         }
         search.found = found;
@@ -82,8 +83,8 @@ fn add_file(file: &FoundRows, matches: &mut BTreeMap<PartitionIndex, Matches>) {
             .keys()
             .next()
             .copied()
-            .unwrap_or(PARTITION_OF_OTHERS);
-        matches.entry(first).or_default().other_rows += file.foreign_row_count;
+            .unwrap_or(FOREIGN_ROWS_PARTITION);
+        matches.entry(first).or_default().foreign_rows += file.foreign_row_count;
         partitions.insert(first);
     }
     for partition in partitions {
@@ -102,7 +103,7 @@ impl Matches {
         FoundRecords {
             records: self.records.len() as u64,
             objects: self.objects,
-            rows: self.rows.len() as u64 + self.other_rows,
+            rows: self.rows.len() as u64 + self.foreign_rows,
             files: self.files,
             first_offset: offsets().min(),
             last_offset: offsets().max(),

@@ -17,7 +17,7 @@ use klamm_model::TopicId;
 use klamm_table::{Edition, RowRules, TableSchema};
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout, list_keys};
 
-use super::{TableError, config_of};
+use super::{TableError, table_config};
 use crate::Archiver;
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
@@ -36,7 +36,7 @@ pub(super) async fn latest(
     let level = archiver.shard.image().feature(KLAMM_VERSION);
     // Other tables had no rules before this level.
     let needs_schema = level >= Some(EXACT_FOLDERS_LEVEL);
-    if !needs_schema && !config_of(&partition.config().table)?.value.is_typed() {
+    if !needs_schema && !table_config(&partition.config().table)?.value.is_typed() {
         return Ok(TableSchema::default());
     }
     let known = partition.local().columns.borrow().clone();

@@ -67,7 +67,7 @@ pub(super) async fn load(
     archive: &OpenArchive,
     partition: &ArchivedPartition,
 ) -> Result<(), StoreError> {
-    let _turn = partition.local().counts.changing.lock().await;
+    let _guard = partition.local().counts.changing.lock().await;
     read(archive, partition).await.map(drop)
 }
 
@@ -111,7 +111,7 @@ pub(super) async fn change(
     change: impl Fn(&mut TableCounts),
 ) -> Result<(), StoreError> {
     let cache = &partition.local().counts;
-    let _turn = cache.changing.lock().await;
+    let _guard = cache.changing.lock().await;
     let mut stored = match cached(partition) {
         Some(stored) => stored,
         None => read(archive, partition).await?,

@@ -16,7 +16,7 @@ use klamm_tiering::{ArchiveOwner, PartitionArchive};
 use super::first_file::first_file;
 use super::places::{self, TablePrefix};
 use super::settings::CatalogName;
-use super::{TableError, columns, config_of, iceberg, occupied};
+use super::{TableError, columns, iceberg, occupied, table_config};
 use crate::Archiver;
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
@@ -142,8 +142,13 @@ pub(super) async fn of_folders(
     side: Side,
     needs_files: bool,
 ) -> Result<TableDefinition, TableError> {
-    let archive_url = url_of(archiver.place.as_ref().ok_or(TableError::NotNow)?);
-    let config = config_of(settings)?;
+    let archive_url = url_of(
+        archiver
+            .place
+            .as_ref()
+            .ok_or(TableError::ArchiveUnavailable)?,
+    );
+    let config = table_config(settings)?;
     occupied::check_files(archive, topic_id, &config).await?;
     let current = places::current(side, name, topic_id, &config);
     let mut places = places::earlier(archive, side, name, topic_id, &current).await?;

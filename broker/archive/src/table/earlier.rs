@@ -63,16 +63,16 @@ pub(super) fn can_have_left_others(
 }
 
 /// Returns the audit of an earlier attempt if all its files exist; `None` if none of them is left.
-pub(super) async fn settle(
+pub(super) async fn adopt_or_delete(
     archive: &OpenArchive,
     files: Vec<ObjectKey>,
 ) -> Result<Option<Audit>, StoreError> {
     let store = archive.store.clone();
-    let settled = archive.run(async move { settle_files(&*store, &files).await });
-    settled.await
+    let audit = archive.run(async move { adopt_or_delete_files(&*store, &files).await });
+    audit.await
 }
 
-async fn settle_files(
+async fn adopt_or_delete_files(
     store: &dyn ObjectStore,
     files: &[ObjectKey],
 ) -> Result<Option<Audit>, StoreError> {

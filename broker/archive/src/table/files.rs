@@ -12,7 +12,7 @@ use klamm_table::{
 };
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
-use super::iceberg::Listing;
+use super::iceberg::PendingCommit;
 use super::records::{self, Records};
 use super::{TableError, columns, earlier, places, settings};
 use crate::Archiver;
@@ -22,7 +22,7 @@ use crate::local_state::ArchivedPartition;
 /// Result of carrying out a plan.
 pub(super) enum PlanOutput {
     /// The files exist, and every offset is accounted for. An Iceberg table has yet to list them.
-    Files(ObjectName, Audit, Option<LastError>, Option<Listing>),
+    Files(ObjectName, Audit, Option<LastError>, Option<PendingCommit>),
     /// Nothing was written: the plan's values need the columns of this version.
     NeedsColumns(u32),
     /// Some files are missing, because this replica is no longer the leader, or has to read its Iceberg
@@ -67,7 +67,8 @@ pub(super) async fn write(
             Ok(files) => files,
             Err(changed) => return add_columns(archive, partition, changed).await,
         };
-        let Some(listing) = Listing::begin(archiver, partition, name, all(&files))? else {
+        let Some(listing) = PendingCommit::begin(archiver, partition, name, all_files(&files))?
+        else {
             return Ok(PlanOutput::Outdated);
         };
         return put_all(
@@ -82,7 +83,7 @@ pub(super) async fn write(
         .await;
     }
     let to_write = match &built {
-        Ok(files) => all(files).map(|file| file.key.clone()).collect(),
+        Ok(files) => all_files(files).map(|file| file.key.clone()).collect(),
         Err(SchemaChanged(_)) => Vec::new(),
     };
     let left = match earlier::can_have_left_others(partition, part, to_write) {
@@ -90,7 +91,7 @@ pub(super) async fn write(
         false => Vec::new(),
     };
     let is_known = |key: &ObjectKey| match &built {
-        Ok(files) => all(files).any(|file| file.key == *key),
+        Ok(files) => all_files(files).any(|file| file.key == *key),
         // The previous leader may have completed the plan without this schema, which it did not
         // know.
         Err(SchemaChanged(_)) => false,
@@ -103,8 +104,8 @@ pub(super) async fn write(
     let of_earlier = |audit: Audit| {
         PlanOutput::Files(name, audit, last_error.filter(|_| audit.errors > 0), None)
     };
-    if !left.iter().all(is_known)
-        && let Some(audit) = earlier::settle(archive, left).await?
+    if !left.iter().all_files(is_known)
+        && let Some(audit) = earlier::adopt_or_delete(archive, left).await?
     {
         return Ok(of_earlier(audit));
     }
@@ -114,11 +115,11 @@ pub(super) async fn write(
     };
     places::remember(archive, partition, &topic.table).await?;
     let made = put_all(archiver, archive, partition, epoch, name, &files, None).await;
-    let Err(TableError::Taken(_)) = made else {
+    let Err(TableError::UnexpectedObject(_)) = made else {
         return made;
     };
     let left = earlier::files(archive, partition, name).await?;
-    match earlier::settle(archive, left).await? {
+    match earlier::adopt_or_delete(archive, left).await? {
         Some(audit) => Ok(of_earlier(audit)),
         None => put_all(archiver, archive, partition, epoch, name, &files, None).await,
     }
@@ -134,7 +135,7 @@ async fn add_columns(
         .map(PlanOutput::NeedsColumns)
 }
 
-fn all(files: &TableFiles) -> impl Iterator<Item = &TableFile> {
+fn all_files(files: &TableFiles) -> impl Iterator<Item = &TableFile> {
     files.rows.iter().chain(&files.errors)
 }
 
@@ -145,26 +146,26 @@ async fn put_all(
     epoch: LeaderEpoch,
     name: ObjectName,
     files: &TableFiles,
-    listing: Option<Listing>,
+    listing: Option<PendingCommit>,
 ) -> Result<PlanOutput, TableError> {
     // Another leader may create different files and remove these, even if this replica leads again
     // by now.
-    let leads_still = || {
+    let is_still_leader = || {
         let driver = partition.driver();
         driver.is_leader() && driver.leader_epoch() == epoch
     };
-    for file in all(files) {
-        if !leads_still() {
+    for file in all_files(files) {
+        if !is_still_leader() {
             return Ok(PlanOutput::Outdated);
         }
         let (store, file) = (archive.store.clone(), file.clone());
         archive.run(async move { put(&*store, file).await }).await?;
     }
-    if !leads_still() {
+    if !is_still_leader() {
         return Ok(PlanOutput::Outdated);
     }
     // Counted once for the whole plan, because a retry passes all its files to the store again.
-    let bytes = all(files).map(|file| file.content.len() as u64);
+    let bytes = all_files(files).map(|file| file.content.len() as u64);
     let counters = archiver.shard.counters();
     counters.table_bytes.add(bytes.sum());
     counters.table_mismatches.add(files.mismatches);
@@ -231,9 +232,9 @@ pub(super) async fn put(store: &dyn ObjectStore, file: TableFile) -> Result<(), 
     }
     // Another version of Klamm may encode the same rows in different bytes.
     let size = store.head(&key).await?.size_bytes;
-    let there = store.get_range(&key, 0..size).await?;
-    match there == content || PlanNote::of_file(&there) == PlanNote::of_file(&content) {
+    let stored = store.get_range(&key, 0..size).await?;
+    match stored == content || PlanNote::of_file(&stored) == PlanNote::of_file(&content) {
         true => Ok(()),
-        false => Err(TableError::Taken(key)),
+        false => Err(TableError::UnexpectedObject(key)),
     }
 }

@@ -30,7 +30,7 @@ use tokio::sync::Semaphore;
 use self::committer::PeerLink;
 pub use self::served::{ServedTable, load, register, served_tables};
 pub(super) use self::synchronizing::synchronize;
-use super::keeper::KeeperState;
+use super::maintenance::MaintenanceState;
 use super::settings::CatalogName;
 use super::{TableError, end, is_wanted};
 use crate::http_client::CatalogConnector;
@@ -44,9 +44,9 @@ pub(crate) struct Lakes {
     /// The tables that are in use, with the setting of their catalogue.
     open: RefCell<BTreeMap<TopicId, (String, Weak<Lake>)>>,
     /// One merge at a time.
-    pub(super) merge_turns: Arc<Semaphore>,
+    pub(super) merge_permits: Arc<Semaphore>,
     /// One switch from folders at a time: it needs memory for the keys of all files.
-    import_turns: Semaphore,
+    import_permits: Semaphore,
 }
 
 /// One replica's state of the Iceberg tables of its topic.
@@ -58,7 +58,7 @@ pub struct LakeState {
     scheduled_until: Cell<Option<Timestamp>>,
     /// The setting for keys and the type of their column, when this leader last read the table.
     pub(super) keys: Cell<KeyTypes>,
-    pub(super) keeper: KeeperState,
+    pub(super) maintenance: MaintenanceState,
     /// Number of data files in the table of rows, if this is its keeper.
     pub files: Cell<Option<u64>>,
 }
@@ -78,7 +78,7 @@ struct Position {
 }
 
 /// The files of a plan, ready to be listed once they exist.
-pub(super) struct Listing {
+pub(super) struct PendingCommit {
     from: Position,
     files: Vec<NewFile>,
 }
@@ -100,8 +100,8 @@ impl Lakes {
             connect,
             client: OnceCell::new(),
             open: RefCell::default(),
-            merge_turns: Arc::new(Semaphore::new(1)),
-            import_turns: Semaphore::new(1),
+            merge_permits: Arc::new(Semaphore::new(1)),
+            import_permits: Semaphore::new(1),
         }
     }
 
@@ -132,7 +132,7 @@ impl Archiver {
         }
         let lake = Arc::new(Lake::new(LakeConfig {
             store: archive.store.clone(),
-            archive: match self.place.as_ref().ok_or(TableError::NotNow)? {
+            archive: match self.place.as_ref().ok_or(TableError::ArchiveUnavailable)? {
                 place @ ArchivePlace::Directory(_) => {
                     format!("file://{}", super::definition::url_of(place))
                 }
@@ -142,7 +142,7 @@ impl Archiver {
             topic_id,
             catalog: self.catalog(settings)?,
             has_partition_fields: !settings.partition_by.is_empty(),
-            host: Arc::new(Machine(self.shard.clock)),
+            host: Arc::new(BrokerHost(self.shard.clock)),
             committer: Some(Arc::new(PeerLink::start(self.shard.clone(), topic_id))),
         }));
         let mut open = self.lakes.open.borrow_mut();
@@ -185,7 +185,7 @@ impl Archiver {
 }
 
 /// Whether a partition that is led here has an Iceberg table, and has to [`synchronize`] with it.
-pub(super) fn is_out_of_step(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
+pub(super) fn needs_synchronization(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
     let config = partition.config();
     if !config.table.is_iceberg || !is_wanted(partition) {
         return false;
@@ -208,7 +208,7 @@ pub(super) fn is_out_of_step(archiver: &Archiver, partition: &ArchivedPartition)
         })
 }
 
-impl Listing {
+impl PendingCommit {
     /// Call this before the first file of a plan is written. `None` if the plan must not be carried out.
     pub(super) fn begin<'a>(
         archiver: &Archiver,
@@ -216,9 +216,9 @@ impl Listing {
         plan: ObjectName,
         files: impl Iterator<Item = &'a TableFile>,
     ) -> Result<Option<Self>, TableError> {
-        let is_in_step = !is_out_of_step(archiver, partition);
+        let is_synchronized = !needs_synchronization(archiver, partition);
         let from = partition.local().lake.position.take().filter(|from| {
-            is_in_step && from.progress.end == plan.base() && from.progress.plan < plan.plan()
+            is_synchronized && from.progress.end == plan.base() && from.progress.plan < plan.plan()
         });
         let files = files.map(|file| NewFile::of(file.key.clone(), &file.content));
         let files = files.collect::<Result<_, _>>()?;
@@ -248,9 +248,9 @@ impl Listing {
     }
 }
 
-struct Machine(Clock);
+struct BrokerHost(Clock);
 
-impl Host for Machine {
+impl Host for BrokerHost {
     fn now(&self) -> Timestamp {
         self.0.wall()
     }

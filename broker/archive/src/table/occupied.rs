@@ -7,7 +7,7 @@ use klamm_model::TopicId;
 use klamm_table::{FileOwner, OwnPlaces, TableConfig};
 use klamm_tiering::{ObjectKey, StoreError};
 
-use super::{TableError, config_of};
+use super::{TableError, table_config};
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
@@ -26,7 +26,7 @@ pub(super) async fn check(
     let topic = partition.config();
     let settings = &topic.table;
     let place = (settings.prefix.clone(), settings.error_prefix.clone());
-    let checked = &partition.local().table_place;
+    let checked = &partition.local().checked_prefixes;
     let is_new = match &*checked.borrow() {
         Some(checked) => *checked != place,
         None => {
@@ -35,7 +35,7 @@ pub(super) async fn check(
         }
     };
     if is_new {
-        let config = config_of(settings)?;
+        let config = table_config(settings)?;
         check_files(archive, partition.topic_id(), &config).await?;
     }
     checked.replace(Some(place));
@@ -51,7 +51,7 @@ pub(super) async fn check_files(
     let places = OwnPlaces::of(topic_id, config);
     let store = archive.store.clone();
     let found = archive.run(async move {
-        let mut of_another = None;
+        let mut other_topics_file = None;
         for root in places.roots() {
             let mut last = None;
             loop {
@@ -59,7 +59,7 @@ pub(super) async fn check_files(
                 for file in &page {
                     match places.owner(&file.key) {
                         Some(FileOwner::Own) => return Ok(None),
-                        Some(FileOwner::Other) => of_another = Some(file.key.clone()),
+                        Some(FileOwner::Other) => other_topics_file = Some(file.key.clone()),
                         None => {}
                     }
                 }
@@ -70,7 +70,7 @@ pub(super) async fn check_files(
                 }
             }
         }
-        Ok::<Option<ObjectKey>, StoreError>(of_another)
+        Ok::<Option<ObjectKey>, StoreError>(other_topics_file)
     });
     match found.await? {
         Some(key) => Err(TableError::OfAnotherTopic(key)),

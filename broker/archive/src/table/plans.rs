@@ -24,7 +24,7 @@ pub struct PlanFiles {
     /// are all files.
     pub(crate) errors: Vec<ObjectKey>,
     /// Files of rows that were errors at first.
-    pub(crate) again: Vec<ObjectKey>,
+    pub(crate) redriven: Vec<ObjectKey>,
     /// The highest number of an attempt that turned errors into rows.
     attempts: u32,
 }
@@ -38,7 +38,7 @@ impl PlanFiles {
 
     /// Returns the keys of all files.
     pub fn into_all(self) -> impl Iterator<Item = ObjectKey> {
-        self.own.into_iter().chain(self.again)
+        self.own.into_iter().chain(self.redriven)
     }
 }
 
@@ -85,7 +85,7 @@ pub async fn plans(
             let files = plans.entry(name.plan).or_default();
             files.attempts = files.attempts.max(name.attempt);
             if name.attempt > 0 {
-                files.again.push(key);
+                files.redriven.push(key);
                 continue;
             }
             if errors.iter().any(|root| key.as_str().starts_with(root)) {

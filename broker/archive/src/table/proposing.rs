@@ -62,12 +62,12 @@ pub async fn propose(
     let names = TopicName::new(topic).map(|topic| Side::ALL.map(|side| side.table_name(&topic)));
     let mut others = served_tables(archiver)
         .into_iter()
-        .filter(|it| it.topic.as_str() != topic);
-    let is_taken = |it: &ServedTable| {
+        .filter(|table| table.topic.as_str() != topic);
+    let is_taken = |table: &ServedTable| {
         names
             .iter()
             .flatten()
-            .any(|name| *name == it.side.table_name(&it.topic))
+            .any(|name| *name == table.side.table_name(&table.topic))
     };
     if let Some(other) = others.find(is_taken) {
         return Err(TableError::NameTaken(other.topic));
@@ -78,7 +78,9 @@ pub async fn propose(
         let ask = |id| registry.schema(&subject, id, now);
         Proposal::of(&records, registry.is_configured().then_some(&ask))
     });
-    let proposal = proposed.await.map_err(|_| TableError::NotNow)??;
+    let proposal = proposed
+        .await
+        .map_err(|_| TableError::ArchiveUnavailable)??;
     let own = SETTINGS
         .into_iter()
         .map(|(name, value)| (name, value.to_owned()));

@@ -137,7 +137,7 @@ async fn read_archived(
     };
     let read = reading::read(archiver, partition, wanted).await;
     read.map_err(TableError::Archived)?
-        .ok_or(TableError::NotNow)
+        .ok_or(TableError::ArchiveUnavailable)
 }
 
 /// Splits bytes into batches. Their checksums were verified when they were read.
@@ -168,13 +168,13 @@ impl Records {
         let Some(logged) = self.logged else {
             return Ok(());
         };
-        let mut goes_on = Ok(true);
+        let mut continues = Ok(true);
         logged.run(|batch| {
-            if matches!(goes_on, Ok(true)) {
-                goes_on = each(&batch);
+            if matches!(continues, Ok(true)) {
+                continues = each(&batch);
             }
         })?;
-        goes_on.map(drop)
+        continues.map(drop)
     }
 }
 

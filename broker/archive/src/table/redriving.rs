@@ -18,7 +18,7 @@ use klamm_tiering::{ObjectKey, ObjectName, ObjectTag};
 use serde_json::Value;
 
 use super::plans::{PlanFiles, Plans, plans_of};
-use super::{FILE_BYTES_MAX, TableError, columns, config_of, counts, files, is_wanted, places};
+use super::{FILE_BYTES_MAX, TableError, columns, counts, files, is_wanted, places, table_config};
 use crate::Archiver;
 use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
@@ -28,20 +28,20 @@ use crate::{OpenArchive, led_partitions, report_on_led};
 /// running.
 pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, JobStartError> {
     archiver.open_when_needed();
-    let work = all(archiver.clone(), topic);
-    job::begin(archiver, |archive| &archive.redriving, work)
+    let work = redrive_topic(archiver.clone(), topic);
+    job::begin(archiver, |archiver| &archiver.redriving, work)
 }
 
 /// Returns for each partition how many errors became rows, and how many are left.
-async fn all(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError> {
-    let archive = archiver.opened().ok_or(TableError::NotNow)?;
+async fn redrive_topic(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError> {
+    let archive = archiver.opened().ok_or(TableError::ArchiveUnavailable)?;
     // Schemas that the registry did not know may be registered by now.
     archiver.registry.forget_unknown();
     let partitions = led_partitions(&archiver, &topic).filter(|partition| is_wanted(partition));
     let partitions: Vec<_> = partitions.collect();
     let ends: Vec<_> = partitions
         .iter()
-        .map(|it| super::end(&it.driver()))
+        .map(|partition| super::end(&partition.driver()))
         .collect();
     let is_iceberg = partitions
         .first()
@@ -53,7 +53,7 @@ async fn all(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError>
         let end = super::end(&partition.driver());
         let result = match is_iceberg {
             true => lake::redrive_all(&archiver, &archive, &partition).await?,
-            false => in_folders(&archiver, &archive, &partition, plans, end).await?,
+            false => redrive_in_folders(&archiver, &archive, &partition, plans, end).await?,
         };
         let add = |counts: &mut TableCounts| {
             counts.add_redrive(
@@ -69,7 +69,7 @@ async fn all(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError>
 }
 
 /// Retries the errors of a partition whose table ends at `end`.
-async fn in_folders(
+async fn redrive_in_folders(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
@@ -77,7 +77,7 @@ async fn in_folders(
     end: Offset,
 ) -> Result<Redrive, TableError> {
     let topic = partition.config();
-    let config = config_of(&topic.table)?;
+    let config = table_config(&topic.table)?;
     places::remember(archive, partition, &topic.table).await?;
     let (mut redriven, mut left) = (0, 0);
     // The current plan may still become other files.
@@ -87,7 +87,7 @@ async fn in_folders(
                 key: errors.clone(),
                 attempt,
                 plan,
-                others: files.clone(),
+                plan_files: files.clone(),
             };
             if let Some(done) = file.redrive(archiver, archive, partition, &config).await? {
                 redriven += done.rows;
@@ -157,7 +157,7 @@ struct ErrorFile {
     /// The number of this attempt to retry the errors.
     attempt: u32,
     plan: ObjectName,
-    others: PlanFiles,
+    plan_files: PlanFiles,
 }
 
 impl ErrorFile {
@@ -208,17 +208,17 @@ impl ErrorFile {
         &self,
         archive: &OpenArchive,
     ) -> Result<(ObjectTag, Bytes, BTreeSet<Offset>), TableError> {
-        let (store, key, again) = (
+        let (store, key, redriven) = (
             archive.store.clone(),
             self.key.clone(),
-            self.others.again.clone(),
+            self.plan_files.redriven.clone(),
         );
         let read = archive.run(async move {
             // Read the tag first: if the file changes after that, replacing it fails.
             let tag = store.head(&key).await?.tag;
             let content = store.get_range(&key, 0..FILE_BYTES_MAX).await?;
             let mut done = BTreeSet::new();
-            for key in again {
+            for key in redriven {
                 let rows = store.get_range(&key, 0..FILE_BYTES_MAX).await?;
                 done.extend(offsets_of(&rows).ok_or(TableError::Errors(key))?);
             }

@@ -24,10 +24,10 @@ use tokio::runtime::Handle;
 use crate::http_client::{WebAnswer, WebClient, WebRequest};
 
 /// How long a schema is cached.
-const KEPT_FOR: Duration = Duration::from_secs(60 * 60);
+const SCHEMA_CACHE_TIME: Duration = Duration::from_secs(60 * 60);
 
 /// How long the answer that an id is unknown is cached.
-const UNKNOWN_FOR: Duration = Duration::from_secs(30);
+const UNKNOWN_ID_CACHE_TIME: Duration = Duration::from_secs(30);
 
 /// Limit for nested references.
 const DEPTH_MAX: usize = 32;
@@ -64,16 +64,21 @@ struct CachedAnswer {
 impl CachedAnswer {
     fn is_recent(&self, now: Instant) -> bool {
         let limit = if self.is_complete() {
-            KEPT_FOR
+            SCHEMA_CACHE_TIME
         } else {
-            UNKNOWN_FOR
+            UNKNOWN_ID_CACHE_TIME
         };
         now.since(self.since) < limit
     }
 
     /// Whether the registry had the schema and all its references.
     fn is_complete(&self) -> bool {
-        let has_all = |it: &RegisteredSchema| it.references.iter().all(|one| one.schema.is_some());
+        let has_all = |schema: &RegisteredSchema| {
+            schema
+                .references
+                .iter()
+                .all(|reference| reference.schema.is_some())
+        };
         self.schema.as_deref().is_some_and(has_all)
     }
 }
@@ -217,7 +222,7 @@ impl Registry {
     fn descriptor(&self, path: &str) -> Result<Option<String>, RegistryError> {
         let separator = if path.contains('?') { '&' } else { '?' };
         match self.ask(&format!("{path}{separator}format=serialized")) {
-            Ok(answer) => Ok(answer.and_then(|it| Some(it["schema"].as_str()?.to_owned()))),
+            Ok(answer) => Ok(answer.and_then(|answer| Some(answer["schema"].as_str()?.to_owned()))),
             Err(RegistryError::Refused { .. } | RegistryError::Malformed(_)) => Ok(None),
             Err(error) => Err(error),
         }
@@ -246,7 +251,7 @@ impl Registry {
                     return Ok(answer);
                 }
                 Ok(answer) => failure = Some(answer),
-                Err(why) => reasons.push(format!("{}: {why}", server.url)),
+                Err(reason) => reasons.push(format!("{}: {reason}", server.url)),
             }
         }
         failure.ok_or_else(|| RegistryError::Unavailable(reasons.join("; ")))
@@ -424,9 +429,9 @@ mod tests {
                 registry.schema(SUBJECT, id, Instant::START).unwrap();
                 assert!(is_known(id, Instant::START));
             }
-            let later = Instant::START + UNKNOWN_FOR;
+            let later = Instant::START + UNKNOWN_ID_CACHE_TIME;
             assert!(is_known(known, later) && !is_known(unknown, later));
-            assert!(!is_known(known, Instant::START + KEPT_FOR));
+            assert!(!is_known(known, Instant::START + SCHEMA_CACHE_TIME));
         });
     }
 }

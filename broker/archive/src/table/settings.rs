@@ -37,9 +37,9 @@ impl<'a> CatalogName<'a> {
 /// The checks of new table settings.
 pub const TABLE_CHECKS: TableChecks = TableChecks {
     settings: check,
-    share_folders: |one, other| {
-        let [one, other] = [one, other].map(Prefix::of_errors);
-        one.is_ok_and(|one| other.is_ok_and(|other| one.shares_folders(&other)))
+    share_folders: |left, right| {
+        let [left, right] = [left, right].map(Prefix::of_errors);
+        left.is_ok_and(|left| right.is_ok_and(|right| left.shares_folders(&right)))
     },
 };
 
@@ -57,7 +57,7 @@ fn check(settings: &TableSettings, before: &TableSettings) -> Result<(), String>
         let checked = JsonSchema::check(&settings.value_schema);
         checked.map_err(|error| TableError::from(error).to_string())?;
     }
-    let config = config(settings).map_err(|error| error.to_string())?;
+    let config = table_config(settings).map_err(|error| error.to_string())?;
     if settings.has_own_partitioning() {
         if settings.is_enabled && !settings.is_iceberg {
             return Err("klamm.table.partition.time and .by need klamm.table.format=iceberg; folders follow klamm.table.prefix".to_owned());
@@ -113,7 +113,7 @@ pub(super) fn config_for_new_files(
     partition: &ArchivedPartition,
     settings: &TableSettings,
 ) -> Result<TableConfig, TableError> {
-    let mut config = config(settings)?;
+    let mut config = table_config(settings)?;
     if settings.is_iceberg {
         let prefix = |side| {
             Prefix::of_rows(&data_prefix(
@@ -139,7 +139,7 @@ pub(super) fn config_for_new_files(
 /// # Errors
 ///
 /// If a setting is invalid.
-pub(super) fn config(settings: &TableSettings) -> Result<TableConfig, TableError> {
+pub(super) fn table_config(settings: &TableSettings) -> Result<TableConfig, TableError> {
     let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
     let value = ValueFormat::parse(&settings.value_format).unwrap_or(ValueFormat::Json);
     let value = match (value, given(&settings.value_schema)) {

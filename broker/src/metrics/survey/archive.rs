@@ -48,7 +48,7 @@ impl ArchiveSurvey {
         let archive = partition.local();
         self.waits_for = self.waits_for.max(archive.log.waits_for(now));
         self.table_waits_for = self.table_waits_for.max(archive.table.waits_for(now));
-        self.failing += u64::from(archive.log_trouble().or(archive.table_trouble()).is_some());
+        self.failing += u64::from(archive.log_failure().or(archive.table_failure()).is_some());
         if partition.config().table.is_enabled
             && let Some(counts) = table::counts::current(&partition)
         {

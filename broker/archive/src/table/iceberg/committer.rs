@@ -66,7 +66,7 @@ pub async fn answer(archiver: &Rc<Archiver>, group: GroupId, query: Bytes) -> An
         let archive = archiver.opened()?;
         // This broker may not know yet that the table was switched on, or in which catalogue it is.
         let partition = leaders::led_here(&archiver.shard, group)
-            .filter(|driver| driver.config().table.is_iceberg)?;
+            .filter(|partition| partition.config().table.is_iceberg)?;
         let lake = archiver
             .lake_of(&archive, &archiver.partition(&partition))
             .ok()?;

@@ -34,7 +34,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 enum RebuildError {
     #[error("a rebuild needs a finalized upgrade: run `klamm cluster version --finalize`")]
-    Level,
+    UpgradeNotFinalized,
     #[error(
         "only an Iceberg table can be rebuilt: the topic needs klamm.table.enable=true and klamm.table.format=iceberg"
     )]
@@ -98,7 +98,7 @@ async fn run(
         .filter(|_| settings.is_enabled && settings.is_iceberg)
         .ok_or(RebuildError::NoTable)?;
     if image.level() < TABLE_PARTITIONS_LEVEL {
-        return Err(RebuildError::Level);
+        return Err(RebuildError::UpgradeNotFinalized);
     }
     let group = |partition| GroupId {
         topic_id: topic.id,
@@ -113,7 +113,10 @@ async fn run(
         );
     }
 
-    let archive = archiver.await_opened().await.ok_or(TableError::NotNow)?;
+    let archive = archiver
+        .await_opened()
+        .await
+        .ok_or(TableError::ArchiveUnavailable)?;
     location::confirm(&archiver, &archive)
         .await
         .map_err(TableError::from)?;

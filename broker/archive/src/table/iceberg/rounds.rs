@@ -10,7 +10,7 @@ use klamm_data_plane::tasks;
 use klamm_model::{Timestamp, TopicId};
 
 use crate::local_state::ArchivedPartition;
-use crate::table::{TableError, duty, has_backlog, tend};
+use crate::table::{TableError, has_backlog, table_task, write_rows};
 use crate::task_status::start_task;
 use crate::{Archiver, OpenArchive, worker};
 
@@ -18,7 +18,7 @@ use crate::{Archiver, OpenArchive, worker};
 /// busy when their round began wait this much longer than the flush interval.
 pub(in crate::table) const LEAD_TIME: Duration = worker::INTERVAL.saturating_mul(2);
 /// The longest time for which a commit waits for a slow partition, if the flush interval is not shorter.
-const PATIENCE_MAX: Duration = Duration::from_secs(10);
+const COMMIT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Sets timers for the rounds of a partition that begin soon.
 pub(in crate::table) fn schedule(archiver: &Rc<Archiver>, partition: &Rc<ArchivedPartition>) {
@@ -54,22 +54,22 @@ async fn begin_after(delay: Duration, archiver: Rc<Archiver>, partition: Rc<Arch
     let is_due =
         !partition.is_deleted() && partition.driver().is_leader() && has_backlog(&partition);
     if let Some(archive) = archiver.opened().filter(|_| is_due) {
-        start_task(&archiver, &archive, &partition, duty, take_part);
+        start_task(&archiver, &archive, &partition, table_task, join_round);
     }
 }
 
-async fn take_part(
+async fn join_round(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
     let lake = archiver.lake_of(archive, partition)?;
     let index = partition.id().partition;
-    let patience = Duration::from_millis(partition.config().table.flush_ms).min(PATIENCE_MAX);
+    let wait_max = Duration::from_millis(partition.config().table.flush_ms).min(COMMIT_WAIT_MAX);
     archive
-        .run(async move { lake.rows.announce(index, patience).await })
+        .run(async move { lake.rows.announce(index, wait_max).await })
         .await;
-    tend(archiver, archive, partition, true).await
+    write_rows(archiver, archive, partition, true).await
 }
 
 #[test]

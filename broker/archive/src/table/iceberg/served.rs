@@ -82,9 +82,9 @@ pub async fn register(
     let (archive, lake) = open(archiver, table)?;
     let side = table.side;
     location::confirm(archiver, &archive).await?;
-    let asked = lake.clone();
+    let queried_lake = lake.clone();
     let noted_catalog = archive
-        .run(async move { asked.table(side).noted_catalog().await })
+        .run(async move { queried_lake.table(side).noted_catalog().await })
         .await?;
     let settings = noted_catalog.map(|catalog| TableSettings {
         catalog,
@@ -102,7 +102,7 @@ fn open(
     table: &ServedTable,
 ) -> Result<(Rc<OpenArchive>, Arc<Lake>), TableError> {
     archiver.open_when_needed();
-    let archive = archiver.opened().ok_or(TableError::NotNow)?;
+    let archive = archiver.opened().ok_or(TableError::ArchiveUnavailable)?;
     let config = topic_config(
         &archiver.shard.config(),
         &archiver.shard.image(),

@@ -73,19 +73,22 @@ pub(in crate::table) async fn synchronize(
         return Ok(note_written(archiver, partition, state, part, Audit::default()).await);
     }
     if let Some(listed) = listed.filter(|listed| listed.end > table_end || listed.plan > number) {
-        return step.take_table_back(listed).await;
+        return step.truncate_table(listed).await;
     }
     let Some(imported) = step.import(listed).await? else {
         return Ok(false);
     };
     // The last plans in folders may have had no records for the table, and so no files.
-    let lacking = listed
+    let first_missing = listed
         .map_or(Offset::ZERO, |listed| listed.end)
         .max(state.start());
-    if imported == listed && lacking < table_end {
+    if imported == listed && first_missing < table_end {
         let rewind =
-            step.agree(|driver, now, outcomes| driver.rewind_table(now, lacking, outcomes));
-        return Ok(rewind.await && step.reset(listed, step.closing(listed, lacking)).await?);
+            step.agree(|driver, now, outcomes| driver.rewind_table(now, first_missing, outcomes));
+        return Ok(rewind.await
+            && step
+                .reset(listed, step.closing_position(listed, first_missing))
+                .await?);
     }
     step.close_plan(imported).await
 }
@@ -101,7 +104,7 @@ struct Synchronization<'a> {
 }
 
 impl Synchronization<'_> {
-    async fn take_table_back(&self, listed: Progress) -> Result<bool, TableError> {
+    async fn truncate_table(&self, listed: Progress) -> Result<bool, TableError> {
         // Nothing changes while an operator may still prefer the archive to these disks.
         let matching =
             matching_objects(self.archiver, self.archive, self.partition, self.state).await;
@@ -119,12 +122,12 @@ impl Synchronization<'_> {
             return Ok(false);
         }
         let end = listed.end.min(self.state.table_end());
-        self.reset(Some(listed), self.closing(Some(listed), end))
+        self.reset(Some(listed), self.closing_position(Some(listed), end))
             .await
     }
 
     /// The position at `end` after which none of the plans so far can be listed.
-    fn closing(&self, listed: Option<Progress>, end: Offset) -> Progress {
+    fn closing_position(&self, listed: Option<Progress>, end: Offset) -> Progress {
         let plan = listed
             .map_or(0, |listed| listed.plan)
             .max(self.state.table_plan_number());
@@ -146,7 +149,7 @@ impl Synchronization<'_> {
             return Ok(Some(listed));
         }
         let (_turn, index) = (
-            self.archiver.lakes.import_turns.acquire().await,
+            self.archiver.lakes.import_permits.acquire().await,
             self.partition.id().partition,
         );
         let mut plans = plans_of(self.archive, Some(self.partition))
@@ -182,16 +185,16 @@ impl Synchronization<'_> {
         };
         let progress = listed
             .filter(is_closed)
-            .unwrap_or(self.closing(listed, end));
+            .unwrap_or(self.closing_position(listed, end));
         if listed != Some(progress) && !self.reset(listed, progress).await? {
             return Ok(false);
         }
         if let Some(part) = self.state.table_plan() {
-            let again = plan(self.archiver, self.partition, |epoch| TablePart {
+            let replanning = plan(self.archiver, self.partition, |epoch| TablePart {
                 epoch,
                 ..part
             });
-            if !again.await {
+            if !replanning.await {
                 return Ok(false);
             }
         }

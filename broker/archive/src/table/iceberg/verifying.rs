@@ -84,8 +84,8 @@ pub(crate) async fn read(
                 }
                 read => read?,
             };
-            for run in records.chunk_by(|one, next| {
-                one.partition == next.partition && next.offset.since(one.offset) == 1
+            for run in records.chunk_by(|record, next| {
+                record.partition == next.partition && next.offset.since(record.offset) == 1
             }) {
                 let RecordId {
                     partition,

@@ -86,8 +86,8 @@ impl PartitionErrors<'_> {
         let (archiver, archive, partition) = (self.archiver, self.archive, self.partition);
         let index = partition.id().partition;
         if file.file().partition() != Some(index) {
-            let what = "errors of several partitions in one file".to_owned();
-            return Err(LakeError::Unsupported(what).into());
+            let feature = "errors of several partitions in one file".to_owned();
+            return Err(LakeError::Unsupported(feature).into());
         }
         let (lake, known, read) = (self.lake.clone(), version.clone(), file.clone());
         let content = archive.run(async move { lake.errors.rows_of(&known, &read).await });

@@ -53,7 +53,7 @@ async fn carry_out(
     partition: &Rc<ArchivedPartition>,
     query: Query,
 ) -> Result<Bytes, TableError> {
-    let archive = archiver.opened().ok_or(TableError::NotNow)?;
+    let archive = archiver.opened().ok_or(TableError::ArchiveUnavailable)?;
     match query {
         Query::Position => {
             let driver = partition.driver();
@@ -70,7 +70,7 @@ async fn carry_out(
         Query::Finish { more_errors } => {
             // A table that had stopped can continue now.
             partition.local().table.retry_now();
-            partition.local().keeper.retry_now();
+            partition.local().maintenance.retry_now();
             let end = end(&partition.driver());
             if more_errors != 0 {
                 counts::change(&archive, partition, end, |counts| {
@@ -90,7 +90,7 @@ async fn build(
     partition: &Rc<ArchivedPartition>,
     order: BuildOrder,
 ) -> Result<BuildOutput, TableError> {
-    let _turn = archiver.table_turns.acquire().await;
+    let _permit = archiver.table_permits.acquire().await;
     let lake = archiver.lake_of(archive, partition)?;
     let start = order
         .offsets()
@@ -101,7 +101,7 @@ async fn build(
     if start < end {
         // A new leader may not know yet that these records are committed.
         if partition.driver().decided_offset() < end {
-            return Err(TableError::NotNow);
+            return Err(TableError::ArchiveUnavailable);
         }
         end = records::end_of_plan_from(archiver, partition, start).await?;
         files = convert(archiver, archive, partition, &order, start..end).await?;
@@ -127,7 +127,7 @@ async fn convert(
         partition.driver().leader_epoch(),
         0,
     )
-    .ok_or(TableError::NotNow)?;
+    .ok_or(TableError::ArchiveUnavailable)?;
     let mut schema = columns::latest(archiver, archive, partition).await?;
     loop {
         let records = records::read(archiver, archive, partition, offsets.clone()).await?;

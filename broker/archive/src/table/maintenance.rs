@@ -13,7 +13,7 @@ use klamm_lake::{Catalog, MaintenanceSettings, Side, TableMaintenance};
 use klamm_metadata::TableSettings;
 use klamm_model::{Instant, PartitionIndex};
 
-use super::{TableError, columns, config_of, definition, is_wanted, places};
+use super::{TableError, columns, definition, is_wanted, places, table_config};
 use crate::local_state::ArchivedPartition;
 use crate::task_status::{TaskStatus, start_task};
 use crate::{Archiver, OpenArchive, location};
@@ -21,11 +21,11 @@ use crate::{Archiver, OpenArchive, location};
 /// The shortest and the longest pause between two rounds, which is the table's flush interval otherwise.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
 /// How often a definition in Glue is checked although nothing has changed. Someone may have dropped it.
-const DEFINITION_TIME: Duration = Duration::from_secs(3600);
+const REDEFINITION_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The keeper's state between rounds.
 #[derive(Default)]
-pub(super) struct KeeperState {
+pub(super) struct MaintenanceState {
     /// The time of the last successful round, and the settings that it had.
     last: RefCell<Option<(Instant, TableSettings)>>,
     /// The time of the last definition in Glue, and its version of the columns.
@@ -34,12 +34,12 @@ pub(super) struct KeeperState {
     lake: RefCell<Option<(TableMaintenance, Vec<String>)>>,
 }
 
-fn duty(partition: &ArchivedPartition) -> &TaskStatus {
-    &partition.local().keeper
+fn maintenance_task(partition: &ArchivedPartition) -> &TaskStatus {
+    &partition.local().maintenance
 }
 
 /// Starts a round if a partition that is led here is its table's keeper, and it is time.
-pub(crate) fn tend_when_due(
+pub(crate) fn start_when_due(
     archiver: &Rc<Archiver>,
     archive: &Rc<OpenArchive>,
     partition: &Rc<ArchivedPartition>,
@@ -48,9 +48,9 @@ pub(crate) fn tend_when_due(
     let settings = &config.table;
     let has_work = settings.is_iceberg || !settings.catalog.is_empty();
     if !has_work || !is_wanted(partition) || partition.id().partition != PartitionIndex(0) {
-        return resign(archiver, partition);
+        return release_state(archiver, partition);
     }
-    let state = &partition.local().lake.keeper;
+    let state = &partition.local().lake.maintenance;
     if state
         .last
         .borrow_mut()
@@ -66,21 +66,21 @@ pub(crate) fn tend_when_due(
         .as_ref()
         .is_none_or(|(at, _)| now.since(*at) >= pause);
     if is_due {
-        start_task(archiver, archive, partition, duty, tend);
+        start_task(archiver, archive, partition, maintenance_task, run_round);
     }
 }
 
 /// Frees the memory of a replica that is not the keeper.
-pub(crate) fn resign(archiver: &Archiver, partition: &Rc<Partition>) {
+pub(crate) fn release_state(archiver: &Archiver, partition: &Rc<Partition>) {
     if partition.id().partition == PartitionIndex(0) {
         let partition = archiver.partition(partition);
-        partition.local().lake.keeper.lake.take();
+        partition.local().lake.maintenance.lake.take();
         partition.local().lake.files.take();
-        duty(&partition).forget_trouble();
+        maintenance_task(&partition).forget_failure();
     }
 }
 
-async fn tend(
+async fn run_round(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
@@ -88,21 +88,21 @@ async fn tend(
     let (config, began) = (partition.config(), archiver.shard.clock.now());
     location::confirm(archiver, archive).await?;
     match config.table.is_iceberg {
-        true => keep_lake(archiver, archive, partition).await?,
+        true => maintain_lake(archiver, archive, partition).await?,
         false => define_in_glue(archiver, archive, partition).await?,
     }
     // Columns from a registry are unknown when the settings are checked. Rows do without a field that is missing.
     if config.table.has_own_partitioning() {
         let schema = columns::newest(archive, partition.topic_id()).await?;
-        config_of(&config.table)?.check_partitioning(Some(&schema))?;
+        table_config(&config.table)?.check_partitioning(Some(&schema))?;
     }
-    let state = &partition.local().lake.keeper;
+    let state = &partition.local().lake.maintenance;
     state.last.replace(Some((began, config.table.clone())));
     Ok(())
 }
 
 /// Merges files until there are no more to merge.
-async fn keep_lake(
+async fn maintain_lake(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
@@ -110,7 +110,7 @@ async fn keep_lake(
     let (state, counters) = (&partition.local().lake, archiver.shard.counters());
     while partition.driver().is_leader() && !partition.is_deleted() && is_wanted(partition) {
         let (lake, config) = (archiver.lake_of(archive, partition)?, partition.config());
-        let (mut keeper, roots) = match state.keeper.lake.take() {
+        let (mut maintenance, roots) = match state.maintenance.lake.take() {
             Some(known) => known,
             None => (
                 TableMaintenance::default(),
@@ -123,11 +123,12 @@ async fn keep_lake(
             file_bytes: config.table.merges.then_some(merge_bytes),
             delete_delay: archiver.shard.config().archive.delete_delay,
             earlier_roots: roots.clone(),
-            merge_permits: archiver.lakes.merge_turns.clone(),
+            merge_permits: archiver.lakes.merge_permits.clone(),
         };
-        let round = archive.run(async move { (keeper.run(&lake, &settings).await, keeper) });
-        let (report, keeper) = round.await;
-        state.keeper.lake.replace(Some((keeper, roots)));
+        let round =
+            archive.run(async move { (maintenance.run(&lake, &settings).await, maintenance) });
+        let (report, maintenance) = round.await;
+        state.maintenance.lake.replace(Some((maintenance, roots)));
         let report = report?;
         state.files.set(Some(report.live_files));
         counters.table_merged_files.add(report.merged_files);
@@ -147,7 +148,7 @@ async fn define_in_glue(
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
     let (defined, now) = (
-        &partition.local().lake.keeper.defined,
+        &partition.local().lake.maintenance.defined,
         archiver.shard.clock.now(),
     );
     let (topic, topic_id, config) = (
@@ -158,7 +159,7 @@ async fn define_in_glue(
     let version = columns::newest(archive, topic_id).await?.version();
     let is_known = defined
         .get()
-        .is_some_and(|(at, known)| known == version && now.since(at) < DEFINITION_TIME);
+        .is_some_and(|(at, known)| known == version && now.since(at) < REDEFINITION_INTERVAL);
     let (Catalog::Glue(glue), false) = (archiver.catalog(&config.table)?, is_known) else {
         return Ok(());
     };

@@ -1,16 +1,22 @@
 //! Erases records from the disks, the archive and the tables of a topic.
 //!
-//! A client takes all brokers through each step before the next:
+//! The client (`klamm erase`) completes each step on all brokers before it starts the next:
 //!
-//! | step | on each broker |
-//! |---|---|
-//! | `find` | searches the partitions that it leads |
-//! | `roll` | closes the active segment of its replicas, so that whole files can be deleted |
-//! | `erase` | for the partitions that it leads: disks, then archive, then tables |
-//! | `check` | searches again, deletes the manifests of missing files, empties its cache, and looks at the files of its replicas |
+//! 1. `find`: leaders search their partitions. Nothing changes, so the user can still cancel.
+//! 2. `roll`: all replicas of the affected partitions close their active segments. Disks are erased by deleting
+//!    whole segments, so a follower needs its segment closed before the leader moves the log start offset past it.
+//! 3. `erase`: leaders erase the disks, then the archive (both in [`records`]), and then the [`tables`].
+//! 4. `check`: leaders search again, and leftover manifests are deleted. Every broker empties its cache of archived
+//!    objects, and searches the segments of its replicas. Before step 3 has ended everywhere, a reader could fill
+//!    the cache again.
 //!
-//! Each place is erased after those from which it could be filled again. So the steps can be repeated after
-//! any failure, and nothing has to be stored: a stored key would be another record of the person.
+//! ```text
+//! disks ── archiving ──► archive ── new plans, rebuilds ──► tables
+//! ```
+//!
+//! Records flow in this direction, so each place is erased after those from which it could be filled again. Every
+//! step searches for itself, and an erasure that has failed can simply be repeated. The request is never stored,
+//! because a stored key would be another record of the person whose data is erased.
 
 mod deleted;
 mod records;
@@ -136,13 +142,17 @@ async fn run(
             &deleted::take_step(&archiver, &request, selection).await?,
         ));
     }
+    // The last selected offset of each partition, which the client passes on from an earlier step.
     let found: BTreeMap<_, _> = request.found.iter().copied().collect();
     let replicas = archiver
         .shard
         .partitions()
         .into_iter()
-        .filter(|driver| driver.id().topic.as_str() == request.topic);
-    let replicas: Vec<_> = replicas.map(|driver| archiver.partition(&driver)).collect();
+        .filter(|replica| replica.id().topic.as_str() == request.topic);
+    let replicas: Vec<_> = replicas
+        .map(|replica| archiver.partition(&replica))
+        .collect();
+    // Whole segments are deleted, so their other records need the archive to survive.
     if replicas
         .iter()
         .any(|replica| !replica.driver().log().config().keeps_until_archived)
@@ -165,7 +175,7 @@ async fn run(
             .await_opened()
             .await
             .ok_or(ErasureError::NoArchive)?;
-        let results = search(
+        let results = search_or_erase(
             &archiver,
             &archive,
             &led,
@@ -200,6 +210,7 @@ async fn check_disks(
             .get(&replica.id().partition.0)
             .is_some_and(|last| replica.driver().log().stored_from().get() <= *last)
     };
+    // Followers delete their segments a little later than the leader.
     let deadline = archiver.shard.clock.now() + FOLLOWER_WAIT_MAX;
     while replicas.iter().any(is_stored) && archiver.shard.clock.now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -212,7 +223,7 @@ async fn check_disks(
             .await_opened()
             .await
             .ok_or(ErasureError::NoArchive)?;
-        // A repeated erasure no longer knows the offsets.
+        // A repeated erasure finds no offsets on the leader. Then only the records below the log start are searched.
         let end = found
             .get(&replica.id().partition.0)
             .and_then(|last| Offset::checked(last.saturating_add(1)));
@@ -228,7 +239,7 @@ async fn check_disks(
 }
 
 /// Finds the records of partitions that are led here, and erases them if that is the step.
-async fn search(
+async fn search_or_erase(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     led: &[Rc<ArchivedPartition>],
@@ -236,22 +247,14 @@ async fn search(
     step: &ErasureStep,
     report: &mut Erasure,
 ) -> Result<Vec<(PartitionIndex, FoundRecords)>, ErasureError> {
-    let mut ends = BTreeMap::new();
-    let deadline = archiver.shard.clock.now() + WAIT_MAX;
-    for partition in led {
-        // Records are acknowledged before they are synced, and can only be searched afterwards.
-        let end = partition.driver().high_watermark();
-        while partition.driver().committed_offset() < end {
-            if archiver.shard.clock.now() >= deadline {
-                return Err(ErasureError::Behind(partition.id().to_string()));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        ends.insert(partition.id().partition, end);
-    }
+    // 1. Fix the end of each partition, so that all places erase the same records while new ones arrive.
+    let ends = await_committed_ends(archiver, led).await?;
     let mut row_selection = selection.below(ends);
     let record_selection = Arc::new(row_selection.clone());
     let mut matches: BTreeMap<_, Matches> = BTreeMap::new();
+
+    // 2. The disks and the archive. The offsets that are found there also select rows, because an engine may have
+    //    changed the keys in the table.
     for partition in led {
         let mut search = RecordSearch::new(archiver, archive, partition, record_selection.clone());
         search.search().await?;
@@ -265,6 +268,8 @@ async fn search(
         found.objects = search.objects.len() as u64;
     }
 
+    // 3. The tables. In the step `erase`, they have by this point received all rows of these records that they will
+    //    ever get, and a new rebuild cannot read the records any more.
     let first = &led[0];
     let settings = &first.config().table;
     let mut roots = places::all_roots(archive, first).await?;
@@ -291,6 +296,27 @@ async fn search(
         .collect())
 }
 
+/// Returns the high watermark of each partition, once the records below it are committed. Records are acknowledged
+/// before they are synced, but can be searched only afterwards.
+async fn await_committed_ends(
+    archiver: &Archiver,
+    led: &[Rc<ArchivedPartition>],
+) -> Result<BTreeMap<PartitionIndex, Offset>, ErasureError> {
+    let mut ends = BTreeMap::new();
+    let deadline = archiver.shard.clock.now() + WAIT_MAX;
+    for partition in led {
+        let end = partition.driver().high_watermark();
+        while partition.driver().committed_offset() < end {
+            if archiver.shard.clock.now() >= deadline {
+                return Err(ErasureError::Behind(partition.id().to_string()));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        ends.insert(partition.id().partition, end);
+    }
+    Ok(ends)
+}
+
 /// Removes the copies of archived objects from this broker's disk and memory.
 fn forget_cached(archiver: &Archiver, replicas: &[Rc<ArchivedPartition>]) {
     for follower in replicas
@@ -300,6 +326,7 @@ fn forget_cached(archiver: &Archiver, replicas: &[Rc<ArchivedPartition>]) {
         follower.local().forget_objects();
     }
     if let Some(archive) = archiver.opened() {
+        // A limit of 0 empties the cache. The second call restores the normal limit.
         archive.reader.set_cache_bytes_max(0);
         archiver.apply_disk_pressure(&archiver.shard.config().archive);
     }

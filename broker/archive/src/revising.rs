@@ -14,7 +14,7 @@ use crate::reconciling::matching_objects;
 use crate::step_error::StepError;
 use crate::{Archiver, OpenArchive, location};
 
-/// Why objects were not replaced. The archive is whole, and the next attempt continues.
+/// Why objects were not replaced. The archive is still complete, and the next attempt continues.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RevisionError {
     #[error("the partition has another leader now")]
@@ -39,7 +39,7 @@ pub(crate) struct Reviser<'a> {
 }
 
 impl<'a> Reviser<'a> {
-    /// Lists the objects; `None` if nothing was ever archived.
+    /// Waits for any other revision of the partition, and lists the objects; `None` if nothing was ever archived.
     pub(crate) async fn begin(
         archiver: &'a Rc<Archiver>,
         archive: &'a OpenArchive,
@@ -93,7 +93,7 @@ impl<'a> Reviser<'a> {
             .driver()
             .archive()
             .ok_or(RevisionError::NotLeader)?;
-        // The objects may have been loaded again meanwhile.
+        // 1. Publish a manifest with the new objects. The list of objects may have been loaded again since `begin`.
         let objects = matching_objects(archiver, archive, partition, state).await?;
         let objects = objects.ok_or(RevisionError::NotLeader)?;
         let adopting = objects.clone();
@@ -101,10 +101,13 @@ impl<'a> Reviser<'a> {
             .run(async move { adopting.adopt(epoch, written).await })
             .await;
         if !partition.local().keep_only(&objects).await {
-            // The next revision deletes what is unused.
+            // The next revision deletes the unused objects.
             return Err(RevisionError::NotLeader);
         }
         let unused = adopted.map_err(StepError::from)?;
+
+        // 2. Have the group confirm that this broker still leads, before any old object is deleted. Otherwise a
+        //    later leader could have loaded the previous manifest, and still use these objects.
         let is_confirmed = unused.is_empty()
             || agree(archiver, partition, |driver, now, outcomes| {
                 driver.confirm_archive(now, outcomes)

@@ -17,7 +17,7 @@ use super::{ErasureError, Selection};
 use crate::table::places;
 use crate::{Archiver, OpenArchive};
 
-/// The ids of the deleted topics with a name that have tables in the default folders.
+/// The ids of the deleted topics that had this name, and have left tables in the default folders.
 pub(super) async fn ids(
     archiver: &Archiver,
     archive: &OpenArchive,
@@ -37,7 +37,7 @@ pub(super) async fn ids(
     Ok(ids)
 }
 
-/// The names of the folders within one, with one request for each.
+/// The topic ids that name the folders under a prefix. Needs one request for each folder.
 async fn ids_within(store: &dyn ObjectStore, prefix: &str) -> Result<Vec<TopicId>, StoreError> {
     let mut ids = Vec::new();
     let mut after = None;
@@ -47,7 +47,7 @@ async fn ids_within(store: &dyn ObjectStore, prefix: &str) -> Result<Vec<TopicId
             .next()
             .unwrap_or_default();
         ids.extend(TopicId::parse(folder));
-        // `0` is the character after the slash.
+        // Skip the rest of the folder: `0` is the character after the slash.
         after = Some(ObjectKey::new(&format!("{prefix}{folder}0")).unwrap_or(object.key));
     }
     Ok(ids)

@@ -8,8 +8,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
-use klamm_tiering::{BatchFilter, ObjectName, PartitionArchive, RewriteError, StoreError};
+use klamm_tiering::{
+    ArchivedObject, BatchFilter, ObjectName, PartitionArchive, RewriteError, StoreError,
+};
 
+use super::selection::FilteredBatch;
 use super::{ErasureError, POLL_INTERVAL, Selection, WAIT_MAX};
 use crate::deleting::delete_from_disk;
 use crate::local_state::ArchivedPartition;
@@ -27,11 +30,11 @@ pub(super) struct RecordSearch<'a> {
     pub(super) offsets: BTreeSet<Offset>,
     /// The objects that have them, including those that the archive no longer uses.
     pub(super) objects: BTreeSet<ObjectName>,
-    /// Descriptions of the batches that could not be searched.
+    /// Messages about the batches and objects that could not be searched.
     pub(super) damages: Vec<String>,
 }
 
-/// Collects the selected records of batches, and as a filter removes them.
+/// Removes the selected records from batches, and collects their offsets. A search discards the filtered batches.
 struct RecordFilter {
     selection: Arc<Selection>,
     partition: PartitionIndex,
@@ -44,7 +47,8 @@ impl BatchFilter for RecordFilter {
     const REMOVES_ABORTED: bool = false;
 
     fn filter(&mut self, batch: RecordBatch, _: bool) -> Option<RecordBatch> {
-        let Some((offsets, rest)) = self.selection.split(self.partition, &batch) else {
+        let Some(FilteredBatch { offsets, rest }) = self.selection.split(self.partition, &batch)
+        else {
             self.unreadable.get_or_insert(batch.base_offset());
             return Some(batch);
         };
@@ -72,31 +76,29 @@ impl<'a> RecordSearch<'a> {
         }
     }
 
-    /// Reads the log, and then the archive, to which its records move.
+    /// Searches the log and then the archive. Records move in that direction, so none is missed if it moves meanwhile.
     pub(super) async fn search(&mut self) -> Result<(), ErasureError> {
         self.search_below_log_start().await?;
-        let (start, end) = {
-            let driver = self.partition.driver();
-            // The archive has the same records as the log, unless it is compacted.
-            let archived = driver
-                .archive()
-                .filter(|_| !self.partition.config().cleanup_policy.compact);
-            let is_whole = |start| start <= driver.log_start_offset();
-            let archived_end = archived
-                .filter(|state| is_whole(state.start()))
-                .map(|state| state.end());
-            (
-                archived_end
-                    .unwrap_or(Offset::ZERO)
-                    .max(driver.log_start_offset()),
-                driver.committed_offset(),
-            )
-        };
-        self.search_log(start..end).await?;
+        self.search_log(self.log_range_to_search()).await?;
         if let Some(reviser) = Reviser::begin(self.archiver, self.archive, self.partition).await? {
             self.search_objects(&reviser).await?;
         }
         Ok(())
+    }
+
+    /// The part of the log that the search of the archive does not cover.
+    fn log_range_to_search(&self) -> Range<Offset> {
+        let driver = self.partition.driver();
+        // The archive has the same records as the log, unless it is compacted.
+        let archived = driver
+            .archive()
+            .filter(|_| !self.partition.config().cleanup_policy.compact);
+        let log_start = driver.log_start_offset();
+        let start = match archived {
+            Some(state) if state.start() <= log_start => state.end().max(log_start),
+            _ => log_start,
+        };
+        start..driver.committed_offset()
     }
 
     /// Reads the oldest segment if it has records below the log start offset, which the archive may lack.
@@ -122,7 +124,7 @@ impl<'a> RecordSearch<'a> {
         let stored_from = self.partition.driver().log().stored_from();
         let committed = self.partition.driver().committed_offset();
         match stored_from < end {
-            // A follower that is behind cannot search them.
+            // A follower that is behind cannot search these records, so it has to assume that it has them.
             true if committed < end => return Ok(true),
             true => self.search_log(stored_from..committed).await?,
             false => self.search_below_log_start().await?,
@@ -200,40 +202,60 @@ impl<'a> RecordSearch<'a> {
         Ok(())
     }
 
-    /// Erases what [`search`](Self::search) has found. Afterwards, the table has all rows that it will get of
-    /// these records.
+    /// Erases the records that [`search`](Self::search) has found from the disks and the archive.
     pub(super) async fn erase(&mut self) -> Result<(), ErasureError> {
         let Some(&last) = self.offsets.last() else {
             return Ok(());
         };
+        // 1. Close the active segment, because only whole segments can be deleted.
         let is_on_disk = self.partition.driver().log().stored_from() <= last;
         let end = match is_on_disk {
             true => roll(self.archiver, self.partition).await?,
             false => last.plus(1),
         };
+
+        // 2. Wait until the archive has these segments, because step 3 deletes their other records, too. Also wait
+        //    until the table is past the selected records. Otherwise a plan that has already read them could add
+        //    their rows after the table was searched.
         self.await_archived(end, last.plus(1)).await?;
+
+        // 3. Delete the segments on all replicas. As long as they exist, the records could be archived again.
         if is_on_disk {
-            let (local, state) = (
-                self.partition.driver().log_start_offset(),
-                self.partition.driver().archive(),
-            );
-            if let Some(start) = state
-                .map(|state| state.start())
-                .filter(|start| *start > local)
-            {
-                return Err(ErasureError::OnlyOnDisks(
-                    self.partition.id().to_string(),
-                    start,
-                ));
-            }
+            self.check_archive_covers_log_start()?;
             delete_from_disk(self.archiver, self.partition, end)
                 .await
                 .map_err(ErasureError::Disks)?;
         }
+
+        // 4. Rewrite the archived objects. They are searched again, because step 2 may have added some.
         let reviser = Reviser::begin(self.archiver, self.archive, self.partition)
             .await?
             .ok_or(RevisionError::NotLeader)?;
         self.search_objects(&reviser).await?;
+        let written = self.rewrite_objects(&reviser).await?;
+
+        // 5. Publish the new objects before deleting the old ones, so that the archive is always complete. Unlike
+        //    compaction, an erasure does not wait for the delete delay.
+        let unused = reviser.finish(written).await?;
+        Ok(removing::delete(self.archive, unused).await?)
+    }
+
+    /// Fails if the log begins earlier than the archive. Deleting its segments would lose those records.
+    fn check_archive_covers_log_start(&self) -> Result<(), ErasureError> {
+        let driver = self.partition.driver();
+        match driver.archive() {
+            Some(state) if state.start() > driver.log_start_offset() => Err(
+                ErasureError::OnlyOnDisks(self.partition.id().to_string(), state.start()),
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes a copy without the selected records of each object that has any, and returns the copies.
+    async fn rewrite_objects(
+        &self,
+        reviser: &Reviser<'_>,
+    ) -> Result<Vec<ArchivedObject>, RevisionError> {
         let mut written = Vec::new();
         for object in reviser
             .revision
@@ -253,29 +275,31 @@ impl<'a> RecordSearch<'a> {
                     .rewrite(&revision, &old, object_bytes, record_filter)
                     .await
             });
-            written.extend(rewritten.await.map_err(RevisionError::from)?.1);
+            let (_, copies) = rewritten.await?;
+            written.extend(copies);
         }
-        let unused = reviser.finish(written).await?;
-        Ok(removing::delete(self.archive, unused).await?)
+        Ok(written)
     }
 
-    /// Waits until the archive reaches `end`, and the table `table_end`.
+    /// Makes the archive and the table flush early, and waits until they reach `end` and `table_end`.
     async fn await_archived(&self, end: Offset, table_end: Offset) -> Result<(), ErasureError> {
         let (partition, clock) = (self.partition, self.archiver.shard.clock);
         partition.local().flush_until.set(Some(end));
         let deadline = clock.now() + WAIT_MAX;
         loop {
+            if !partition.driver().is_leader() {
+                return Err(RevisionError::NotLeader.into());
+            }
             let state = partition.driver().archive();
             let has_rows = !table::is_wanted(partition)
                 || state.is_some_and(|state| state.table_end() >= table_end);
-            match has_rows && state.is_some_and(|state| state.end() >= end) {
-                _ if !partition.driver().is_leader() => return Err(RevisionError::NotLeader.into()),
-                true => return Ok(()),
-                false if clock.now() >= deadline => {
-                    return Err(ErasureError::Behind(partition.id().to_string()));
-                }
-                false => tokio::time::sleep(POLL_INTERVAL).await,
+            if has_rows && state.is_some_and(|state| state.end() >= end) {
+                return Ok(());
             }
+            if clock.now() >= deadline {
+                return Err(ErasureError::Behind(partition.id().to_string()));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -327,6 +351,7 @@ pub(super) async fn roll(
     let clock = archiver.shard.clock;
     let deadline = clock.now() + WAIT_MAX;
     while clock.now() < deadline {
+        // The segment cannot be closed while entries wait to be written.
         if replica.driver_mut().end_segment(clock.wall())? {
             return Ok(replica.driver().log_end_offset());
         }

@@ -14,16 +14,26 @@ const INFLATED_BYTES_MAX: usize = 256 << 20;
 /// The leader of this partition erases the rows that engines have added, and reports them as its own.
 pub(super) const FOREIGN_ROWS_PARTITION: PartitionIndex = PartitionIndex(0);
 
-/// Keys and offsets. It has no `Debug`, so that keys cannot end up in a log.
+/// The keys and offsets to erase. The type does not implement `Debug`, so that keys cannot end up in a log.
 #[derive(Clone, Default)]
 pub struct Selection {
     keys: BTreeSet<Vec<u8>>,
+    /// Pairs of a partition and an offset, as in the request.
     offsets: BTreeSet<(i32, i64)>,
     /// The records that were found in the log or the archive.
     found: BTreeSet<RecordId>,
     /// The partitions to search, each with its end when the search began. Later records are not selected.
     /// `None` stands for all records of all partitions.
     ends: Option<BTreeMap<PartitionIndex, Offset>>,
+}
+
+/// A batch after its selected records were removed.
+#[derive(Default)]
+pub(super) struct FilteredBatch {
+    /// The offsets of the removed records.
+    pub(super) offsets: Vec<Offset>,
+    /// The new batch; `None` if no record was removed.
+    pub(super) rest: Option<RecordBatch>,
 }
 
 impl Selection {
@@ -95,19 +105,18 @@ impl Selection {
                 .is_some()
     }
 
-    /// The offsets of a batch's selected records, and the batch without them if there are any. `None` if it
-    /// cannot be decompressed.
+    /// Removes the selected records from a batch; `None` if the batch cannot be decompressed.
     pub(super) fn split(
         &self,
         partition: PartitionIndex,
         batch: &RecordBatch,
-    ) -> Option<(Vec<Offset>, Option<RecordBatch>)> {
+    ) -> Option<FilteredBatch> {
         let header = batch.header();
         if header.is_control()
             || header.record_count() == 0
             || !self.may_select_in(partition, batch.base_offset(), batch.next_offset())
         {
-            return Some((Vec::new(), None));
+            return Some(FilteredBatch::default());
         }
         let inflated = batch.inflated_record_bytes(INFLATED_BYTES_MAX).ok()?;
         let (mut erased, mut kept) = (Vec::new(), Vec::new());
@@ -127,7 +136,10 @@ impl Selection {
                 batch.keeping(&kept, None)
             }
         });
-        Some((erased, rest))
+        Some(FilteredBatch {
+            offsets: erased,
+            rest,
+        })
     }
 }
 

@@ -29,11 +29,12 @@ pub(super) async fn take_step(
     report: &mut Erasure,
 ) -> Result<(), LakeError> {
     let erases = *step == ErasureStep::Erase;
-    // This is needed even if no rows were found, and one broker is enough.
+    // Leftovers can exist even if no rows were found. They concern the whole table, so one broker purges them.
     let purges_leftovers =
         *step == ErasureStep::Check && matches.contains_key(&FOREIGN_ROWS_PARTITION);
     let searched = archive.run(async move {
         search.search().await?;
+        // Erasing changes `found`, but the report shows the rows that were there before.
         let found = search.found.clone();
         if erases {
             search.erase().await?;
@@ -78,7 +79,7 @@ fn add_file(file: &FoundRows, matches: &mut BTreeMap<PartitionIndex, Matches>) {
         partitions.insert(record.partition);
     }
     if file.foreign_row_count > 0 {
-        // They belong to no partition, so they count for the first one that is searched here.
+        // Foreign rows belong to no partition, so they count for the first one that is searched here.
         let first = matches
             .keys()
             .next()

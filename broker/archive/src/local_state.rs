@@ -56,8 +56,8 @@ pub struct LocalState {
     pub(super) columns: RefCell<Option<Rc<TableSchema>>>,
     /// Prefixes for rows and errors that are recorded in the archive.
     pub(super) prefixes: RefCell<[String; 2]>,
-    /// Prefixes of the table that were checked to be free for its files.
-    pub(super) checked_prefixes: RefCell<Option<(String, String)>>,
+    /// Prefixes for rows and errors that were checked to have no files of another topic.
+    pub(super) checked_prefixes: RefCell<Option<[String; 2]>>,
     /// The last plan for the table that this broker has made.
     pub(super) table_plan: RefCell<Option<OwnPlan>>,
     /// The last manifest that this broker wrote.

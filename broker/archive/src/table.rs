@@ -5,7 +5,7 @@
 //! archive ([`records`]), so a table that is enabled late also contains older records. All
 //! partitions of a topic share the columns for typed values ([`columns`]).
 //!
-//! The files of an [`iceberg`] table are also listed there before a plan is complete. The [`maintenance`] merges
+//! The files of an [`iceberg`] table are also committed there before a plan is complete. [`maintenance`] merges
 //! them, and registers tables in catalogues.
 
 mod columns;
@@ -42,11 +42,12 @@ use klamm_table::{
     TableCounts,
 };
 use klamm_tiering::{ObjectKey, StoreError};
+use tokio::sync::SemaphorePermit;
 
 pub use self::definition::{DefinitionRequest, definition};
 use self::earlier::OwnPlan;
-use self::files::PlanOutput;
 pub(super) use self::files::aborted;
+use self::files::{PlanOutput, WrittenPlan};
 use self::iceberg::rounds;
 pub use self::places::record as record_prefixes;
 pub(super) use self::plans::plans_of;
@@ -59,10 +60,9 @@ use self::settings::table_config;
 use super::OpenArchive;
 use super::agreement::{agree, wait_until_settled};
 use super::task_status::{TaskStatus, start_task};
-use crate::Archiver;
 use crate::local_state::ArchivedPartition;
-use crate::location;
 use crate::opening::OpenError;
+use crate::{Archiver, location};
 
 /// Largest file of a table.
 pub(super) const FILE_BYTES_MAX: u64 = 4 << 30;
@@ -172,19 +172,10 @@ pub(super) fn start_when_due(
     if is_wanted(partition) && partition.config().table.is_iceberg {
         rounds::schedule(archiver, partition);
     }
-    let is_due =
-        is_due(archiver, partition, now) || iceberg::needs_synchronization(archiver, partition);
-    let needs_counts = is_wanted(partition) && counts::needs_loading(partition);
-    if is_due || needs_counts {
-        start_task(
-            archiver,
-            archive,
-            partition,
-            table_task,
-            async move |archiver, archive, partition| {
-                write_rows(archiver, archive, partition, is_due).await
-            },
-        );
+    if is_due(archiver, partition, now) || iceberg::needs_synchronization(archiver, partition) {
+        start_task(archiver, archive, partition, table_task, write_rows);
+    } else if is_wanted(partition) && counts::needs_loading(partition) {
+        start_task(archiver, archive, partition, table_task, load_counts);
     }
 }
 
@@ -217,8 +208,7 @@ fn is_due(archiver: &Archiver, partition: &ArchivedPartition, now: Instant) -> b
         .archive()
         .and_then(|state| state.table_plan())
         .is_some();
-    // Records that are no longer on the disk have waited for long enough, and nobody knows how long
-    // those of earlier leaders have.
+    // Records that are no longer on the disk have waited long enough. Those of earlier leaders may have, too.
     is_planned
         || config.is_iceberg && !counts::has_plans(partition)
         || Some(end) < partition.local().flush_until.get()
@@ -227,28 +217,26 @@ fn is_due(archiver: &Archiver, partition: &ArchivedPartition, now: Instant) -> b
         || table_task(partition).waits_for(now) >= wait_max
 }
 
-async fn write_rows(
+/// Reads the numbers of rows and errors from the store, unless this leader has done so.
+async fn load_counts(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
-    is_due: bool,
 ) -> Result<(), TableError> {
     if counts::needs_loading(partition) {
         let _permit = archiver.table_permits.acquire().await;
         counts::load(archive, partition).await?;
     }
-    if is_due {
-        catch_up(archiver, archive, partition).await?;
-    }
     Ok(())
 }
 
 /// Writes rows, plan after plan, until the table has caught up.
-async fn catch_up(
+async fn write_rows(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
+    load_counts(archiver, archive, partition).await?;
     let wanted = partition.driver().decided_offset();
     table_task(partition).note_planned(archiver.shard.clock.now());
     let is_behind =
@@ -262,8 +250,8 @@ async fn catch_up(
     Ok(())
 }
 
-/// Makes a plan, or carries out the current one. Returns `false` if this replica is no longer the
-/// leader.
+/// Makes a plan, or carries out the current one. Returns `false` if the caller has to stop for now, for example
+/// because this replica is no longer the leader.
 async fn advance(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
@@ -277,62 +265,106 @@ async fn advance(
         return iceberg::synchronize(archiver, archive, partition).await;
     }
     let permit = archiver.table_permits.acquire().await;
+    let permit = permit.expect("nobody closes the semaphore");
+    // Another change may have been proposed during the wait for the permit.
     if !wait_until_settled(partition).await {
         return Ok(false);
     }
     let known = partition.driver().archive();
     let planned = known.and_then(|state| Some((state, state.table_plan()?)));
-    let Some((state, part)) = planned else {
-        if !partition.config().table.is_iceberg {
-            occupied::check(archive, partition).await?;
-            if !orphans::remove(archiver, archive, partition).await? {
-                return Ok(false);
-            }
+    match planned {
+        None => make_plan(archiver, archive, partition).await,
+        Some((state, part)) => {
+            carry_out_plan(archiver, archive, partition, state, part, permit).await
         }
-        let from = self::end(&partition.driver());
-        let end = records::end_of_plan_from(archiver, partition, from).await?;
-        let at = records::time_of(archiver, partition, end).await?;
-        let schema = columns::latest(archiver, archive, partition)
-            .await?
-            .version();
-        if !counts::has_plans(partition) {
-            let start = self::end(&partition.driver());
-            partition.local().counts.start.set(Some(start));
+    }
+}
+
+/// Has the group agree on the offsets, time and columns of the next files. This comes before any file is written,
+/// so that a later leader knows which files may exist.
+async fn make_plan(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<bool, TableError> {
+    if !partition.config().table.is_iceberg {
+        occupied::check(archive, partition).await?;
+        if !orphans::remove(archiver, archive, partition).await? {
+            return Ok(false);
         }
-        return Ok(plan(archiver, partition, |epoch| TablePart {
-            end,
-            epoch,
-            at,
-            schema,
-        })
-        .await);
+    }
+    let from = end(&partition.driver());
+    let plan_end = records::end_of_plan_from(archiver, partition, from).await?;
+    let at = records::time_of(archiver, partition, plan_end).await?;
+    let schema = columns::latest(archiver, archive, partition)
+        .await?
+        .version();
+    if !counts::has_plans(partition) {
+        let start = end(&partition.driver());
+        partition.local().counts.start.set(Some(start));
+    }
+    let part = |epoch| TablePart {
+        end: plan_end,
+        epoch,
+        at,
+        schema,
     };
+    Ok(agree_on_plan(archiver, partition, part).await)
+}
+
+/// Writes and commits the files of the agreed plan. `permit` covers the memory for its records and files.
+async fn carry_out_plan(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+    state: ArchiveState,
+    part: TablePart,
+    permit: SemaphorePermit<'_>,
+) -> Result<bool, TableError> {
+    // 1. Write the files.
     location::confirm(archiver, archive).await?;
-    match files::write(archiver, archive, partition, state, part).await? {
-        PlanOutput::Files(name, audit, last_error, commit) => {
-            // A slow catalogue must not hold up other tables, and partitions can share a commit.
-            drop(permit);
-            let add = |counts: &mut TableCounts| counts.add_plan(name, audit, last_error.clone());
-            counts::change(archive, partition, name.base(), add).await?;
-            location::confirm(archiver, archive).await?;
-            let note = note_written(archiver, partition, state, part, audit);
-            match commit {
-                Some(commit) => commit.commit(archive, partition, name, note).await,
-                None => Ok(note.await),
-            }
+    let written = match files::write(archiver, archive, partition, state, part).await? {
+        PlanOutput::Written(written) => written,
+        PlanOutput::Outdated => return Ok(false),
+        PlanOutput::NeedsColumns(schema) => {
+            let with_columns = |epoch| TablePart {
+                epoch,
+                schema,
+                ..part
+            };
+            return Ok(agree_on_plan(archiver, partition, with_columns).await);
         }
-        PlanOutput::Outdated => Ok(false),
-        PlanOutput::NeedsColumns(schema) => Ok(plan(archiver, partition, |epoch| TablePart {
-            epoch,
-            schema,
-            ..part
-        })
-        .await),
+    };
+    let WrittenPlan {
+        name,
+        audit,
+        last_error,
+        commit,
+    } = written;
+
+    // 2. Release the permit before the commit. A slow catalogue must not hold up other tables, and the commit waits
+    //    for other partitions, which need permits, too.
+    drop(permit);
+
+    // 3. Count the rows and errors before the commit. A leader that finds the plan committed completes it without
+    //    building its files, and could not count them.
+    let add = |counts: &mut TableCounts| counts.add_plan(name, audit, last_error.clone());
+    counts::change(archive, partition, name.base(), add).await?;
+
+    // 4. Check the location again. If the archive was unmounted meanwhile, the files are not in it.
+    location::confirm(archiver, archive).await?;
+
+    // 5. Commit the files, if this is an Iceberg table. Only then may the group complete the plan, because that
+    //    allows retention to delete its records.
+    let completion = agree_on_completion(archiver, partition, state, part, audit);
+    match commit {
+        Some(commit) => commit.run(archive, partition, name, completion).await,
+        None => Ok(completion.await),
     }
 }
 
 /// Has the group agree on a plan.
-async fn plan(
+async fn agree_on_plan(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
     part: impl FnOnce(klamm_model::LeaderEpoch) -> TablePart,
@@ -351,7 +383,8 @@ async fn plan(
     .await
 }
 
-async fn note_written(
+/// Has the group agree that a plan is complete, which moves the end of the table.
+async fn agree_on_completion(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
     state: ArchiveState,

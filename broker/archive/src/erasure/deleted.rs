@@ -139,12 +139,12 @@ async fn lake_of(
     id: TopicId,
 ) -> Result<Arc<Lake>, ErasureError> {
     let mut settings = TableSettings::default();
-    let without_catalog = archiver.lake(archive, (topic, id), &settings)?;
+    let without_catalog = archiver.lake(archive, topic, id, &settings)?;
     settings.catalog = archive
         .run(async move { without_catalog.rows.noted_catalog().await })
         .await?
         .unwrap_or_default();
-    Ok(archiver.lake(archive, (topic, id), &settings)?)
+    Ok(archiver.lake(archive, topic, id, &settings)?)
 }
 
 async fn has_objects(archive: &OpenArchive, prefix: String) -> Result<bool, StoreError> {

@@ -102,14 +102,18 @@ pub async fn definition(
         None => {
             let archive = archiver.opened().ok_or(DefinitionError::NoArchive)?;
             // DuckDB cannot read a location without files.
-            let needs_files = engine == Engine::DuckDb;
+            let empty_location = match engine {
+                Engine::DuckDb => EmptyLocation::Omit,
+                _ => EmptyLocation::Include,
+            };
             let table = of_folders(
                 archiver,
                 &archive,
-                (&name, topic_id),
+                &name,
+                topic_id,
                 &config.table,
                 side,
-                needs_files,
+                empty_location,
             )
             .await?;
             (table.ddl(engine), table.latest(engine))
@@ -132,15 +136,23 @@ pub(super) fn url_of(place: &ArchivePlace) -> String {
     }
 }
 
-/// The definition of a table that consists of its folders. With `needs_files`, an empty location is left
-/// out if there are others.
+/// Whether a definition includes the current prefix while it has no files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EmptyLocation {
+    Include,
+    /// Leaves the prefix out, unless it is the only one.
+    Omit,
+}
+
+/// The definition of a table that consists of its folders.
 pub(super) async fn of_folders(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
-    (name, topic_id): (&TopicName, TopicId),
+    name: &TopicName,
+    topic_id: TopicId,
     settings: &TableSettings,
     side: Side,
-    needs_files: bool,
+    empty_location: EmptyLocation,
 ) -> Result<TableDefinition, TableError> {
     let archive_url = url_of(
         archiver
@@ -153,7 +165,7 @@ pub(super) async fn of_folders(
     let current = places::current(side, name, topic_id, &config);
     let mut places = places::earlier(archive, side, name, topic_id, &current).await?;
     let first = first_file(archive, &current, topic_id).await?;
-    if first.is_some() || places.is_empty() || !needs_files {
+    if first.is_some() || places.is_empty() || empty_location == EmptyLocation::Include {
         let backlog = backlog_since(archiver, archive, name, topic_id).await?;
         let place = TablePrefix {
             prefix: current,

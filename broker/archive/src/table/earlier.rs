@@ -30,7 +30,7 @@ pub(super) async fn files(
 #[derive(Debug)]
 pub(crate) struct OwnPlan {
     part: TablePart,
-    /// The files that it has tried to write.
+    /// The files that this broker has tried to write for the plan.
     tried: Option<Vec<ObjectKey>>,
 }
 
@@ -62,7 +62,7 @@ pub(super) fn can_have_left_others(
     !are_same
 }
 
-/// Returns the audit of an earlier attempt if all its files exist; `None` if none of them is left.
+/// Returns the audit of an earlier attempt if all its files exist. Otherwise deletes them, and returns `None`.
 pub(super) async fn adopt_or_delete(
     archive: &OpenArchive,
     files: Vec<ObjectKey>,

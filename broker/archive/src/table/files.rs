@@ -3,31 +3,46 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_metadata::TableSettings;
 use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_model::{LeaderEpoch, RecordBatch};
 use klamm_storage::AbortedTransaction;
 use klamm_table::{
     AbortedProducer, Audit, LastError, PlanNote, SchemaChanged, SchemaWanted, TableBuilder,
-    TableConfig, TableFile, TableFiles, TablePlan,
+    TableConfig, TableFile, TableFiles, TablePlan, TableSchema,
 };
-use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
+use klamm_tiering::{ObjectName, ObjectStore, StoreError};
 
 use super::iceberg::PendingCommit;
 use super::records::{self, Records};
 use super::{TableError, columns, earlier, places, settings};
-use crate::Archiver;
-use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
+use crate::{Archiver, OpenArchive};
 
 /// Result of carrying out a plan.
 pub(super) enum PlanOutput {
-    /// The files exist, and every offset is accounted for. An Iceberg table has yet to list them.
-    Files(ObjectName, Audit, Option<LastError>, Option<PendingCommit>),
+    Written(WrittenPlan),
     /// Nothing was written: the plan's values need the columns of this version.
     NeedsColumns(u32),
     /// Some files are missing, because this replica is no longer the leader, or has to read its Iceberg
     /// table first.
     Outdated,
+}
+
+/// A plan whose files exist, and account for every offset.
+pub(super) struct WrittenPlan {
+    pub(super) name: ObjectName,
+    pub(super) audit: Audit,
+    pub(super) last_error: Option<LastError>,
+    /// The commit that an Iceberg table still needs; `None` for a table in folders.
+    pub(super) commit: Option<PendingCommit>,
+}
+
+/// The result of converting records.
+pub(super) enum Conversion {
+    Files(TableFiles),
+    /// The values need the columns of this schema, which has to be stored first.
+    NeedsColumns(TableSchema),
 }
 
 /// Writes the files of the table plan in `state`.
@@ -61,120 +76,160 @@ pub(super) async fn write(
         schema,
         aborted: records.aborted.iter().map(aborted).collect(),
     };
-    let built = build(archiver, archive, plan, config, records, |_| true).await?;
+    let conversion = build(archiver, archive, plan, config, records, |_| true).await?;
+    let writer = PlanWriter {
+        archiver,
+        archive,
+        partition,
+        epoch,
+        name,
+    };
     if topic.table.is_iceberg {
-        let files = match built {
-            Ok(files) => files,
-            Err(changed) => return add_columns(archive, partition, changed).await,
+        writer.write_for_iceberg(conversion).await
+    } else {
+        writer
+            .write_to_folders(conversion, part, &topic.table)
+            .await
+    }
+}
+
+/// One attempt to put the files of a plan into the store.
+struct PlanWriter<'a> {
+    archiver: &'a Archiver,
+    archive: &'a OpenArchive,
+    partition: &'a Rc<ArchivedPartition>,
+    /// The leader epoch in which the attempt began.
+    epoch: LeaderEpoch,
+    name: ObjectName,
+}
+
+impl PlanWriter<'_> {
+    /// Files of earlier attempts do no harm in an Iceberg table, because queries see only committed files.
+    async fn write_for_iceberg(&self, conversion: Conversion) -> Result<PlanOutput, TableError> {
+        let files = match conversion {
+            Conversion::Files(files) => files,
+            Conversion::NeedsColumns(schema) => return self.add_columns(schema).await,
         };
-        let Some(listing) = PendingCommit::begin(archiver, partition, name, all_files(&files))?
-        else {
-            return Ok(PlanOutput::Outdated);
+        match PendingCommit::begin(self.archiver, self.partition, self.name, all_files(&files))? {
+            Some(commit) => self.put_all(&files, Some(commit)).await,
+            None => Ok(PlanOutput::Outdated),
+        }
+    }
+
+    /// Queries see every file in a folder, so different files of an [`earlier`] attempt would duplicate rows.
+    async fn write_to_folders(
+        &self,
+        conversion: Conversion,
+        part: TablePart,
+        settings: &TableSettings,
+    ) -> Result<PlanOutput, TableError> {
+        let Self {
+            archive,
+            partition,
+            name,
+            ..
+        } = *self;
+        let built = match &conversion {
+            Conversion::Files(files) => Some(files),
+            Conversion::NeedsColumns(_) => None,
         };
-        return put_all(
+        let keys: Vec<_> = built
+            .into_iter()
+            .flat_map(all_files)
+            .map(|file| file.key.clone())
+            .collect();
+        let last_error = built.and_then(|files| files.last_error.clone());
+        let adopted = |audit: Audit| {
+            // The earlier attempt may have had other errors, or none.
+            let last_error = last_error.filter(|_| audit.errors > 0);
+            PlanOutput::Written(WrittenPlan {
+                name,
+                audit,
+                last_error,
+                commit: None,
+            })
+        };
+
+        // 1. Deal with earlier files under other keys. This comes before new columns are added: the previous leader
+        //    may have completed the plan without them, because it did not know the schema.
+        let existing = match earlier::can_have_left_others(partition, part, keys.clone()) {
+            true => earlier::files(archive, partition, name).await?,
+            false => Vec::new(),
+        };
+        if !existing.iter().all(|key| keys.contains(key))
+            && let Some(audit) = earlier::adopt_or_delete(archive, existing).await?
+        {
+            return Ok(adopted(audit));
+        }
+        let files = match conversion {
+            Conversion::Files(files) => files,
+            Conversion::NeedsColumns(schema) => return self.add_columns(schema).await,
+        };
+
+        // 2. Record the prefixes before writing, so that the files can be found after the settings change.
+        places::remember(archive, partition, settings).await?;
+        let output = self.put_all(&files, None).await;
+        let Err(TableError::UnexpectedObject(_)) = output else {
+            return output;
+        };
+
+        // 3. An earlier attempt has written other content under the same key.
+        let existing = earlier::files(archive, partition, name).await?;
+        match earlier::adopt_or_delete(archive, existing).await? {
+            Some(audit) => Ok(adopted(audit)),
+            None => self.put_all(&files, None).await,
+        }
+    }
+
+    async fn add_columns(&self, schema: TableSchema) -> Result<PlanOutput, TableError> {
+        let version = columns::add(self.archive, self.partition, schema).await?;
+        Ok(PlanOutput::NeedsColumns(version))
+    }
+
+    async fn put_all(
+        &self,
+        files: &TableFiles,
+        commit: Option<PendingCommit>,
+    ) -> Result<PlanOutput, TableError> {
+        let Self {
             archiver,
             archive,
             partition,
             epoch,
             name,
-            &files,
-            Some(listing),
-        )
-        .await;
+        } = *self;
+        // Another leader may create different files and remove these, even if this replica leads again
+        // by now.
+        let is_still_leader = || {
+            let driver = partition.driver();
+            driver.is_leader() && driver.leader_epoch() == epoch
+        };
+        for file in all_files(files) {
+            if !is_still_leader() {
+                return Ok(PlanOutput::Outdated);
+            }
+            let (store, file) = (archive.store.clone(), file.clone());
+            archive.run(async move { put(&*store, file).await }).await?;
+        }
+        if !is_still_leader() {
+            return Ok(PlanOutput::Outdated);
+        }
+        // Counted once for the whole plan, because a retry passes all its files to the store again.
+        let bytes = all_files(files).map(|file| file.content.len() as u64);
+        let counters = archiver.shard.counters();
+        counters.table_bytes.add(bytes.sum());
+        counters.table_mismatches.add(files.mismatches);
+        Ok(PlanOutput::Written(WrittenPlan {
+            name,
+            audit: files.audit,
+            last_error: files.last_error.clone(),
+            commit,
+        }))
     }
-    let to_write = match &built {
-        Ok(files) => all_files(files).map(|file| file.key.clone()).collect(),
-        Err(SchemaChanged(_)) => Vec::new(),
-    };
-    let left = match earlier::can_have_left_others(partition, part, to_write) {
-        true => earlier::files(archive, partition, name).await?,
-        false => Vec::new(),
-    };
-    let is_known = |key: &ObjectKey| match &built {
-        Ok(files) => all_files(files).any(|file| file.key == *key),
-        // The previous leader may have completed the plan without this schema, which it did not
-        // know.
-        Err(SchemaChanged(_)) => false,
-    };
-    let last_error = built
-        .as_ref()
-        .ok()
-        .and_then(|files| files.last_error.clone());
-    // An earlier attempt may have had other errors.
-    let of_earlier = |audit: Audit| {
-        PlanOutput::Files(name, audit, last_error.filter(|_| audit.errors > 0), None)
-    };
-    if !left.iter().all_files(is_known)
-        && let Some(audit) = earlier::adopt_or_delete(archive, left).await?
-    {
-        return Ok(of_earlier(audit));
-    }
-    let files = match built {
-        Ok(files) => files,
-        Err(changed) => return add_columns(archive, partition, changed).await,
-    };
-    places::remember(archive, partition, &topic.table).await?;
-    let made = put_all(archiver, archive, partition, epoch, name, &files, None).await;
-    let Err(TableError::UnexpectedObject(_)) = made else {
-        return made;
-    };
-    let left = earlier::files(archive, partition, name).await?;
-    match earlier::adopt_or_delete(archive, left).await? {
-        Some(audit) => Ok(of_earlier(audit)),
-        None => put_all(archiver, archive, partition, epoch, name, &files, None).await,
-    }
-}
-
-async fn add_columns(
-    archive: &OpenArchive,
-    partition: &Rc<ArchivedPartition>,
-    SchemaChanged(schema): SchemaChanged,
-) -> Result<PlanOutput, TableError> {
-    columns::add(archive, partition, schema)
-        .await
-        .map(PlanOutput::NeedsColumns)
 }
 
 fn all_files(files: &TableFiles) -> impl Iterator<Item = &TableFile> {
     files.rows.iter().chain(&files.errors)
-}
-
-async fn put_all(
-    archiver: &Archiver,
-    archive: &OpenArchive,
-    partition: &ArchivedPartition,
-    epoch: LeaderEpoch,
-    name: ObjectName,
-    files: &TableFiles,
-    listing: Option<PendingCommit>,
-) -> Result<PlanOutput, TableError> {
-    // Another leader may create different files and remove these, even if this replica leads again
-    // by now.
-    let is_still_leader = || {
-        let driver = partition.driver();
-        driver.is_leader() && driver.leader_epoch() == epoch
-    };
-    for file in all_files(files) {
-        if !is_still_leader() {
-            return Ok(PlanOutput::Outdated);
-        }
-        let (store, file) = (archive.store.clone(), file.clone());
-        archive.run(async move { put(&*store, file).await }).await?;
-    }
-    if !is_still_leader() {
-        return Ok(PlanOutput::Outdated);
-    }
-    // Counted once for the whole plan, because a retry passes all its files to the store again.
-    let bytes = all_files(files).map(|file| file.content.len() as u64);
-    let counters = archiver.shard.counters();
-    counters.table_bytes.add(bytes.sum());
-    counters.table_mismatches.add(files.mismatches);
-    Ok(PlanOutput::Files(
-        name,
-        files.audit,
-        files.last_error.clone(),
-        listing,
-    ))
 }
 
 /// Converts an aborted transaction to the type that tables use.
@@ -194,7 +249,7 @@ pub(super) async fn build(
     mut config: TableConfig,
     records: Records,
     is_wanted: impl Fn(&RecordBatch) -> bool + Send + 'static,
-) -> Result<Result<TableFiles, SchemaChanged>, TableError> {
+) -> Result<Conversion, TableError> {
     // The plan's size is not enough of a limit: its batches may be compressed, and a broker with more
     // memory may have made it.
     let affordable = archiver.memory().table_plan_bytes();
@@ -216,7 +271,10 @@ pub(super) async fn build(
             }
             Ok(is_planned)
         })?;
-        Ok(builder.finish())
+        Ok(match builder.finish() {
+            Ok(files) => Conversion::Files(files),
+            Err(SchemaChanged(schema)) => Conversion::NeedsColumns(schema),
+        })
     });
     built.await
 }

@@ -1,8 +1,8 @@
 //! Lists the files of plans in a topic's Iceberg tables.
 //!
-//! The partition's group agrees on offsets, and the table records the files. A leader carries out a plan
-//! only while it knows that the table ends where the plan begins, and only once. After a failure or an
-//! election it first has to [`synchronize`] the two.
+//! The partition's group agrees on offsets, and the table records the files. A leader carries out a plan only while
+//! it knows that the table ends where the plan begins, and only once. After a failure or an election it first has
+//! to [synchronize](synchronizing) the two.
 
 pub mod committer;
 mod leaders;
@@ -41,12 +41,18 @@ use crate::{Archiver, OpenArchive};
 pub(crate) struct Lakes {
     connect: CatalogConnector,
     client: OnceCell<Arc<dyn CatalogClient>>,
-    /// The tables that are in use, with the setting of their catalogue.
-    open: RefCell<BTreeMap<TopicId, (String, Weak<Lake>)>>,
+    /// The tables that are in use.
+    open: RefCell<BTreeMap<TopicId, OpenLake>>,
     /// One merge at a time.
     pub(super) merge_permits: Arc<Semaphore>,
     /// One switch from folders at a time: it needs memory for the keys of all files.
     import_permits: Semaphore,
+}
+
+struct OpenLake {
+    /// The value of `klamm.table.catalog` with which the tables were opened.
+    catalog: String,
+    lake: Weak<Lake>,
 }
 
 /// One replica's state of the Iceberg tables of its topic.
@@ -59,7 +65,7 @@ pub struct LakeState {
     /// The setting for keys and the type of their column, when this leader last read the table.
     pub(super) keys: Cell<KeyTypes>,
     pub(super) maintenance: MaintenanceState,
-    /// Number of data files in the table of rows, if this is its keeper.
+    /// Number of data files in the table of rows, if this replica maintains the table.
     pub files: Cell<Option<u64>>,
 }
 
@@ -112,10 +118,20 @@ impl Lakes {
 
     fn known(&self, topic_id: TopicId, settings: &TableSettings) -> Option<Arc<Lake>> {
         let open = self.open.borrow();
-        let (_, lake) = open
+        let entry = open
             .get(&topic_id)
-            .filter(|(catalog, _)| *catalog == settings.catalog)?;
-        lake.upgrade()
+            .filter(|entry| entry.catalog == settings.catalog)?;
+        entry.lake.upgrade()
+    }
+
+    fn insert(&self, topic_id: TopicId, settings: &TableSettings, lake: &Arc<Lake>) {
+        let mut open = self.open.borrow_mut();
+        open.retain(|_, entry| entry.lake.strong_count() > 0);
+        let entry = OpenLake {
+            catalog: settings.catalog.clone(),
+            lake: Arc::downgrade(lake),
+        };
+        open.insert(topic_id, entry);
     }
 }
 
@@ -124,7 +140,8 @@ impl Archiver {
     pub(crate) fn lake(
         &self,
         archive: &OpenArchive,
-        (topic, topic_id): (&TopicName, TopicId),
+        topic: &TopicName,
+        topic_id: TopicId,
         settings: &TableSettings,
     ) -> Result<Arc<Lake>, TableError> {
         if let Some(known) = self.lakes.known(topic_id, settings) {
@@ -145,9 +162,7 @@ impl Archiver {
             host: Arc::new(BrokerHost(self.shard.clock)),
             committer: Some(Arc::new(PeerLink::start(self.shard.clone(), topic_id))),
         }));
-        let mut open = self.lakes.open.borrow_mut();
-        open.retain(|_, (_, lake)| lake.strong_count() > 0);
-        open.insert(topic_id, (settings.catalog.clone(), Arc::downgrade(&lake)));
+        self.lakes.insert(topic_id, settings, &lake);
         Ok(lake)
     }
 
@@ -158,7 +173,8 @@ impl Archiver {
     ) -> Result<Arc<Lake>, TableError> {
         self.lake(
             archive,
-            (&partition.id().topic, partition.topic_id()),
+            &partition.id().topic,
+            partition.topic_id(),
             &partition.config().table,
         )
     }
@@ -184,28 +200,22 @@ impl Archiver {
     }
 }
 
-/// Whether a partition that is led here has an Iceberg table, and has to [`synchronize`] with it.
+/// Whether a partition that is led here has an Iceberg table, and does not know its position there.
 pub(super) fn needs_synchronization(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
     let config = partition.config();
     if !config.table.is_iceberg || !is_wanted(partition) {
         return false;
     }
-    let (driver, lake) = (
-        partition.driver(),
-        archiver.lakes.known(partition.topic_id(), &config.table),
-    );
-    !partition
-        .local()
-        .lake
-        .position
-        .borrow()
-        .as_ref()
-        .is_some_and(|known| {
-            known.epoch == driver.leader_epoch()
-                && partition.local().lake.keys.get().is_setting_text == config.table.has_text_keys
-                && known.progress.end == end(&driver)
-                && lake.is_some_and(|lake| Arc::ptr_eq(&lake, &known.lake))
-        })
+    let driver = partition.driver();
+    let lake = archiver.lakes.known(partition.topic_id(), &config.table);
+    let state = &partition.local().lake;
+    let is_current = |position: &Position| {
+        position.epoch == driver.leader_epoch()
+            && state.keys.get().is_setting_text == config.table.has_text_keys
+            && position.progress.end == end(&driver)
+            && lake.is_some_and(|lake| Arc::ptr_eq(&lake, &position.lake))
+    };
+    !state.position.borrow().as_ref().is_some_and(is_current)
 }
 
 impl PendingCommit {
@@ -217,6 +227,8 @@ impl PendingCommit {
         files: impl Iterator<Item = &'a TableFile>,
     ) -> Result<Option<Self>, TableError> {
         let is_synchronized = !needs_synchronization(archiver, partition);
+        // The position is taken, and only a complete success puts it back. So after any failure the leader has to
+        // read the table, which shows whether the commit has taken effect.
         let from = partition.local().lake.position.take().filter(|from| {
             is_synchronized && from.progress.end == plan.base() && from.progress.plan < plan.plan()
         });
@@ -225,19 +237,19 @@ impl PendingCommit {
         Ok(from.map(|from| Self { from, files }))
     }
 
-    /// Lists the files, and then awaits `note`, by which the group agrees that the plan is complete. Returns
-    /// whether both have succeeded.
-    pub(super) async fn commit(
+    /// Commits the files, and then awaits `completion`, by which the group agrees that the plan is complete.
+    /// Returns whether both have succeeded.
+    pub(super) async fn run(
         self,
         archive: &OpenArchive,
         partition: &Rc<ArchivedPartition>,
         plan: ObjectName,
-        note: impl Future<Output = bool>,
+        completion: impl Future<Output = bool>,
     ) -> Result<bool, TableError> {
         let Self { from, files } = self;
         let (lake, index, progress) = (from.lake.clone(), partition.id().partition, from.progress);
         let listed = archive.run(async move { lake.list_plan(index, progress, plan, files).await });
-        let is_complete = listed.await? && note.await;
+        let is_complete = listed.await? && completion.await;
         let progress = Progress::after(plan);
         partition
             .local()

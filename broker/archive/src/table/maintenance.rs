@@ -1,7 +1,7 @@
-//! The work that a table needs once, and not for each partition. The leader of partition 0 does it.
+//! The work that a topic's table needs as a whole. The leader of partition 0 does it.
 //!
-//! It merges the files of an Iceberg table and deletes unused ones, or keeps the definition of a table in
-//! folders up to date in Glue.
+//! For an Iceberg table, that is merging files and deleting unused ones. For a table in folders, it is keeping the
+//! definition in Glue up to date.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -13,32 +13,52 @@ use klamm_lake::{Catalog, MaintenanceSettings, Side, TableMaintenance};
 use klamm_metadata::TableSettings;
 use klamm_model::{Instant, PartitionIndex};
 
-use super::{TableError, columns, definition, is_wanted, places, table_config};
+use super::definition::{self, EmptyLocation};
+use super::{TableError, columns, is_wanted, places, table_config};
 use crate::local_state::ArchivedPartition;
 use crate::task_status::{TaskStatus, start_task};
 use crate::{Archiver, OpenArchive, location};
 
-/// The shortest and the longest pause between two rounds, which is the table's flush interval otherwise.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
+/// The pause between two rounds is the table's flush interval, within these limits.
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// How often a definition in Glue is checked although nothing has changed. Someone may have dropped it.
 const REDEFINITION_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// The keeper's state between rounds.
+/// The state of a table's maintenance between rounds.
 #[derive(Default)]
 pub(super) struct MaintenanceState {
-    /// The time of the last successful round, and the settings that it had.
-    last: RefCell<Option<(Instant, TableSettings)>>,
-    /// The time of the last definition in Glue, and its version of the columns.
-    defined: Cell<Option<(Instant, u32)>>,
+    last_round: RefCell<Option<LastRound>>,
+    defined: Cell<Option<GlueDefinition>>,
     /// `None` during a round, and before the first.
-    lake: RefCell<Option<(TableMaintenance, Vec<String>)>>,
+    lake: RefCell<Option<LakeMaintenance>>,
+}
+
+/// The last round of maintenance that has succeeded.
+struct LastRound {
+    began: Instant,
+    settings: TableSettings,
+}
+
+/// The last definition that this broker has sent to Glue.
+#[derive(Clone, Copy)]
+struct GlueDefinition {
+    at: Instant,
+    columns_version: u32,
+}
+
+/// The state that only the maintenance of Iceberg tables needs.
+struct LakeMaintenance {
+    maintenance: TableMaintenance,
+    /// The key prefixes of the files from before the topic had Iceberg tables.
+    roots: Vec<String>,
 }
 
 fn maintenance_task(partition: &ArchivedPartition) -> &TaskStatus {
     &partition.local().maintenance
 }
 
-/// Starts a round if a partition that is led here is its table's keeper, and it is time.
+/// Starts a round of maintenance if one is due. The partition has to be led here.
 pub(crate) fn start_when_due(
     archiver: &Rc<Archiver>,
     archive: &Rc<OpenArchive>,
@@ -52,25 +72,25 @@ pub(crate) fn start_when_due(
     }
     let state = &partition.local().lake.maintenance;
     if state
-        .last
+        .last_round
         .borrow_mut()
-        .take_if(|(_, before)| before != settings)
+        .take_if(|last| last.settings != *settings)
         .is_some()
     {
         state.defined.take();
     }
-    let pause = Duration::from_millis(settings.flush_ms).clamp(PAUSES.0, PAUSES.1);
+    let pause = Duration::from_millis(settings.flush_ms).clamp(PAUSE_MIN, PAUSE_MAX);
     let is_due = state
-        .last
+        .last_round
         .borrow()
         .as_ref()
-        .is_none_or(|(at, _)| now.since(*at) >= pause);
+        .is_none_or(|last| now.since(last.began) >= pause);
     if is_due {
         start_task(archiver, archive, partition, maintenance_task, run_round);
     }
 }
 
-/// Frees the memory of a replica that is not the keeper.
+/// Frees the memory of a replica that does not maintain the table.
 pub(crate) fn release_state(archiver: &Archiver, partition: &Rc<Partition>) {
     if partition.id().partition == PartitionIndex(0) {
         let partition = archiver.partition(partition);
@@ -91,13 +111,17 @@ async fn run_round(
         true => maintain_lake(archiver, archive, partition).await?,
         false => define_in_glue(archiver, archive, partition).await?,
     }
-    // Columns from a registry are unknown when the settings are checked. Rows do without a field that is missing.
+    // Report a partition field that names no column. Rows are still written without that field. The check of the
+    // settings cannot do this, because it does not know the columns that come from a registry.
     if config.table.has_own_partitioning() {
         let schema = columns::newest(archive, partition.topic_id()).await?;
         table_config(&config.table)?.check_partitioning(Some(&schema))?;
     }
     let state = &partition.local().lake.maintenance;
-    state.last.replace(Some((began, config.table.clone())));
+    state.last_round.replace(Some(LastRound {
+        began,
+        settings: config.table.clone(),
+    }));
     Ok(())
 }
 
@@ -110,12 +134,15 @@ async fn maintain_lake(
     let (state, counters) = (&partition.local().lake, archiver.shard.counters());
     while partition.driver().is_leader() && !partition.is_deleted() && is_wanted(partition) {
         let (lake, config) = (archiver.lake_of(archive, partition)?, partition.config());
-        let (mut maintenance, roots) = match state.maintenance.lake.take() {
+        let LakeMaintenance {
+            mut maintenance,
+            roots,
+        } = match state.maintenance.lake.take() {
             Some(known) => known,
-            None => (
-                TableMaintenance::default(),
-                places::all_roots(archive, partition).await?,
-            ),
+            None => LakeMaintenance {
+                maintenance: TableMaintenance::default(),
+                roots: places::all_roots(archive, partition).await?,
+            },
         };
         let affordable = archiver.memory().merged_file_bytes() as u64;
         let merge_bytes = config.table.merge_bytes.min(affordable);
@@ -128,7 +155,10 @@ async fn maintain_lake(
         let round =
             archive.run(async move { (maintenance.run(&lake, &settings).await, maintenance) });
         let (report, maintenance) = round.await;
-        state.maintenance.lake.replace(Some((maintenance, roots)));
+        state
+            .maintenance
+            .lake
+            .replace(Some(LakeMaintenance { maintenance, roots }));
         let report = report?;
         state.files.set(Some(report.live_files));
         counters.table_merged_files.add(report.merged_files);
@@ -157,27 +187,34 @@ async fn define_in_glue(
         partition.config(),
     );
     let version = columns::newest(archive, topic_id).await?.version();
-    let is_known = defined
-        .get()
-        .is_some_and(|(at, known)| known == version && now.since(at) < REDEFINITION_INTERVAL);
-    let (Catalog::Glue(glue), false) = (archiver.catalog(&config.table)?, is_known) else {
+    let is_known = defined.get().is_some_and(|last| {
+        last.columns_version == version && now.since(last.at) < REDEFINITION_INTERVAL
+    });
+    let Catalog::Glue(glue) = archiver.catalog(&config.table)? else {
         return Ok(());
     };
+    if is_known {
+        return Ok(());
+    }
     let glue = Arc::new(glue);
     for side in Side::ALL {
         let table = definition::of_folders(
             archiver,
             archive,
-            (topic, topic_id),
+            topic,
+            topic_id,
             &config.table,
             side,
-            false,
+            EmptyLocation::Include,
         );
         let (glue, input) = (glue.clone(), table.await?.glue_input()?);
         archive
             .run(async move { glue.define(topic_id, input).await })
             .await?;
     }
-    defined.set(Some((now, version)));
+    defined.set(Some(GlueDefinition {
+        at: now,
+        columns_version: version,
+    }));
     Ok(())
 }

@@ -25,7 +25,7 @@ pub(super) async fn check(
 ) -> Result<(), TableError> {
     let topic = partition.config();
     let settings = &topic.table;
-    let place = (settings.prefix.clone(), settings.error_prefix.clone());
+    let place = [settings.prefix.clone(), settings.error_prefix.clone()];
     let checked = &partition.local().checked_prefixes;
     let is_new = match &*checked.borrow() {
         Some(checked) => *checked != place,

@@ -52,6 +52,8 @@ pub fn records_of(sample: &Sample) -> Option<Vec<Record>> {
         .collect()
 }
 
+/// Proposes the settings and columns of a topic's table, from a sample of its records.
+///
 /// # Errors
 /// The schema registry does not answer, or another topic has a table of the same name.
 pub async fn propose(

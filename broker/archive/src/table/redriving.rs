@@ -160,6 +160,14 @@ struct ErrorFile {
     plan_files: PlanFiles,
 }
 
+/// The content of an [`ErrorFile`].
+struct StoredErrors {
+    tag: ObjectTag,
+    content: Bytes,
+    /// The offsets that became rows in an interrupted attempt.
+    done: BTreeSet<Offset>,
+}
+
 impl ErrorFile {
     /// Retries the errors of the file; `None` if it has none.
     async fn redrive(
@@ -169,7 +177,7 @@ impl ErrorFile {
         partition: &Rc<ArchivedPartition>,
         config: &TableConfig,
     ) -> Result<Option<Redriven>, TableError> {
-        let (tag, content, done) = self.read(archive).await?;
+        let StoredErrors { tag, content, done } = self.read(archive).await?;
         let is_resumed = !done.is_empty();
         let attempt = Attempt {
             plan: self.plan,
@@ -186,6 +194,8 @@ impl ErrorFile {
         if redriven.rows == 0 && !is_resumed {
             return Ok(Some(redriven));
         }
+        // The rows are written before their errors are removed, so an interruption loses nothing. The next attempt
+        // finds these rows, and skips their offsets.
         for file in &redriven.files {
             let (store, file) = (archive.store.clone(), file.clone());
             archive
@@ -202,12 +212,7 @@ impl ErrorFile {
         Ok(Some(redriven))
     }
 
-    /// Returns the file's content, and which of its offsets already became rows in an interrupted
-    /// attempt.
-    async fn read(
-        &self,
-        archive: &OpenArchive,
-    ) -> Result<(ObjectTag, Bytes, BTreeSet<Offset>), TableError> {
+    async fn read(&self, archive: &OpenArchive) -> Result<StoredErrors, TableError> {
         let (store, key, redriven) = (
             archive.store.clone(),
             self.key.clone(),
@@ -222,7 +227,7 @@ impl ErrorFile {
                 let rows = store.get_range(&key, 0..FILE_BYTES_MAX).await?;
                 done.extend(offsets_of(&rows).ok_or(TableError::Errors(key))?);
             }
-            Ok((tag, content, done))
+            Ok(StoredErrors { tag, content, done })
         });
         read.await
     }

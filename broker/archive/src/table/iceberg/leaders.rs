@@ -14,7 +14,7 @@ use klamm_storage::GroupId;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Sends a request to another broker that leads a partition. `None` if there is none, or if it is replaced before it
-/// answers. There is no timeout, because it may have to wait for a slow store.
+/// answers. There is no timeout, because the leader may have to wait for a slow store.
 pub(super) async fn ask(shard: &Shard, group: GroupId, request: &Request) -> Option<Answer> {
     let other_leader = || {
         let leader = shard.peers.leader(group)?.broker;

@@ -104,6 +104,8 @@ async fn run(
         topic_id: topic.id,
         partition,
     };
+
+    // 1. Ask the leaders how far their tables reach. Later records get their rows from ordinary plans.
     let partitions = (0..).map(PartitionIndex).take(topic.partitions.len());
     let mut positions = BTreeMap::new();
     for partition in partitions.clone() {
@@ -113,6 +115,7 @@ async fn run(
         );
     }
 
+    // 2. Lock and fence the tables, before any record is read.
     let archive = archiver
         .await_opened()
         .await
@@ -120,7 +123,7 @@ async fn run(
     location::confirm(&archiver, &archive)
         .await
         .map_err(TableError::from)?;
-    let lake = archiver.lake(&archive, (&topic.name, topic.id), settings)?;
+    let lake = archiver.lake(&archive, &topic.name, topic.id, settings)?;
     let options = RebuildOptions {
         days,
         is_dry_run: request.dry_run,
@@ -132,6 +135,8 @@ async fn run(
     let mut rebuild = archive
         .run(Rebuild::begin(lake, options, positions))
         .await?;
+
+    // 3. Have the leaders convert their records, one plan's worth at a time. No query sees these files yet.
     for partition in partitions {
         let mut next = Offset::ZERO;
         while let Some(order) = rebuild.order(partition, next) {
@@ -142,6 +147,8 @@ async fn run(
         }
     }
 
+    // 4. Commit. The columns are read only here, because step 3 may have added some. The location is checked again,
+    //    because the archive may have been unmounted since step 2.
     let retyped = columns::newest(&archive, topic.id).await?.retyped_fields();
     location::confirm(&archiver, &archive)
         .await
@@ -149,16 +156,14 @@ async fn run(
     let outcome = archive
         .run(async move { rebuild.finish(&retyped).await })
         .await?;
+
+    // 5. Let the leaders correct their counts, and resume a table that had stopped. The query is not retried,
+    //    because a repetition would count twice. If it is lost, only the status is wrong.
     for (partition, effect) in outcome.partitions.iter().filter(|_| !request.dry_run) {
-        // It is sent once, because a repetition would count twice. If it is lost, only the status is wrong.
-        send(
-            &archiver,
-            group(*partition),
-            &Query::Finish {
-                more_errors: effect.more_errors,
-            },
-        )
-        .await;
+        let query = Query::Finish {
+            more_errors: effect.more_errors,
+        };
+        send(&archiver, group(*partition), &query).await;
     }
     Ok(to_json(&report(&archiver, &request.topic, outcome)))
 }

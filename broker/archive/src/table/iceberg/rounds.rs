@@ -66,10 +66,11 @@ async fn join_round(
     let lake = archiver.lake_of(archive, partition)?;
     let index = partition.id().partition;
     let wait_max = Duration::from_millis(partition.config().table.flush_ms).min(COMMIT_WAIT_MAX);
+    // Announce the files before building them, so that the committer waits for this partition.
     archive
         .run(async move { lake.rows.announce(index, wait_max).await })
         .await;
-    write_rows(archiver, archive, partition, true).await
+    write_rows(archiver, archive, partition).await
 }
 
 #[test]

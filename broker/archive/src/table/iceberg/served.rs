@@ -65,7 +65,8 @@ pub async fn load(
     archiver: &Rc<Archiver>,
     table: &ServedTable,
 ) -> Result<Arc<Version>, TableError> {
-    let ((archive, lake), side) = (open(archiver, table)?, table.side);
+    let (archive, lake) = open(archiver, table)?;
+    let side = table.side;
     Ok(archive
         .run(async move { lake.table(side).current().await })
         .await?)
@@ -108,6 +109,6 @@ fn open(
         &archiver.shard.image(),
         table.topic.as_str(),
     );
-    let lake = archiver.lake(&archive, (&table.topic, table.topic_id), &config.table)?;
+    let lake = archiver.lake(&archive, &table.topic, table.topic_id, &config.table)?;
     Ok((archive, lake))
 }

@@ -23,13 +23,13 @@ use crate::agreement::agree;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::matching_objects;
 use crate::table::plans::plans_of;
-use crate::table::{TableError, end, note_written, plan};
+use crate::table::{TableError, agree_on_completion, agree_on_plan, end};
 use crate::{Archiver, OpenArchive, location};
 
 /// Files that one commit lists after a switch from folders.
 const IMPORTED_FILES: usize = 2000;
 
-/// Takes the next step. Returns `false` if it has to be tried again later.
+/// Applies the first remedy that is needed. Returns `false` if it has to be tried again later.
 pub(in crate::table) async fn synchronize(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
@@ -61,6 +61,8 @@ pub(in crate::table) async fn synchronize(
         is_column_binary: version.has_binary_keys(),
     });
     let listed = version.progress(index);
+
+    // 1. The table has the current plan. This is checked first, because the table then looks as if it were ahead.
     let number = state.table_plan_number();
     if let Some(part) = state.table_plan()
         && let Some(name) = ObjectName::new(table_end, part.end, part.epoch, number)
@@ -70,15 +72,21 @@ pub(in crate::table) async fn synchronize(
         archive
             .run(async move { lake.complete_plan(index, name).await })
             .await?;
-        return Ok(note_written(archiver, partition, state, part, Audit::default()).await);
+        return Ok(agree_on_completion(archiver, partition, state, part, Audit::default()).await);
     }
+
+    // 2. The table is ahead.
     if let Some(listed) = listed.filter(|listed| listed.end > table_end || listed.plan > number) {
         return step.truncate_table(listed).await;
     }
-    let Some(imported) = step.import(listed).await? else {
+
+    // 3. The table is behind, and the missing rows may be in files from before the switch to Iceberg.
+    let ImportOutcome::Position(imported) = step.import(listed).await? else {
         return Ok(false);
     };
-    // The last plans in folders may have had no records for the table, and so no files.
+
+    // 4. The table is behind, and there were no such files. After an import, a remaining gap is normal: the last
+    //    plans in folders may have had no records for the table, and so no files.
     let first_missing = listed
         .map_or(Offset::ZERO, |listed| listed.end)
         .max(state.start());
@@ -90,7 +98,16 @@ pub(in crate::table) async fn synchronize(
                 .reset(listed, step.closing_position(listed, first_missing))
                 .await?);
     }
+
+    // 5. The table has all completed plans, but a commit of the current one may still be on its way.
     step.close_plan(imported).await
+}
+
+enum ImportOutcome {
+    /// The partition's position in the table afterwards; `None` if it has never had a commit.
+    Position(Option<Progress>),
+    /// Another writer has moved the position meanwhile.
+    Conflict,
 }
 
 struct Synchronization<'a> {
@@ -135,23 +152,17 @@ impl Synchronization<'_> {
         Progress { plan, epoch, end }
     }
 
-    /// Lists the files that complete plans have left in folders. Returns the new position; `None` if the
-    /// table has changed meanwhile.
-    async fn import(
-        &self,
-        mut listed: Option<Progress>,
-    ) -> Result<Option<Option<Progress>>, TableError> {
+    /// Lists the files that complete plans have left in folders.
+    async fn import(&self, mut listed: Option<Progress>) -> Result<ImportOutcome, TableError> {
         let (from, end) = (
             listed.map_or(Offset::ZERO, |listed| listed.end),
             self.state.table_end(),
         );
         if from >= end || self.state.table_plan_number() == 0 {
-            return Ok(Some(listed));
+            return Ok(ImportOutcome::Position(listed));
         }
-        let (_turn, index) = (
-            self.archiver.lakes.import_permits.acquire().await,
-            self.partition.id().partition,
-        );
+        let _permit = self.archiver.lakes.import_permits.acquire().await;
+        let index = self.partition.id().partition;
         let mut plans = plans_of(self.archive, Some(self.partition))
             .await?
             .remove(&index)
@@ -167,12 +178,12 @@ impl Synchronization<'_> {
                     .run(async move { lake.import(index, listed, plan, keys).await })
                     .await?
                 {
-                    return Ok(None);
+                    return Ok(ImportOutcome::Conflict);
                 }
                 listed = Some(Progress::after(plan));
             }
         }
-        Ok(Some(listed))
+        Ok(ImportOutcome::Position(listed))
     }
 
     /// Makes sure that no plan so far can be listed any more, and plans the current one again.
@@ -186,11 +197,13 @@ impl Synchronization<'_> {
         let progress = listed
             .filter(is_closed)
             .unwrap_or(self.closing_position(listed, end));
+        // Moving the position makes a late commit of the plan fail its condition. Only then is it safe to plan the
+        // same records again.
         if listed != Some(progress) && !self.reset(listed, progress).await? {
             return Ok(false);
         }
         if let Some(part) = self.state.table_plan() {
-            let replanning = plan(self.archiver, self.partition, |epoch| TablePart {
+            let replanning = agree_on_plan(self.archiver, self.partition, |epoch| TablePart {
                 epoch,
                 ..part
             });
@@ -224,12 +237,9 @@ impl Synchronization<'_> {
             let number = driver
                 .archive()
                 .map_or(0, |state| state.table_plan_number());
-            (driver.leader_epoch(), end(driver), number)
-                == (
-                    self.epoch,
-                    self.state.table_end(),
-                    self.state.table_plan_number(),
-                )
+            driver.leader_epoch() == self.epoch
+                && end(driver) == self.state.table_end()
+                && number == self.state.table_plan_number()
         };
         let agreed = agree(self.archiver, self.partition, |driver, now, outcomes| {
             if is_unchanged(driver) {

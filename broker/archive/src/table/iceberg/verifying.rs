@@ -56,7 +56,8 @@ pub(crate) async fn read(
         .into_iter()
         .map(|partition| (partition, ListedRows::default()))
         .collect();
-    // A redrive moves records in this direction.
+    // A redrive moves records from the errors to the rows. Reading in the same order finds a record that has moved
+    // in between.
     for side in [Side::Errors, Side::Rows] {
         let table = lake.table(side);
         let version = table.current().await?;

@@ -62,7 +62,8 @@ impl PartitionErrors<'_> {
             let files = lake.errors.select(&version, is_own).await;
             files.map(|files| (version, files))
         });
-        let ((version, files), mut left) = (found.await?, 0);
+        let (version, files) = found.await?;
+        let mut left = 0;
         for file in files {
             let Some(done) = self.retry(&version, file).await? else {
                 return Ok(None);
@@ -95,7 +96,7 @@ impl PartitionErrors<'_> {
             return Ok(Some(NO_ERRORS));
         };
         let now = archiver.shard.clock.wall();
-        // The new files get other names.
+        // Any plan will do, because `Lake::redrive` gives the new files other names.
         let plan = ObjectName::new(Offset::ZERO, Offset::new(1), LeaderEpoch(0), 0);
         let attempt = Attempt {
             plan: plan.expect("it has an offset"),

@@ -8,16 +8,17 @@ use klamm_data_plane::peer::Answer;
 use klamm_lake::{BuildOrder, BuildOutput, Progress};
 use klamm_model::{Offset, RecordBatch};
 use klamm_storage::GroupId;
-use klamm_table::{SchemaChanged, TableFile, TablePlan};
+use klamm_table::{TableFile, TablePlan};
 use klamm_tiering::ObjectName;
 use serde::{Deserialize, Serialize};
 
 use crate::local_state::ArchivedPartition;
+use crate::table::files::{self, Conversion};
 use crate::table::iceberg::leaders;
-use crate::table::{TableError, columns, counts, end, files, records, settings};
+use crate::table::{TableError, columns, counts, end, records, settings};
 use crate::{Archiver, OpenArchive};
 
-/// It is sent as JSON, so the names are part of the protocol between brokers.
+/// A request for a partition's leader. It is sent as JSON, so the names are part of the protocol between brokers.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Query {
     /// Asks up to where the partition's group has completed its plans.
@@ -120,7 +121,7 @@ async fn convert(
     offsets: Range<Offset>,
 ) -> Result<Vec<TableFile>, TableError> {
     let config = settings::config_for_new_files(archiver, partition, &partition.config().table)?;
-    // The files get other names.
+    // The plan number does not matter, because `BuildOrder::write` gives the files other names.
     let range = ObjectName::new(
         offsets.start,
         offsets.end,
@@ -144,9 +145,9 @@ async fn convert(
         let bytes_max = config.inflated_batch_bytes_max;
         let is_wanted = move |batch: &RecordBatch| order.may_want(batch, bytes_max);
         match files::build(archiver, archive, plan, config.clone(), records, is_wanted).await? {
-            Ok(files) => return Ok([files.rows, files.errors].concat()),
+            Conversion::Files(files) => return Ok([files.rows, files.errors].concat()),
             // The next plan would need these columns, too, so even a dry run may note them.
-            Err(SchemaChanged(wanted)) => {
+            Conversion::NeedsColumns(wanted) => {
                 let version = columns::add(archive, partition, wanted).await?;
                 schema = columns::of_version(archive, partition, version).await?;
             }

@@ -26,13 +26,13 @@ const DIRTY_OBJECTS_MAX: usize = 100;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastCompaction {
     epoch: LeaderEpoch,
-    /// The archive is compacted up to here.
+    /// The archive is compacted up to this offset.
     end: Offset,
-    /// When that was done.
+    /// When the compaction ran.
     at: Instant,
-    /// When the need for another one was last checked.
+    /// When we last checked whether another compaction is needed.
     checked_at: Instant,
-    /// If its keys did not fit into memory: the end that further passes have to reach.
+    /// The offset that further passes have to reach, if the keys did not fit into memory.
     goal: Option<Offset>,
 }
 
@@ -93,10 +93,9 @@ async fn compact(
         archiver.shard.clock.now(),
         partition.driver().leader_epoch(),
     );
-    let (Some(compactable_end), Some(reviser)) = (
-        compactable_end(partition),
-        Reviser::begin(archiver, archive, partition).await?,
-    ) else {
+    let compactable_end = compactable_end(partition);
+    let reviser = Reviser::begin(archiver, archive, partition).await?;
+    let (Some(compactable_end), Some(reviser)) = (compactable_end, reviser) else {
         return Ok(());
     };
     let before = last(partition).unwrap_or(LastCompaction {
@@ -137,7 +136,8 @@ async fn compact(
             },
             newest: (config.min_compaction_lag_ms > 0)
                 .then(|| wall.plus_millis(-signed(config.min_compaction_lag_ms))),
-            times: (wall, signed(config.delete_retention_ms)),
+            now: wall,
+            delete_retention_ms: signed(config.delete_retention_ms),
         };
         let Pass {
             end,
@@ -146,7 +146,8 @@ async fn compact(
         } = archive.run(work.run()).await?;
         tracing::debug!(partition = %partition.id(), %end, objects = written.len(), "archive compacted");
         removing::delete_later(archiver, partition, reviser.finish(written).await?);
-        (after.end, after.at) = (end, now);
+        after.end = end;
+        after.at = now;
         let goal = before.goal.unwrap_or(compactable_end);
         after.goal = (is_map_full && end < goal).then_some(goal);
     }
@@ -171,10 +172,10 @@ struct Compaction {
     /// The size of new objects. Each is in memory while it is written.
     object_bytes: u64,
     config: CleanerConfig,
-    /// It ends before the first object with a later record.
+    /// The compaction ends before the first object that has a later record (`min.compaction.lag.ms`).
     newest: Option<Timestamp>,
-    /// The time, and `delete.retention.ms`.
-    times: (Timestamp, i64),
+    now: Timestamp,
+    delete_retention_ms: i64,
 }
 
 /// The result of a [`Compaction`].
@@ -183,7 +184,7 @@ struct Pass {
     end: Offset,
     /// The new objects.
     written: Vec<ArchivedObject>,
-    /// Whether it ended early, because no more keys fit into memory.
+    /// Whether the pass ended early, because no more keys fit into memory.
     is_map_full: bool,
 }
 
@@ -199,6 +200,7 @@ impl BatchFilter for Filter {
 
 impl Compaction {
     async fn run(self) -> Result<Pass, RewriteError> {
+        // 1. Take the objects that are old enough, with their aborted transactions.
         let (mut objects, mut aborted) = (&self.revision.objects[..0], Vec::new());
         for object in &self.revision.objects[..self.count] {
             let index = self.archive.index(object).await?;
@@ -211,11 +213,13 @@ impl Compaction {
             objects = &self.revision.objects[..=objects.len()];
             aborted.extend_from_slice(index.all_aborted());
         }
+
+        // 2. Map each key in the dirty objects to its latest offset, until the map is full.
         let mut compaction = BatchCompaction::new(
             &self.config,
             self.first_dirty,
             SegmentIndex::each_once(aborted),
-            self.times,
+            (self.now, self.delete_retention_ms),
         );
         let mut is_map_full = false;
         'objects: for object in objects
@@ -239,30 +243,40 @@ impl Compaction {
                 }
             }
         }
+
+        // 3. Rewrite all objects up to there. A new record also replaces those in objects that were compacted before.
         let end = compaction.end();
-        let mut rest = &objects[..objects.partition_point(|object| object.base() < end)];
-        let (mut filter, mut written) = (Filter(compaction), Vec::new());
-        while !rest.is_empty() {
-            let sums = rest.iter().scan(0, |sum, object| {
-                *sum += object.bytes;
-                Some(*sum)
-            });
-            let (run, new);
-            (run, rest) = rest.split_at(
-                sums.take_while(|sum| *sum <= self.object_bytes)
-                    .count()
-                    .max(1),
-            );
-            (filter, new) = self
-                .archive
-                .rewrite(&self.revision, run, self.object_bytes, filter)
-                .await?;
-            written.extend(new);
-        }
+        let mapped = &objects[..objects.partition_point(|object| object.base() < end)];
+        let written = self.rewrite(mapped, Filter(compaction)).await?;
         Ok(Pass {
             end: end.max(self.first_dirty),
             written,
             is_map_full,
         })
+    }
+
+    /// Filters objects, and joins neighbours that together are no larger than a new object may be.
+    async fn rewrite(
+        &self,
+        mut objects: &[ArchivedObject],
+        mut filter: Filter,
+    ) -> Result<Vec<ArchivedObject>, RewriteError> {
+        let mut written = Vec::new();
+        while !objects.is_empty() {
+            let sums = objects.iter().scan(0, |sum, object| {
+                *sum += object.bytes;
+                Some(*sum)
+            });
+            let fitting = sums.take_while(|sum| *sum <= self.object_bytes).count();
+            let (run, rest) = objects.split_at(fitting.max(1));
+            let new;
+            (filter, new) = self
+                .archive
+                .rewrite(&self.revision, run, self.object_bytes, filter)
+                .await?;
+            written.extend(new);
+            objects = rest;
+        }
+        Ok(written)
     }
 }

@@ -73,7 +73,7 @@ pub(super) async fn copy(
             let records = archive.export(partition, range.clone()).await?;
             let made = archive.run_blocking(move || Segment::make(name, records, &open, pace));
             let made = made.await;
-            // An export reads the files by itself, so the log does not know what it has found.
+            // An export reads the files by itself, so the log has to be told about the damage.
             if let Err(CopyError::Export(ExportError::Damaged(_) | ExportError::Unreadable(_))) =
                 made
             {

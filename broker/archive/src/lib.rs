@@ -96,9 +96,9 @@ pub struct Archiver {
     pub trouble: RefCell<Option<String>>,
     /// Local state of the archived partitions that have a replica here.
     partitions: RefCell<BTreeMap<GroupId, Rc<ArchivedPartition>>>,
-    /// For writing an object. Each needs a thread to read and check it, and memory for its parts.
+    /// Limits the objects that are written at once. Each needs a thread to read and check it, and memory for its parts.
     upload_permits: Semaphore,
-    /// For writing to a table. Each needs memory for the records of a plan and for their files.
+    /// Limits the table plans that are written at once. Each needs memory for its records and their files.
     table_permits: Semaphore,
     /// Shared state of the Iceberg tables and catalogues of all topics.
     lakes: Lakes,

@@ -24,13 +24,13 @@ use crate::table::iceberg::LakeState;
 /// The state of one partition's archive that only this broker knows.
 #[derive(Debug, Default)]
 pub struct LocalState {
-    /// Objects of the archive, loaded on first use, and the leader epoch in which they were loaded.
-    objects: RefCell<Option<(LeaderEpoch, Arc<PartitionArchive>)>>,
+    /// Objects of the archive, loaded on first use.
+    objects: RefCell<Option<LoadedObjects>>,
     /// Held while objects are loaded, so that concurrent callers load them only once.
     loading: tokio::sync::Mutex<()>,
     /// The leader epoch in which this broker found that the archive has what the group agreed on.
     pub(super) reconciled_in: Cell<Option<LeaderEpoch>>,
-    /// Whether it found the opposite, when it last looked.
+    /// Whether the last comparison found that the archive differs from the group's state.
     pub(super) differs_from_disks: Cell<bool>,
     /// Status of archiving the log.
     pub log: TaskStatus,
@@ -69,6 +69,13 @@ pub struct LocalState {
     pub(super) reads_failed: FailedReads,
     /// The last records found that can never be read.
     unreadable: RefCell<Option<UnreadableRange>>,
+}
+
+#[derive(Clone, Debug)]
+struct LoadedObjects {
+    /// The leader epoch in which the objects were loaded.
+    epoch: LeaderEpoch,
+    objects: Arc<PartitionArchive>,
 }
 
 /// Records that are damaged or missing in the archive.
@@ -110,12 +117,13 @@ impl LocalState {
         self.objects.take();
     }
 
-    /// Call this after `objects` have published a manifest. Others that were loaded meanwhile would take it
-    /// for another leader's, so they are forgotten. Returns whether `objects` are still the current ones.
+    /// Call this after a manifest was published through `objects`. If the objects were loaded again meanwhile, that
+    /// copy is dropped, because it would take the manifest for another leader's. Returns whether `objects` are
+    /// still the loaded ones.
     pub(super) async fn keep_only(&self, objects: &Arc<PartitionArchive>) -> bool {
         let _guard = self.loading.lock().await;
         let mut current = self.objects.borrow_mut();
-        current.take_if(|(_, current)| !Arc::ptr_eq(current, objects));
+        current.take_if(|loaded| !Arc::ptr_eq(&loaded.objects, objects));
         current.is_some()
     }
 
@@ -148,16 +156,16 @@ impl LocalState {
 
     /// First offset of the loaded objects.
     pub(super) fn first_offset(&self) -> Option<Offset> {
-        self.loaded().map(|(_, objects)| objects.range().start)
+        self.loaded().map(|loaded| loaded.objects.range().start)
     }
 
     /// The start of the loaded objects, if the group does not know that earlier ones were removed.
     pub(super) fn shortened_to(&self) -> Option<Offset> {
         self.loaded()
-            .and_then(|(_, objects)| objects.shortened_to())
+            .and_then(|loaded| loaded.objects.shortened_to())
     }
 
-    fn loaded(&self) -> Option<(LeaderEpoch, Arc<PartitionArchive>)> {
+    fn loaded(&self) -> Option<LoadedObjects> {
         self.objects.borrow().clone()
     }
 }
@@ -212,12 +220,12 @@ impl ArchivedPartition {
         // Objects beyond the agreed end belong to a history that was given up. An unclean election
         // can also undo the decision to remove objects, which only their manifest shows.
         let epoch = self.driver().leader_epoch();
-        let fits = |(loaded_in, objects): &(LeaderEpoch, Arc<PartitionArchive>)| {
-            let end = objects.range().end;
-            *loaded_in == epoch && end >= through.min(range.end) && end <= range.end
+        let fits = |loaded: &LoadedObjects| {
+            let end = loaded.objects.range().end;
+            loaded.epoch == epoch && end >= through.min(range.end) && end <= range.end
         };
-        if let Some((_, objects)) = local.loaded().filter(fits) {
-            return Ok(objects);
+        if let Some(loaded) = local.loaded().filter(fits) {
+            return Ok(loaded.objects);
         }
         let owner = ArchiveOwner {
             cluster_id: archive.founder.clone(),
@@ -228,7 +236,10 @@ impl ArchivedPartition {
         let objects = Arc::new(archive.run(loading).await?);
         // A new leader may not know yet what is archived.
         if state.is_some() {
-            local.objects.replace(Some((epoch, objects.clone())));
+            local.objects.replace(Some(LoadedObjects {
+                epoch,
+                objects: objects.clone(),
+            }));
         }
         Ok(objects)
     }

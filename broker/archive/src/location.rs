@@ -113,7 +113,7 @@ impl Archiver {
     }
 }
 
-/// Checks that an open archive is still the cluster's. If it is not, it is closed until it is again.
+/// Checks that an open archive still belongs to the cluster. Otherwise closes it, and keeps trying to reopen it.
 pub(crate) async fn confirm(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
@@ -144,6 +144,18 @@ pub(crate) async fn check_shared(
         Ok(_) | Err(StoreError::ConditionFailed(_)) => {}
         Err(error) => return Err(error.into()),
     }
+    let result = ask_for_token(shard, token).await;
+    let (key, target) = (layout::token_key(token), store.clone());
+    // A token that stays does no harm.
+    archiver
+        .run(async move { target.delete(&key).await })
+        .await
+        .ok();
+    Ok(result?)
+}
+
+/// Asks the other brokers to look for a token. One confirmation is enough.
+async fn ask_for_token(shard: &Rc<Shard>, token: TopicId) -> Result<(), WrongLocation> {
     let mut requests = JoinSet::new();
     for broker in shard.peers.alive() {
         let shard = shard.clone();
@@ -166,20 +178,17 @@ pub(crate) async fn check_shared(
             Some(Answer::Refused { code, .. }) if code == TOKEN_MISSING.code() => {
                 result = Err(WrongLocation::NotShared(broker));
             }
-            Some(Answer::Refused { code, .. }) if code == ErrorCode::UnsupportedVersion.code() => {
-                result = result
-                    .or_else(|why| (why == WrongLocation::Unconfirmed).then_some(()).ok_or(why));
+            // A broker of an older version cannot look for the token, and must not block a new archive.
+            Some(Answer::Refused { code, .. })
+                if code == ErrorCode::UnsupportedVersion.code()
+                    && result == Err(WrongLocation::Unconfirmed) =>
+            {
+                result = Ok(());
             }
             _ => {}
         }
     }
-    let (key, target) = (layout::token_key(token), store.clone());
-    // A token that stays does no harm.
-    archiver
-        .run(async move { target.delete(&key).await })
-        .await
-        .ok();
-    Ok(result?)
+    result
 }
 
 /// The answer of a broker whose location has the cluster's mark, but not the token.

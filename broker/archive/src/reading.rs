@@ -93,35 +93,44 @@ pub async fn read(
     if !wait.is_zero() {
         tokio::time::sleep(wait).await;
     }
-    let failed = &partition.local().reads_failed;
     let read = match archiver.opened() {
         Some(archive) => read_from(&archive, partition, wanted).await,
         None => Err(ReadError::NotOpen),
     };
-    let error = match read {
+    match read {
         Ok(archived) => {
             let read = wanted.from..archived.records.next_offset;
-            failed.forget(&read);
+            partition.local().reads_failed.forget(&read);
             partition.local().note_read(&read);
             let flow = &archiver.shard.counters().archive_read_bytes;
             let bytes = archived.records.records.len();
             flow.add(bytes as u64);
             archiver.read_throttle.count(bytes);
-            return Ok(Some(archived));
+            Ok(Some(archived))
         }
-        Err(error) => error,
-    };
+        Err(error) => handle_failure(archiver, partition, wanted, error).await,
+    }
+}
+
+/// Chooses the response after a failed read: an empty one, a retriable error, or `CORRUPT_MESSAGE`.
+async fn handle_failure(
+    archiver: &Rc<Archiver>,
+    partition: &ArchivedPartition,
+    wanted: ArchiveFetch,
+    error: ReadError,
+) -> Result<Option<ArchivedBatches>, ErrorCode> {
+    // The leader may have replaced the object since this follower loaded the list.
     if matches!(error, ReadError::Records(ArchiveReadError::Missing { .. }))
         && !partition.driver().is_leader()
     {
         partition.local().forget_objects();
     }
     // Credentials may expire for a moment, so a single denial says nothing yet.
-    let times = failed.count(wanted.from);
+    let times = partition.local().reads_failed.count(wanted.from);
     let is_persistent = times > SILENT_FAILURES_MAX;
     let is_lost = error.is_permanent(times - 1)
         || is_persistent && is_denied_for_one_object(archiver, &error).await;
-    // Consumers skip lost records, so these must not just be behind a missing mount.
+    // Consumers skip lost records, so first rule out that the archive is merely not mounted.
     if is_lost
         && let Some(archive) = archiver.opened()
         && location::confirm(archiver, &archive).await.is_ok()
@@ -136,7 +145,7 @@ pub async fn read(
         tracing::warn!(partition = %partition.id(), offset = %wanted.from, %error, times,
             "a consumer requested archived records that are unavailable at the moment");
     }
-    match times > SILENT_FAILURES_MAX {
+    match is_persistent {
         true => Err(ErrorCode::KafkaStorageError),
         false => Ok(None),
     }

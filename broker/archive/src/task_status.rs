@@ -145,19 +145,25 @@ pub(super) fn start_task<E: Display>(
         return;
     }
     let (archiver, archive) = (archiver.clone(), archive.clone());
-    let running = TaskGuard(partition.clone(), status_of);
+    let running = TaskGuard {
+        partition: partition.clone(),
+        status_of,
+    };
     tasks::spawn(async move {
-        let partition = &running.0;
+        let partition = &running.partition;
         let result = task(&archiver, &archive, partition).await;
         status_of(partition).note_result(partition, archiver.shard.clock.now(), result);
     });
 }
 
 /// Marks a task as running until this is dropped.
-struct TaskGuard(Rc<ArchivedPartition>, TaskSelector);
+struct TaskGuard {
+    partition: Rc<ArchivedPartition>,
+    status_of: TaskSelector,
+}
 
 impl Drop for TaskGuard {
     fn drop(&mut self) {
-        self.1(&self.0).is_running.set(false);
+        (self.status_of)(&self.partition).is_running.set(false);
     }
 }

@@ -53,6 +53,12 @@ enum VerificationError {
 }
 
 /// The part of a table that belongs to one partition.
+struct PartitionTable {
+    /// The offset that the files must reach.
+    end: Offset,
+    files: TableFiles,
+}
+
 enum TableFiles {
     Folders(Plans),
     Iceberg(ListedRows),
@@ -91,12 +97,12 @@ async fn verify(archiver: Rc<Archiver>, topic: String) -> Result<Value, Verifica
     Ok(to_json(&report_on_led(&archiver, &topic, rows)))
 }
 
-/// Returns the files of each partition's table, and the offset that they must reach.
+/// Lists or reads the table's files for each partition that is led here.
 async fn tables(
     archiver: &Archiver,
     archive: &OpenArchive,
     topic: &str,
-) -> Result<BTreeMap<PartitionIndex, (Offset, TableFiles)>, VerificationError> {
+) -> Result<BTreeMap<PartitionIndex, PartitionTable>, VerificationError> {
     let partitions =
         led_partitions(archiver, topic).filter(|partition| table::is_wanted(partition));
     // Take the table ends before listing the files: every file up to a table end then exists when
@@ -126,7 +132,7 @@ async fn tables(
             Some(rows) => TableFiles::Iceberg(rows),
             None => TableFiles::Folders(plans.remove(&index).unwrap_or_default()),
         };
-        (index, (end, files))
+        (index, PartitionTable { end, files })
     });
     Ok(tables.collect())
 }
@@ -153,80 +159,30 @@ async fn verify_partition(
     archive: &OpenArchive,
     reader: &Arc<ArchiveReader>,
     partition: &Rc<ArchivedPartition>,
-    table: Option<(Offset, TableFiles)>,
+    table: Option<PartitionTable>,
 ) -> Result<Verification, VerificationError> {
     let state = partition.driver().archive();
     let range = state.map_or(Offset::ZERO..Offset::ZERO, |state| {
         state.start()..state.end()
     });
-    let owner = ArchiveOwner {
-        cluster_id: archive.founder.clone(),
-        topic: partition.id().topic.clone(),
-        group: partition.group(),
-    };
-    let mut found = ObjectFindings::default();
-    let pieces = match partition.archived_objects(archive, range.end).await {
-        Ok(objects) => {
-            let newer = objects
-                .extended_to()
-                .filter(|_| partition.local().differs_from_disks.get());
-            let newer = newer.map(|(end, _)| Difference::Newer(end).to_string());
-            found.damages.extend(newer);
-            vec![objects]
-        }
-        Err(ArchiveError::Store(error)) => {
-            let store = archive.store.clone();
-            let damage = archive.run(async move { describe_denial(&*store, error.into()).await });
-            found.damages.push(damage.await?);
-            Vec::new()
-        }
-        Err(_) => {
-            let (store, whole) = (archive.store.clone(), range.clone());
-            let loaded = archive.run(async move { pieces(&store, &owner, whole).await });
-            let (pieces, damages) = loaded.await?;
-            found.damages = damages;
-            pieces
-        }
-    };
-    let (ours, store) = (reader.clone(), archive.store.clone());
+    let mut found = load_objects(archive, partition, range.clone()).await?;
+    let store = archive.store.clone();
+    let object_reader = reader.clone();
     let read = archive.run(async move {
-        for objects in &pieces {
-            read_all(&*store, &ours, objects, &mut found).await?;
+        for objects in found.pieces.clone() {
+            read_all(&*store, &object_reader, &objects, &mut found).await?;
         }
-        Ok::<_, VerificationError>((found, pieces))
+        Ok::<_, VerificationError>(found)
     });
-    let (mut found, pieces) = read.await?;
+    let mut found = read.await?;
     let mut audit = None;
-    if let Some((end, files)) = table {
+    if let Some(table) = table {
         let (store, reader) = (archive.store.clone(), reader.clone());
         let group = partition.group();
-        let looked = archive.run(async move {
-            let (mut table, listed) = match files {
-                TableFiles::Folders(plans) => (read_table(&*store, group, plans, end).await?, None),
-                TableFiles::Iceberg(mut rows) => (iceberg_findings(&mut rows, end), Some(rows)),
-            };
-            let is_row = |batch: &RecordBatch| listed.as_ref().is_some_and(|rows| rows.has(batch));
-            for hole in std::mem::take(&mut table.holes) {
-                for objects in &pieces {
-                    let Range { start, end } = objects.range();
-                    let archived = hole.start.max(start)..hole.end.min(end);
-                    if let Some(offset) = find_missing_row(&reader, objects, archived, is_row).await
-                    {
-                        match &listed {
-                            Some(rows) => table.note_difference(
-                                rows,
-                                "rows are missing from the table",
-                                offset,
-                            ),
-                            None => table.damages.push(missing(offset)),
-                        }
-                        break;
-                    }
-                }
-            }
-            Ok::<_, VerificationError>(table)
-        });
-        let table = looked.await?;
+        let pieces = found.pieces;
+        let verified =
+            archive.run(async move { verify_table(&*store, &reader, group, table, &pieces).await });
+        let table = verified.await?;
         audit = Some(table.audit);
         found.damages.extend(table.damages);
     }
@@ -241,13 +197,79 @@ async fn verify_partition(
     })
 }
 
+/// Loads the list of a partition's objects, and notes the damage that shows without reading them.
+async fn load_objects(
+    archive: &OpenArchive,
+    partition: &ArchivedPartition,
+    range: Range<Offset>,
+) -> Result<ObjectFindings, VerificationError> {
+    let owner = ArchiveOwner {
+        cluster_id: archive.founder.clone(),
+        topic: partition.id().topic.clone(),
+        group: partition.group(),
+    };
+    let mut found = ObjectFindings::default();
+    match partition.archived_objects(archive, range.end).await {
+        Ok(objects) => {
+            let newer = objects
+                .extended_to()
+                .filter(|_| partition.local().differs_from_disks.get());
+            let newer = newer.map(|(end, _)| Difference::Newer(end).to_string());
+            found.damages.extend(newer);
+            found.pieces.push(objects);
+        }
+        Err(ArchiveError::Store(error)) => {
+            let store = archive.store.clone();
+            let damage = archive.run(async move { describe_denial(&*store, error.into()).await });
+            found.damages.push(damage.await?);
+        }
+        Err(_) => {
+            let store = archive.store.clone();
+            let loaded = archive.run(async move { load_pieces(&store, &owner, range).await });
+            found = loaded.await?;
+        }
+    }
+    Ok(found)
+}
+
+/// Checks a partition's table, and looks in the archive for records that the table should have but lacks.
+async fn verify_table(
+    store: &dyn ObjectStore,
+    reader: &Arc<ArchiveReader>,
+    group: GroupId,
+    PartitionTable { end, files }: PartitionTable,
+    pieces: &[Arc<PartitionArchive>],
+) -> Result<TableFindings, VerificationError> {
+    let (mut table, listed) = match files {
+        TableFiles::Folders(plans) => (read_table(store, group, plans, end).await?, None),
+        TableFiles::Iceberg(mut rows) => (iceberg_findings(&mut rows, end), Some(rows)),
+    };
+    let is_row = |batch: &RecordBatch| listed.as_ref().is_some_and(|rows| rows.has(batch));
+    for hole in std::mem::take(&mut table.holes) {
+        for objects in pieces {
+            let Range { start, end } = objects.range();
+            let archived = hole.start.max(start)..hole.end.min(end);
+            if let Some(offset) = find_missing_row(reader, objects, archived, is_row).await {
+                match &listed {
+                    Some(rows) => {
+                        table.note_difference(rows, "rows are missing from the table", offset)
+                    }
+                    None => table.damages.push(missing(offset)),
+                }
+                break;
+            }
+        }
+    }
+    Ok(table)
+}
+
 /// Loads a partition's archive as far as its objects exist. It comes in several pieces if some are
 /// missing, which is damage.
-async fn pieces(
+async fn load_pieces(
     store: &Arc<dyn ObjectStore>,
     owner: &ArchiveOwner,
     mut rest: Range<Offset>,
-) -> Result<(Vec<Arc<PartitionArchive>>, Vec<String>), StoreError> {
+) -> Result<ObjectFindings, StoreError> {
     let (mut pieces, mut damages) = (Vec::new(), Vec::new());
     while rest.start < rest.end {
         match PartitionArchive::load(store.clone(), owner.clone(), rest.clone()).await {
@@ -276,7 +298,11 @@ async fn pieces(
             }
         }
     }
-    Ok((pieces, damages))
+    Ok(ObjectFindings {
+        pieces,
+        bytes: 0,
+        damages,
+    })
 }
 
 fn hole(missing: &Range<Offset>) -> String {
@@ -286,6 +312,8 @@ fn hole(missing: &Range<Offset>) -> String {
 
 #[derive(Default)]
 struct ObjectFindings {
+    /// The parts of the archive that could be loaded. There are several if objects are missing between them.
+    pieces: Vec<Arc<PartitionArchive>>,
     bytes: u64,
     damages: Vec<String>,
 }
@@ -429,9 +457,9 @@ async fn read_table(
         next = plan.end();
         let mut note = None;
         for file in &files.own {
-            match note_of(store, file, plan).await? {
-                Ok(found) => note = Some(found),
-                Err(damage) => damages.push(damage),
+            match check_file(store, file, plan).await? {
+                FileCheck::Intact(found) => note = Some(found),
+                FileCheck::Damaged(damage) => damages.push(damage),
             }
         }
         if let Some(note) = note {
@@ -442,12 +470,12 @@ async fn read_table(
             }
         }
         for file in &files.redriven {
-            match note_of(store, file, plan).await? {
-                Ok(note) => {
+            match check_file(store, file, plan).await? {
+                FileCheck::Intact(note) => {
                     audit.rows += note.audit.rows;
                     audit.errors = audit.errors.saturating_sub(note.audit.rows);
                 }
-                Err(damage) => damages.push(damage),
+                FileCheck::Damaged(damage) => damages.push(damage),
             }
         }
     }
@@ -494,19 +522,31 @@ async fn find_missing_row(
     None
 }
 
-/// Returns a file's note about its plan. If the file is not intact, or the plan does not match its
-/// name, returns the damage.
-async fn note_of(
+enum FileCheck {
+    /// The file's note about its plan.
+    Intact(PlanNote),
+    /// A message for the report.
+    Damaged(String),
+}
+
+/// Checks a file's checksum, and that its note has the same plan as its name.
+async fn check_file(
     store: &dyn ObjectStore,
     file: &ObjectKey,
     plan: ObjectName,
-) -> Result<Result<PlanNote, String>, VerificationError> {
+) -> Result<FileCheck, VerificationError> {
     let damage = format!("a file of the table is damaged key={file}");
     let content = match store.get_range(file, 0..table::FILE_BYTES_MAX).await {
         Ok(content) => content,
-        Err(StoreError::NotFound(_)) => return Ok(Err(damage)),
-        Err(error) => return Ok(Err(describe_denial(store, error.into()).await?)),
+        Err(StoreError::NotFound(_)) => return Ok(FileCheck::Damaged(damage)),
+        Err(error) => {
+            return describe_denial(store, error.into())
+                .await
+                .map(FileCheck::Damaged);
+        }
     };
-    let note = PlanNote::of_file(&content).filter(|note| note.range == plan);
-    Ok(note.filter(|_| is_whole(&content)).ok_or(damage))
+    Ok(match PlanNote::of_file(&content) {
+        Some(note) if note.range == plan && is_whole(&content) => FileCheck::Intact(note),
+        _ => FileCheck::Damaged(damage),
+    })
 }

@@ -71,8 +71,7 @@ fn log_task(partition: &ArchivedPartition) -> &TaskStatus {
 
 /// Whether the partition has an archive, or should get one.
 fn has_archive(partition: &Partition) -> bool {
-    let has = |partition: &Partition| partition.driver().archive().is_some();
-    partition.config().remote.is_enabled || has(partition)
+    partition.config().remote.is_enabled || partition.driver().archive().is_some()
 }
 
 /// Notes whether records are waiting to be archived, and since when. This includes those behind an open
@@ -86,7 +85,8 @@ fn note_waiting(partition: &ArchivedPartition, now: Instant) {
 
 /// Notes the current log end offset of a partition that is led here, if it is archived.
 pub fn note_end(archiver: &Archiver, partition: &Rc<Partition>) {
-    let (driver, at) = (partition.driver(), archiver.shard.checked_wall());
+    let driver = partition.driver();
+    let at = archiver.shard.checked_wall();
     if !driver.is_leader() || !has_archive(partition) {
         return;
     }
@@ -121,7 +121,7 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
         closed: driver.log().closed_segment_end(end, committed),
         is_enabled: config.remote.is_enabled,
         copy_disabled: config.remote.copy_disabled,
-        // Nobody knows how long the records of earlier leaders have waited.
+        // The records of earlier leaders may have waited for any length of time.
         is_due: waits_for >= interval
             || end < driver.epoch_start()
             || Some(end) < partition.local().flush_until.get(),
@@ -136,7 +136,7 @@ async fn archive_log(
 ) -> Result<(), StepError> {
     // While a table catches up, a change is almost always pending.
     while wait_until_settled(partition).await {
-        // One turn per object, so that a partition with a long backlog does not hold up the others.
+        // One permit per object, so that a partition with a long backlog does not hold up the others.
         let _permit = archiver.upload_permits.acquire().await;
         if !archive_next_object(archiver, archive, partition).await? {
             break;
@@ -196,6 +196,7 @@ async fn write_planned(
     let Some(state) = partition.driver().archive() else {
         return Ok(false);
     };
+    // 1. Compare the archive with the group's state. If the disks are a backup, nothing may be written.
     let Some(objects) = matching_objects(archiver, archive, partition, state).await? else {
         return Ok(false);
     };
@@ -204,6 +205,8 @@ async fn write_planned(
         let known = driver.archive();
         known.is_some_and(|known| known.plan() == state.plan() && known.end() == state.end())
     };
+
+    // 2. Write the object. The agreed plan fixes its key, so a replaced leader and its successor write the same one.
     location::confirm(archiver, archive).await?;
     let copied = copying::copy(archiver, archive, partition, &objects, state).await;
     if let (Err(CopyError::UnexpectedObject(_)), Some(plan)) = (&copied, state.plan()) {
@@ -217,7 +220,11 @@ async fn write_planned(
         .await;
     }
     let copied = copied?;
+
+    // 3. Check the location again. If the archive was unmounted meanwhile, the object is not in it.
     location::confirm(archiver, archive).await?;
+
+    // 4. Have the group agree that the object exists. This comes last, because it lets replicas delete the records.
     let is_agreed = agree(archiver, partition, |driver, now, outcomes| {
         if is_current(driver) {
             driver.archive_planned(now, outcomes);
@@ -256,14 +263,12 @@ async fn publish(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), StepError> {
-    let (state, epoch) = {
-        let driver = partition.driver();
-        // After a handover, the epoch is that of the next leader, which would be locked out.
-        (
-            driver.archive().filter(|_| driver.is_leader()),
-            driver.leader_epoch(),
-        )
-    };
+    // After a handover, the epoch is that of the next leader. A manifest with that epoch would lock it out.
+    if !partition.driver().is_leader() {
+        return Ok(());
+    }
+    let state = partition.driver().archive();
+    let epoch = partition.driver().leader_epoch();
     let Some(state) = state else {
         return Ok(());
     };

@@ -8,33 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::entropy;
-use klamm_model::{Instant, LeaderEpoch, Offset, RecordBatch, Timestamp};
+use klamm_model::{Offset, RecordBatch, Timestamp};
 use klamm_storage::{BatchCompaction, CleanerConfig};
 use klamm_tiering::{
     ArchivedObject, BatchFilter, PartitionArchive, Revision, RewriteError, SegmentIndex,
 };
 
-use crate::local_state::ArchivedPartition;
+use crate::local_state::{ArchivedPartition, LastCompaction};
 use crate::revising::{Reviser, RevisionError};
-use crate::task_status::{TaskStatus, start_task};
+use crate::task_runner::start_task;
+use crate::task_status::TaskStatus;
 use crate::{Archiver, OpenArchive, removing, table};
 
 /// New objects that cause a compaction whatever their size: a quiet topic would collect small ones.
 const DIRTY_OBJECTS_MAX: usize = 100;
-
-/// A leader's last compaction. Its successor starts with all keys again.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LastCompaction {
-    epoch: LeaderEpoch,
-    /// The archive is compacted up to this offset.
-    end: Offset,
-    /// When the compaction ran.
-    at: Instant,
-    /// When we last checked whether another compaction is needed.
-    checked_at: Instant,
-    /// The offset that further passes have to reach, if the keys did not fit into memory.
-    goal: Option<Offset>,
-}
 
 fn compaction_task(partition: &ArchivedPartition) -> &TaskStatus {
     &partition.local().compaction

@@ -41,11 +41,12 @@ use serde_json::Value;
 use self::records::RecordSearch;
 pub use self::selection::Selection;
 use self::tables::Matches;
+use crate::archiver::{led_partitions, report_on_led};
 use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
 use crate::revising::RevisionError;
 use crate::table::{TableError, places};
-use crate::{Archiver, OpenArchive, led_partitions, report_on_led};
+use crate::{Archiver, OpenArchive};
 
 /// How long a replica may take to close its segment, and records to reach the archive and the table.
 const WAIT_MAX: Duration = Duration::from_secs(120);

@@ -2,6 +2,7 @@
 //! has agreed on.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::ops::{Deref, Range};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,14 +13,10 @@ use klamm_model::{Instant, LeaderEpoch, Offset};
 use klamm_table::TableSchema;
 use klamm_tiering::{ArchiveError, ArchiveOwner, PartitionArchive};
 
-use super::OpenArchive;
-use super::compaction::LastCompaction;
-use super::completeness::Moments;
-use super::reading::FailedReads;
-use super::task_status::TaskStatus;
-use crate::table::counts::CountsCache;
-use crate::table::earlier::OwnPlan;
-use crate::table::iceberg::LakeState;
+use crate::OpenArchive;
+use crate::completeness::Moments;
+use crate::table_state::{CountsCache, LakeState, OwnPlan};
+use crate::task_status::TaskStatus;
 
 /// The state of one partition's archive that only this broker knows.
 #[derive(Debug, Default)]
@@ -242,5 +239,44 @@ impl ArchivedPartition {
             }));
         }
         Ok(objects)
+    }
+}
+
+/// A leader's last compaction. Its successor starts with all keys again.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastCompaction {
+    pub(crate) epoch: LeaderEpoch,
+    /// The archive is compacted up to this offset.
+    pub(crate) end: Offset,
+    /// When the compaction ran.
+    pub(crate) at: Instant,
+    /// When we last checked whether another compaction is needed.
+    pub(crate) checked_at: Instant,
+    /// The offset that further passes have to reach, if the keys did not fit into memory.
+    pub(crate) goal: Option<Offset>,
+}
+
+/// Offsets to remember. When there are more, all are forgotten.
+const FAILED_OFFSETS_MAX: usize = 1_000;
+
+/// How often reads have failed, by their first offset: others may succeed elsewhere meanwhile.
+#[derive(Debug, Default)]
+pub(crate) struct FailedReads(RefCell<BTreeMap<Offset, u32>>);
+
+impl FailedReads {
+    /// Counts a failed read, and returns how many there were at this offset.
+    pub(crate) fn count(&self, from: Offset) -> u32 {
+        let mut failed = self.0.borrow_mut();
+        if failed.len() >= FAILED_OFFSETS_MAX {
+            failed.clear();
+        }
+        let times = failed.entry(from).or_default();
+        *times = times.saturating_add(1);
+        *times
+    }
+
+    /// Forgets failures at offsets that were read.
+    pub(crate) fn forget(&self, read: &Range<Offset>) {
+        self.0.borrow_mut().retain(|from, _| !read.contains(from));
     }
 }

@@ -3,7 +3,6 @@
 //! Opening is retried until it succeeds: the store may be unavailable for a while, or a person may
 //! correct the settings.
 
-use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,22 +14,13 @@ use klamm_settings::{ArchivePlace, BrokerConfig};
 use klamm_storage::{Disk, FileDisk};
 use klamm_tiering::{
     ArchiveMarkError, ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, DirStore,
-    InvalidS3Settings, ObjectStore, ProbeError, ReadAheadLimits, S3Settings, StoreError,
-    claim_archive, probe,
+    InvalidS3Settings, ObjectStore, ProbeError, ReadAheadLimits, StoreError, claim_archive, probe,
 };
 
-use super::OpenArchive;
-use super::counting_store::CountingStore;
-use crate::Archiver;
+use crate::bucket::BucketOpener;
+use crate::counting_store::CountingStore;
 use crate::location::{self, WrongLocation};
-
-/// A bucket that is being opened.
-pub type OpeningBucket =
-    Pin<Box<dyn Future<Output = Result<Arc<dyn ObjectStore>, InvalidS3Settings>> + Send>>;
-
-/// Opens buckets. This library does not depend on an SDK; the program that links it passes this
-/// function in.
-pub type BucketOpener = fn(S3Settings) -> OpeningBucket;
+use crate::{Archiver, OpenArchive};
 
 /// Pause before the first retry; doubles after each failure.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

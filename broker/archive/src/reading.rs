@@ -4,8 +4,6 @@
 //! consumer first receives empty responses and asks again; after several of them it receives an
 //! error that tells it to retry later.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -20,38 +18,12 @@ use klamm_tiering::{
     StoreError, archive_mark,
 };
 
-use super::OpenArchive;
-use super::local_state::ArchivedPartition;
-use crate::{Archiver, location};
+use crate::local_state::ArchivedPartition;
+use crate::{Archiver, OpenArchive, location};
 
 /// Failed reads in a row that a partition's consumers see as empty responses, before they receive
 /// an error.
 const SILENT_FAILURES_MAX: u32 = 5;
-
-/// Offsets to remember. When there are more, all are forgotten.
-const OFFSETS_MAX: usize = 1_000;
-
-/// How often reads have failed, by their first offset: others may succeed elsewhere meanwhile.
-#[derive(Debug, Default)]
-pub(super) struct FailedReads(RefCell<BTreeMap<Offset, u32>>);
-
-impl FailedReads {
-    /// Counts a failed read, and returns how many there were at this offset.
-    fn count(&self, from: Offset) -> u32 {
-        let mut failed = self.0.borrow_mut();
-        if failed.len() >= OFFSETS_MAX {
-            failed.clear();
-        }
-        let times = failed.entry(from).or_default();
-        *times = times.saturating_add(1);
-        *times
-    }
-
-    /// Forgets failures at offsets that were read.
-    fn forget(&self, read: &Range<Offset>) {
-        self.0.borrow_mut().retain(|from, _| !read.contains(from));
-    }
-}
 
 /// A consumer's request.
 #[derive(Clone, Copy, Debug)]

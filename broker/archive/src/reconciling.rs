@@ -9,24 +9,18 @@ use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
 use klamm_model::archive::ArchiveState;
-use klamm_model::{Instant, LeaderEpoch, Offset};
+use klamm_model::{LeaderEpoch, Offset};
 use klamm_partition::PartitionDriver;
 use klamm_tiering::{ArchiveError, PartitionArchive, layout};
 
 use crate::agreement::agree;
+use crate::archiver::KeepDisksOrder;
 use crate::local_state::ArchivedPartition;
 use crate::step_error::StepError;
 use crate::{Archiver, OpenArchive};
 
 /// How long an order to keep the disks lasts: until every leader has looked at its partitions.
 const ORDER_TIME: Duration = Duration::from_secs(600);
-
-/// An operator's order to let the archive follow the disks.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct KeepDisksOrder {
-    until: Instant,
-    accepts_loss: bool,
-}
 
 /// How the archive of a partition differs from what its group has agreed on.
 #[derive(Debug, thiserror::Error)]

@@ -24,7 +24,6 @@ mod plans;
 pub mod proposing;
 mod records;
 pub mod redriving;
-mod registry;
 mod settings;
 
 use std::rc::Rc;
@@ -45,7 +44,6 @@ use klamm_tiering::{ObjectKey, StoreError};
 use tokio::sync::SemaphorePermit;
 
 pub use self::definition::{DefinitionRequest, definition};
-use self::earlier::OwnPlan;
 pub(super) use self::files::aborted;
 use self::files::{PlanOutput, WrittenPlan};
 use self::iceberg::rounds;
@@ -53,16 +51,17 @@ pub use self::places::record as record_prefixes;
 pub(super) use self::plans::plans_of;
 pub use self::plans::{Plans, plans};
 pub(super) use self::records::batches;
-pub use self::registry::Registry;
-use self::registry::RegistryError;
 pub use self::settings::TABLE_CHECKS;
 use self::settings::table_config;
-use super::OpenArchive;
-use super::agreement::{agree, wait_until_settled};
-use super::task_status::{TaskStatus, start_task};
+use crate::agreement::{agree, wait_until_settled};
 use crate::local_state::ArchivedPartition;
 use crate::opening::OpenError;
-use crate::{Archiver, location};
+pub use crate::registry::Registry;
+use crate::registry::RegistryError;
+use crate::table_state::OwnPlan;
+use crate::task_runner::start_task;
+use crate::task_status::TaskStatus;
+use crate::{Archiver, OpenArchive, location};
 
 /// Largest file of a table.
 pub(super) const FILE_BYTES_MAX: u64 = 4 << 30;

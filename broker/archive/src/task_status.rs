@@ -1,15 +1,9 @@
 //! Status of one recurring archive task: since when it has had work, and why it last failed.
 
 use std::cell::{Cell, RefCell};
-use std::fmt::Display;
-use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_data_plane::tasks;
 use klamm_model::{Instant, TopicPartition};
-
-use crate::local_state::ArchivedPartition;
-use crate::{Archiver, OpenArchive};
 
 /// Pause before the first retry; doubles after each failure.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -20,7 +14,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub struct TaskStatus {
     /// Whether the task is running.
-    is_running: Cell<bool>,
+    pub(crate) is_running: Cell<bool>,
     /// When the oldest record that is not written yet began to wait.
     waiting_since: Cell<Option<Instant>>,
     /// When the current plan was made. Records that arrived later are not in it.
@@ -60,7 +54,7 @@ impl TaskStatus {
     }
 
     /// Whether the task failed recently and its retry is not due yet.
-    fn is_backing_off(&self, now: Instant) -> bool {
+    pub(crate) fn is_backing_off(&self, now: Instant) -> bool {
         let failure = self.failure.borrow();
         failure
             .as_ref()
@@ -90,22 +84,7 @@ impl TaskStatus {
         self.failure.borrow().is_some()
     }
 
-    /// Notes the result of an attempt.
-    fn note_result<E: Display>(
-        &self,
-        partition: &ArchivedPartition,
-        now: Instant,
-        result: Result<(), E>,
-    ) {
-        match result {
-            Ok(()) => self.note_success(partition.id()),
-            // Another replica is the leader now and continues the task.
-            Err(_) if !partition.driver().is_leader() || partition.is_deleted() => {}
-            Err(error) => self.note_failure(partition.id(), now, error.to_string()),
-        }
-    }
-
-    fn note_failure(&self, partition: &TopicPartition, now: Instant, reason: String) {
+    pub(crate) fn note_failure(&self, partition: &TopicPartition, now: Instant, reason: String) {
         let mut failure = self.failure.borrow_mut();
         let before = failure.as_ref();
         let times = before.map_or(0, |before| before.times);
@@ -125,45 +104,5 @@ impl TaskStatus {
         if self.failure.take().is_some() {
             tracing::info!(%partition, "archived again");
         }
-    }
-}
-
-/// Selects one of a partition's tasks.
-type TaskSelector = fn(&ArchivedPartition) -> &TaskStatus;
-
-/// Starts a task and notes its result, unless it is running already, or its retry is not due yet.
-pub(super) fn start_task<E: Display>(
-    archiver: &Rc<Archiver>,
-    archive: &Rc<OpenArchive>,
-    partition: &Rc<ArchivedPartition>,
-    status_of: TaskSelector,
-    task: impl AsyncFnOnce(&Rc<Archiver>, &OpenArchive, &Rc<ArchivedPartition>) -> Result<(), E>
-    + 'static,
-) {
-    let status = status_of(partition);
-    if status.is_backing_off(archiver.shard.clock.now()) || status.is_running.replace(true) {
-        return;
-    }
-    let (archiver, archive) = (archiver.clone(), archive.clone());
-    let running = TaskGuard {
-        partition: partition.clone(),
-        status_of,
-    };
-    tasks::spawn(async move {
-        let partition = &running.partition;
-        let result = task(&archiver, &archive, partition).await;
-        status_of(partition).note_result(partition, archiver.shard.clock.now(), result);
-    });
-}
-
-/// Marks a task as running until this is dropped.
-struct TaskGuard {
-    partition: Rc<ArchivedPartition>,
-    status_of: TaskSelector,
-}
-
-impl Drop for TaskGuard {
-    fn drop(&mut self) {
-        (self.status_of)(&self.partition).is_running.set(false);
     }
 }

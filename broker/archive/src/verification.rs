@@ -20,13 +20,13 @@ use klamm_tiering::{
 };
 use serde_json::Value;
 
-use super::job::{self, JobStartError};
-use super::table::iceberg::verifying::{self, ListedRows};
-use super::table::{Plans, TableError, cut_plans};
-use super::{OpenArchive, led_partitions, reading, report_on_led, table};
-use crate::Archiver;
+use crate::archiver::{led_partitions, report_on_led};
+use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::Difference;
+use crate::table::iceberg::verifying::{self, ListedRows};
+use crate::table::{self, Plans, TableError, cut_plans};
+use crate::{Archiver, OpenArchive, reading};
 
 /// Bytes of records to read at once.
 const READ_BYTES: usize = 8 << 20;

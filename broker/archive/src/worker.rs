@@ -7,17 +7,16 @@ use klamm_data_plane::partition::Partition;
 use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
 
-use super::agreement::{agree, agree_on_start, wait_until_settled};
-use super::completeness::Moment;
-use super::copying::{self, CopyError};
-use super::local_state::PublishedManifest;
-use super::next::{Situation, Step};
-use super::step_error::StepError;
-use super::task_status::{TaskStatus, start_task};
-use super::{OpenArchive, compaction, location, opening, pressure, removing, table};
-use crate::Archiver;
-use crate::local_state::ArchivedPartition;
+use crate::agreement::{agree, agree_on_start, wait_until_settled};
+use crate::completeness::Moment;
+use crate::copying::{self, CopyError};
+use crate::local_state::{ArchivedPartition, PublishedManifest};
+use crate::next::{Situation, Step};
 use crate::reconciling::matching_objects;
+use crate::step_error::StepError;
+use crate::task_runner::start_task;
+use crate::task_status::TaskStatus;
+use crate::{Archiver, OpenArchive, compaction, location, opening, pressure, removing, table};
 
 /// How often to check for work.
 pub const INTERVAL: Duration = Duration::from_secs(1);

@@ -1,41 +1,20 @@
 //! Keeps the numbers of a partition's rows and errors in the store, so that the next leader
 //! continues them.
 
-use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_model::{LeaderEpoch, Offset};
+use klamm_model::Offset;
 use klamm_storage::GroupId;
 use klamm_table::TableCounts;
 use klamm_tiering::{ObjectStore, ObjectTag, StoreError, layout};
 
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
+use crate::table_state::StoredCounts;
 
 /// Limit for the size of the object.
 const BYTES_MAX: u64 = 64 << 10;
-
-/// The counts of one partition, as far as this broker knows them.
-#[derive(Debug, Default)]
-pub(crate) struct CountsCache {
-    stored: RefCell<Option<StoredCounts>>,
-    /// Held while the counts are read or changed, which plans and redrives both do.
-    changing: tokio::sync::Mutex<()>,
-    /// The offset at which the table begins, if this broker has made its first plan.
-    pub(super) start: Cell<Option<Offset>>,
-}
-
-/// The content of the store.
-#[derive(Clone, Debug)]
-struct StoredCounts {
-    /// The epoch in which this leader has read it.
-    epoch: LeaderEpoch,
-    /// `None` if there is no object.
-    tag: Option<ObjectTag>,
-    /// `None` if there is no object, or a damaged one.
-    counts: Option<TableCounts>,
-}
 
 /// The counts of a partition that is led here; `None` until they are read from the store.
 pub fn current(partition: &ArchivedPartition) -> Option<TableCounts> {

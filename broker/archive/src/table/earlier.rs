@@ -26,20 +26,6 @@ pub(super) async fn files(
     Ok(plans.remove(&plan).unwrap_or_default().own)
 }
 
-/// A plan that this broker made as the leader.
-#[derive(Debug)]
-pub(crate) struct OwnPlan {
-    part: TablePart,
-    /// The files that this broker has tried to write for the plan.
-    tried: Option<Vec<ObjectKey>>,
-}
-
-impl OwnPlan {
-    pub(super) fn new(part: TablePart) -> Self {
-        Self { part, tried: None }
-    }
-}
-
 /// Whether an earlier attempt at a plan can have left other files than these. It cannot if this
 /// leader made the plan and has never tried others. That saves a listing of the whole table for
 /// each partition, also when a store returns after an outage.

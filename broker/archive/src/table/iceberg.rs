@@ -12,127 +12,31 @@ mod served;
 mod synchronizing;
 pub(crate) mod verifying;
 
-use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::entropy;
-use klamm_lake::{Catalog, CatalogClient, Glue, Host, Lake, LakeConfig, NewFile, Progress, Rest};
+use klamm_lake::{Catalog, Glue, Host, Lake, LakeConfig, NewFile, Progress, Rest};
 use klamm_metadata::TableSettings;
-use klamm_model::{LeaderEpoch, Timestamp, TopicId, TopicName};
+use klamm_model::{Timestamp, TopicId, TopicName};
 use klamm_settings::ArchivePlace;
 use klamm_table::TableFile;
 use klamm_tiering::ObjectName;
-use tokio::sync::Semaphore;
 
 use self::committer::PeerLink;
 pub use self::served::{ServedTable, load, register, served_tables};
 pub(super) use self::synchronizing::synchronize;
-use super::maintenance::MaintenanceState;
 use super::settings::CatalogName;
 use super::{TableError, end, is_wanted};
-use crate::http_client::CatalogConnector;
 use crate::local_state::ArchivedPartition;
+use crate::table_state::Position;
 use crate::{Archiver, OpenArchive};
-
-/// The state that the Iceberg tables of all topics share on one broker.
-pub(crate) struct Lakes {
-    connect: CatalogConnector,
-    client: OnceCell<Arc<dyn CatalogClient>>,
-    /// The tables that are in use.
-    open: RefCell<BTreeMap<TopicId, OpenLake>>,
-    /// One merge at a time.
-    pub(super) merge_permits: Arc<Semaphore>,
-    /// One switch from folders at a time: it needs memory for the keys of all files.
-    import_permits: Semaphore,
-}
-
-struct OpenLake {
-    /// The value of `klamm.table.catalog` with which the tables were opened.
-    catalog: String,
-    lake: Weak<Lake>,
-}
-
-/// One replica's state of the Iceberg tables of its topic.
-#[derive(Default)]
-pub struct LakeState {
-    /// `None` while the table may have changed in a way that the group does not know.
-    position: RefCell<Option<Position>>,
-    /// The rounds up to this time have timers.
-    scheduled_until: Cell<Option<Timestamp>>,
-    /// The setting for keys and the type of their column, when this leader last read the table.
-    pub(super) keys: Cell<KeyTypes>,
-    pub(super) maintenance: MaintenanceState,
-    /// Number of data files in the table of rows, if this replica maintains the table.
-    pub files: Cell<Option<u64>>,
-}
-
-/// A binary column of keys stays binary, even if the setting goes back to text.
-#[derive(Clone, Copy, Default)]
-pub(super) struct KeyTypes {
-    is_setting_text: bool,
-    pub(super) is_column_binary: bool,
-}
-
-/// A partition's progress in its table, as its leader has found or left it.
-struct Position {
-    lake: Arc<Lake>,
-    epoch: LeaderEpoch,
-    progress: Progress,
-}
 
 /// The files of a plan, ready to be listed once they exist.
 pub(super) struct PendingCommit {
     from: Position,
     files: Vec<NewFile>,
-}
-
-impl std::fmt::Debug for LakeState {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let progress = self
-            .position
-            .borrow()
-            .as_ref()
-            .map(|position| position.progress);
-        f.debug_tuple("LakeState").field(&progress).finish()
-    }
-}
-
-impl Lakes {
-    pub(crate) fn new(connect: CatalogConnector) -> Self {
-        Self {
-            connect,
-            client: OnceCell::new(),
-            open: RefCell::default(),
-            merge_permits: Arc::new(Semaphore::new(1)),
-            import_permits: Semaphore::new(1),
-        }
-    }
-
-    /// Forgets all tables, because their archive was closed.
-    pub(crate) fn clear(&self) {
-        self.open.borrow_mut().clear();
-    }
-
-    fn known(&self, topic_id: TopicId, settings: &TableSettings) -> Option<Arc<Lake>> {
-        let open = self.open.borrow();
-        let entry = open
-            .get(&topic_id)
-            .filter(|entry| entry.catalog == settings.catalog)?;
-        entry.lake.upgrade()
-    }
-
-    fn insert(&self, topic_id: TopicId, settings: &TableSettings, lake: &Arc<Lake>) {
-        let mut open = self.open.borrow_mut();
-        open.retain(|_, entry| entry.lake.strong_count() > 0);
-        let entry = OpenLake {
-            catalog: settings.catalog.clone(),
-            lake: Arc::downgrade(lake),
-        };
-        open.insert(topic_id, entry);
-    }
 }
 
 impl Archiver {

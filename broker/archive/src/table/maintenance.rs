@@ -3,20 +3,20 @@
 //! For an Iceberg table, that is merging files and deleting unused ones. For a table in folders, it is keeping the
 //! definition in Glue up to date.
 
-use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
 use klamm_lake::{Catalog, MaintenanceSettings, Side, TableMaintenance};
-use klamm_metadata::TableSettings;
-use klamm_model::{Instant, PartitionIndex};
+use klamm_model::PartitionIndex;
 
 use super::definition::{self, EmptyLocation};
 use super::{TableError, columns, is_wanted, places, table_config};
 use crate::local_state::ArchivedPartition;
-use crate::task_status::{TaskStatus, start_task};
+use crate::table_state::{GlueDefinition, LakeMaintenance, LastRound};
+use crate::task_runner::start_task;
+use crate::task_status::TaskStatus;
 use crate::{Archiver, OpenArchive, location};
 
 /// The pause between two rounds is the table's flush interval, within these limits.
@@ -24,35 +24,6 @@ const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// How often a definition in Glue is checked although nothing has changed. Someone may have dropped it.
 const REDEFINITION_INTERVAL: Duration = Duration::from_secs(3600);
-
-/// The state of a table's maintenance between rounds.
-#[derive(Default)]
-pub(super) struct MaintenanceState {
-    last_round: RefCell<Option<LastRound>>,
-    defined: Cell<Option<GlueDefinition>>,
-    /// `None` during a round, and before the first.
-    lake: RefCell<Option<LakeMaintenance>>,
-}
-
-/// The last round of maintenance that has succeeded.
-struct LastRound {
-    began: Instant,
-    settings: TableSettings,
-}
-
-/// The last definition that this broker has sent to Glue.
-#[derive(Clone, Copy)]
-struct GlueDefinition {
-    at: Instant,
-    columns_version: u32,
-}
-
-/// The state that only the maintenance of Iceberg tables needs.
-struct LakeMaintenance {
-    maintenance: TableMaintenance,
-    /// The key prefixes of the files from before the topic had Iceberg tables.
-    roots: Vec<String>,
-}
 
 fn maintenance_task(partition: &ArchivedPartition) -> &TaskStatus {
     &partition.local().maintenance

@@ -19,10 +19,10 @@ use serde_json::Value;
 
 use super::plans::{PlanFiles, Plans, plans_of};
 use super::{FILE_BYTES_MAX, TableError, columns, counts, files, is_wanted, places, table_config};
-use crate::Archiver;
+use crate::archiver::{led_partitions, report_on_led};
 use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
-use crate::{OpenArchive, led_partitions, report_on_led};
+use crate::{Archiver, OpenArchive};
 
 /// Starts to retry the errors of a topic's partitions that are led here. Fails if a retry is
 /// running.

@@ -22,9 +22,10 @@ use serde_json::Value;
 use self::leader::Query;
 pub use self::leader::answer;
 use super::leaders;
+use crate::archiver::report_on_led;
 use crate::job::{self, JobStartError};
 use crate::table::{TableError, columns};
-use crate::{Archiver, location, report_on_led};
+use crate::{Archiver, location};
 
 /// Attempts at one query, between which a partition can elect another leader.
 const ATTEMPTS_MAX: usize = 60;

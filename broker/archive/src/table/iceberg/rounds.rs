@@ -11,7 +11,7 @@ use klamm_model::{Timestamp, TopicId};
 
 use crate::local_state::ArchivedPartition;
 use crate::table::{TableError, has_backlog, table_task, write_rows};
-use crate::task_status::start_task;
+use crate::task_runner::start_task;
 use crate::{Archiver, OpenArchive, worker};
 
 /// Rounds get a timer this long before they begin, so that a late check misses none. Records whose partition was

@@ -18,12 +18,12 @@ use klamm_partition::{Outcome, PartitionDriver};
 use klamm_table::Audit;
 use klamm_tiering::ObjectName;
 
-use super::{KeyTypes, Position};
 use crate::agreement::agree;
 use crate::local_state::ArchivedPartition;
 use crate::reconciling::matching_objects;
 use crate::table::plans::plans_of;
 use crate::table::{TableError, agree_on_completion, agree_on_plan, end};
+use crate::table_state::{KeyTypes, Position};
 use crate::{Archiver, OpenArchive, location};
 
 /// Files that one commit lists after a switch from folders.

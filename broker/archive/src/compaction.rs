@@ -16,9 +16,10 @@ use klamm_tiering::{
 
 use crate::local_state::{ArchivedPartition, LastCompaction};
 use crate::revising::{Reviser, RevisionError};
+use crate::table_progress::has_table;
 use crate::task_runner::start_task;
 use crate::task_status::TaskStatus;
-use crate::{Archiver, OpenArchive, removing, table};
+use crate::{Archiver, OpenArchive, removing};
 
 /// New objects that cause a compaction whatever their size: a quiet topic would collect small ones.
 const DIRTY_OBJECTS_MAX: usize = 100;
@@ -41,7 +42,7 @@ fn compactable_end(partition: &ArchivedPartition) -> Option<Offset> {
         .driver()
         .archive()
         .filter(|state| !state.is_empty())?;
-    Some(if table::is_wanted(partition) {
+    Some(if has_table(partition) {
         state.end().min(state.table_end())
     } else {
         state.end()

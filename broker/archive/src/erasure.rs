@@ -19,6 +19,7 @@
 //! because a stored key would be another record of the person whose data is erased.
 
 mod deleted;
+mod error;
 mod records;
 mod selection;
 mod tables;
@@ -30,71 +31,23 @@ use std::time::Duration;
 
 use klamm_admin_api::job::{Erasure, ErasureRequest, ErasureStep, FoundRecords};
 use klamm_admin_api::to_json;
-use klamm_lake::{LakeError, RowSearch};
+use klamm_lake::RowSearch;
 use klamm_metadata::LAKE_LEVEL;
 use klamm_model::{Offset, PartitionIndex};
-use klamm_protocol::ErrorCode;
-use klamm_storage::{AppendError, ExportError};
-use klamm_tiering::StoreError;
 use serde_json::Value;
 
-use self::records::RecordSearch;
+use self::error::ErasureError;
+use self::records::{POLL_INTERVAL, RecordSearch, WAIT_MAX};
 pub use self::selection::Selection;
 use self::tables::Matches;
 use crate::archiver::{led_partitions, report_on_led};
 use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
-use crate::revising::RevisionError;
-use crate::table::{TableError, places};
+use crate::table::places;
 use crate::{Archiver, OpenArchive};
 
-/// How long a replica may take to close its segment, and records to reach the archive and the table.
-const WAIT_MAX: Duration = Duration::from_secs(120);
 /// How long a follower may take to delete what its leader has deleted.
 const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(15);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Why a step ended early. It can be repeated.
-#[derive(Debug, thiserror::Error)]
-enum ErasureError {
-    #[error("the archive is unavailable at the moment")]
-    NoArchive,
-    #[error(
-        "records can only be erased from an archived topic: set remote.storage.enable=true and remote.log.copy.disable=false"
-    )]
-    NotArchived,
-    #[error("erasing needs a finalized upgrade: run `klamm cluster version --finalize`")]
-    UpgradeNotFinalized,
-    #[error(
-        "{0} does not get its newest records into the archive and the table: end open transactions, and see `klamm tier status`"
-    )]
-    Behind(String),
-    #[error(
-        "the records of {0} before offset {1} are only on the disks, and would be lost: delete them with \
-         `kafka-delete-records.sh`, or wait for the local retention"
-    )]
-    OnlyOnDisks(String, Offset),
-    #[error("several deleted topics had this name: choose one with --deleted-id ids={0:?}")]
-    Ambiguous(String),
-    #[error(
-        "the topic is deleted, and its table was dropped from its catalogue: delete its folder from the archive folder={0}"
-    )]
-    TableDropped(String),
-    #[error("records cannot be deleted from the disks error={0}")]
-    Disks(ErrorCode),
-    #[error(transparent)]
-    Log(#[from] AppendError),
-    #[error(transparent)]
-    Export(#[from] ExportError),
-    #[error(transparent)]
-    Revision(#[from] RevisionError),
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    #[error(transparent)]
-    Table(#[from] TableError),
-    #[error(transparent)]
-    Lake(#[from] LakeError),
-}
 
 /// Starts a step. Fails if one is running, or if there is no such topic and none has left a table.
 pub async fn begin(

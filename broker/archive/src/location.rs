@@ -7,7 +7,8 @@
 //! 2. The mark is not of a later generation than the metadata knows.
 //! 3. Another broker finds a token that this one has put there.
 //!
-//! The first two are repeated before and after each write, and only then does the group agree on it.
+//! The first two are repeated before and after each write (`confirm_location`). Only then does the group agree on
+//! the write.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,48 +18,18 @@ use bytes::Bytes;
 use klamm_data_plane::entropy;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::Shard;
-use klamm_model::{BrokerId, TopicId};
+use klamm_model::TopicId;
 use klamm_protocol::ErrorCode;
 use klamm_tiering::{ArchiveMark, ArchiveMarkError, ObjectStore, StoreError, archive_mark, layout};
 use tokio::task::JoinSet;
 
-use crate::opening::{OpenError, connect};
-use crate::{Archiver, OpenArchive};
+pub use super::open_error::WrongLocation;
+use crate::Archiver;
+use crate::connecting::connect;
+use crate::open_error::OpenError;
 
 /// How long another broker may take to look for a token.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Why a location is not the cluster's archive, or is not known to be.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WrongLocation {
-    /// The cluster has an archive, but not here.
-    #[error(
-        "the location has no klamm.json, although this cluster has an archive: mount it, or correct \
-         klamm.archive.url; if the archive is lost for good, `klamm recover --keep-disks` starts a new one"
-    )]
-    Unmarked,
-    /// The cluster has no archive yet.
-    #[error(
-        "the controller has not started an archive in this location: all brokers need the same \
-         klamm.archive.url, and a directory has to be shared"
-    )]
-    NotStarted,
-    /// Another process with this broker's data has used the archive.
-    #[error(
-        "the archive was used by a later or a second copy of this broker's disks: stop that copy and \
-         run `klamm recover --keep-disks`, or restart this broker and run `klamm recover`"
-    )]
-    Newer,
-    /// Both locations have the cluster's mark.
-    #[error("broker {} has another copy of the archive: all brokers need the same location", .0.0)]
-    NotShared(BrokerId),
-    /// No other broker has confirmed a new archive.
-    #[error(
-        "no other broker finds the new archive in its location: all brokers need the same \
-         klamm.archive.url, and a directory has to be shared"
-    )]
-    Unconfirmed,
-}
 
 /// Whether the cluster has an archive. The metadata records that only from level 11 of `klamm.version`
 /// on, so the replicas on this broker count, too.
@@ -111,16 +82,6 @@ impl Archiver {
         let requests = self.shard.counters().archive_requests.clone();
         self.run(connect(place, self.open_bucket, requests)).await
     }
-}
-
-/// Checks that an open archive still belongs to the cluster. Otherwise closes it, and keeps trying to reopen it.
-pub(crate) async fn confirm(
-    archiver: &Rc<Archiver>,
-    archive: &OpenArchive,
-) -> Result<(), OpenError> {
-    let mark = archiver.read_mark(&archive.store).await?;
-    let checked = check_mark(&archiver.shard, mark);
-    checked.map(drop).inspect_err(|error| archiver.close(error))
 }
 
 /// Checks that other brokers have the same location.

@@ -8,19 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::background::Background;
-use klamm_data_plane::counters::store_requests::Requests;
 use klamm_data_plane::tasks;
 use klamm_settings::{ArchivePlace, BrokerConfig};
 use klamm_storage::{Disk, FileDisk};
 use klamm_tiering::{
-    ArchiveMarkError, ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, DirStore,
-    InvalidS3Settings, ObjectStore, ProbeError, ReadAheadLimits, StoreError, claim_archive, probe,
+    ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, ObjectStore, ReadAheadLimits,
+    claim_archive, probe,
 };
 
-use crate::bucket::BucketOpener;
-use crate::counting_store::CountingStore;
-use crate::location::{self, WrongLocation};
-use crate::{Archiver, OpenArchive};
+pub use super::connecting::{described, open_store};
+pub use super::open_error::OpenError;
+use crate::open_error::WrongLocation;
+use crate::{Archiver, OpenArchive, location};
 
 /// Pause before the first retry; doubles after each failure.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -31,29 +30,6 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 pub(crate) const CACHE_DIRECTORY: &str = "archive-cache";
 const CACHE_BYTES_MAX: u64 = 10 << 30;
 const CACHE_SHARE_OF_DISK: u64 = 10;
-
-/// Why the archive is not available at the moment.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    /// The archive's directory does not exist and cannot be created, or is not accessible.
-    #[error("the directory cannot be used: {0}")]
-    Directory(std::io::Error),
-    /// The settings of the bucket are invalid.
-    #[error(transparent)]
-    Settings(#[from] InvalidS3Settings),
-    /// The store lacks a capability that the archive needs.
-    #[error(transparent)]
-    Unfit(#[from] ProbeError),
-    /// The archive belongs to another cluster or a newer version, or its mark cannot be read.
-    #[error(transparent)]
-    Mark(#[from] ArchiveMarkError),
-    /// The location is not the cluster's archive.
-    #[error(transparent)]
-    Location(#[from] WrongLocation),
-    /// The store reported an error. A later attempt may succeed.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-}
 
 impl Archiver {
     /// Opens the archive in the background, unless it is open. Until then, records stay on the
@@ -108,7 +84,7 @@ pub(crate) fn check_when_due(archiver: &Rc<Archiver>, archive: &Rc<OpenArchive>)
     checked.set(Some(now));
     let (archiver, archive) = (archiver.clone(), archive.clone());
     // The writers report a store that does not answer.
-    tasks::spawn(async move { drop(location::confirm(&archiver, &archive).await) });
+    tasks::spawn(async move { drop(confirm_location(&archiver, &archive).await) });
 }
 
 /// How long the controller may take to start a new archive before other brokers report its absence.
@@ -138,49 +114,6 @@ async fn open(archiver: Rc<Archiver>, place: ArchivePlace) {
     archiver.opened.replace(Some(Rc::new(opened)));
     archiver.is_opening.set(false);
     archiver.apply_disk_pressure(&archiver.shard.config().archive);
-}
-
-/// Opens and checks the store, whichever cluster owns the archive.
-pub async fn open_store(
-    place: ArchivePlace,
-    open_bucket: BucketOpener,
-    requests: Arc<Requests>,
-) -> Result<Arc<dyn ObjectStore>, OpenError> {
-    let store = open_without_probe(place, open_bucket, requests).await?;
-    probe(&*store).await?;
-    Ok(store)
-}
-
-/// Opens the store for reading only; `None` if it is a directory that does not exist.
-pub(crate) async fn connect(
-    place: ArchivePlace,
-    open_bucket: BucketOpener,
-    requests: Arc<Requests>,
-) -> Result<Option<Arc<dyn ObjectStore>>, OpenError> {
-    if let ArchivePlace::Directory(path) = &place {
-        let listed = tokio::task::block_in_place(|| FileDisk::default().list(path));
-        if listed.is_err_and(|error| error.is_not_found()) {
-            return Ok(None);
-        }
-    }
-    open_without_probe(place, open_bucket, requests)
-        .await
-        .map(Some)
-}
-
-async fn open_without_probe(
-    place: ArchivePlace,
-    open_bucket: BucketOpener,
-    requests: Arc<Requests>,
-) -> Result<Arc<dyn ObjectStore>, OpenError> {
-    let store: Arc<dyn ObjectStore> = match place {
-        ArchivePlace::Directory(path) => {
-            let opened = tokio::task::block_in_place(|| DirStore::open(&path));
-            Arc::new(opened.map_err(OpenError::Directory)?)
-        }
-        ArchivePlace::Bucket(settings) => open_bucket(*settings).await?,
-    };
-    Ok(Arc::new(CountingStore::new(store, requests)))
 }
 
 async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArchive, OpenError> {
@@ -280,13 +213,12 @@ fn reader_config(config: &BrokerConfig, place: &ArchivePlace) -> ArchiveReaderCo
     }
 }
 
-/// Describes the place as `klamm.archive.url` does.
-pub fn described(place: &ArchivePlace) -> String {
-    match place {
-        ArchivePlace::Directory(path) => format!("dir:{}", path.display()),
-        ArchivePlace::Bucket(settings) if settings.prefix.is_empty() => {
-            format!("s3://{}", settings.bucket)
-        }
-        ArchivePlace::Bucket(settings) => format!("s3://{}/{}", settings.bucket, settings.prefix),
-    }
+/// Checks that an open archive still belongs to the cluster. Otherwise closes it, and keeps trying to reopen it.
+pub(crate) async fn confirm_location(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+) -> Result<(), OpenError> {
+    let mark = archiver.read_mark(&archive.store).await?;
+    let checked = location::check_mark(&archiver.shard, mark);
+    checked.map(drop).inspect_err(|error| archiver.close(error))
 }

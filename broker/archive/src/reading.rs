@@ -19,7 +19,8 @@ use klamm_tiering::{
 };
 
 use crate::local_state::ArchivedPartition;
-use crate::{Archiver, OpenArchive, location};
+use crate::opening::confirm_location;
+use crate::{Archiver, OpenArchive};
 
 /// Failed reads in a row that a partition's consumers see as empty responses, before they receive
 /// an error.
@@ -105,7 +106,7 @@ async fn handle_failure(
     // Consumers skip lost records, so first rule out that the archive is merely not mounted.
     if is_lost
         && let Some(archive) = archiver.opened()
-        && location::confirm(archiver, &archive).await.is_ok()
+        && confirm_location(archiver, &archive).await.is_ok()
     {
         let reason = error.to_string();
         partition.local().note_unreadable(wanted.from, reason);

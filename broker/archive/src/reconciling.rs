@@ -8,40 +8,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
+use klamm_model::LeaderEpoch;
 use klamm_model::archive::ArchiveState;
-use klamm_model::{LeaderEpoch, Offset};
 use klamm_partition::PartitionDriver;
 use klamm_tiering::{ArchiveError, PartitionArchive, layout};
 
 use crate::agreement::agree;
 use crate::archiver::KeepDisksOrder;
 use crate::local_state::ArchivedPartition;
-use crate::step_error::StepError;
+use crate::step_error::{Difference, StepError};
 use crate::{Archiver, OpenArchive};
 
 /// How long an order to keep the disks lasts: until every leader has looked at its partitions.
 const ORDER_TIME: Duration = Duration::from_secs(600);
-
-/// How the archive of a partition differs from what its group has agreed on.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Difference {
-    #[error(
-        "the archive lacks records from offset {0} on, so they stay on the disks: restore its newer \
-         objects, or run `klamm recover --keep-disks` to archive them again"
-    )]
-    Older(Offset),
-    #[error(
-        "the archive lacks records from offset {from} on, and those before {to} are on no disk either: \
-         restore its objects, or give them up with `klamm recover --keep-disks --accept-loss`"
-    )]
-    Lost { from: Offset, to: Offset },
-    #[error(
-        "the archive has records up to offset {0} that these disks never had, so the disks are a backup or \
-         a copy: start with empty disks and run `klamm recover`, or give up these records with `klamm \
-         recover --keep-disks --accept-loss`"
-    )]
-    Newer(Offset),
-}
 
 /// Whether an unclean election has given up what the leader of `epoch` had archived beyond the log.
 pub fn is_given_up(driver: &PartitionDriver, epoch: LeaderEpoch) -> bool {

@@ -12,12 +12,13 @@ use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
 use klamm_tiering::{ArchiveError, ObjectKey, RetentionLimits, StoreError, layout, list_keys};
 
-use super::agreement::{agree, agree_on_start};
-use super::step_error::StepError;
-use super::{OpenArchive, location, table};
-use crate::Archiver;
+use crate::agreement::{agree, agree_on_start};
 use crate::local_state::ArchivedPartition;
+use crate::opening::confirm_location;
 use crate::reconciling::matching_objects;
+use crate::step_error::StepError;
+use crate::table_progress::has_table;
+use crate::{Archiver, OpenArchive};
 
 /// Reviews of a partition between two listings for leftover objects: one day, at the usual review
 /// interval of five minutes.
@@ -52,7 +53,7 @@ pub(super) async fn apply_retention(
         .run(async move { searched.expired(limits).await })
         .await?;
     // Records stay in the archive until the table has them.
-    let start = match table::is_wanted(partition) {
+    let start = match has_table(partition) {
         true => expired.start.min(state.table_end()),
         false => expired.start,
     };
@@ -104,7 +105,7 @@ pub(super) async fn clear(
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
     let _guard = partition.local().revising.lock().await;
-    location::confirm(archiver, archive).await?;
+    confirm_location(archiver, archive).await?;
     let (store, group) = (archive.store.clone(), partition.group());
     let listed = archive.run(async move {
         // The head goes first: one that ends later than the group's state would mean that the disks are a

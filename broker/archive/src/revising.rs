@@ -9,10 +9,11 @@ use tokio::sync::MutexGuard;
 
 use crate::agreement::agree;
 use crate::local_state::ArchivedPartition;
-use crate::opening::OpenError;
+use crate::open_error::OpenError;
+use crate::opening::confirm_location;
 use crate::reconciling::matching_objects;
 use crate::step_error::StepError;
-use crate::{Archiver, OpenArchive, location};
+use crate::{Archiver, OpenArchive};
 
 /// Why objects were not replaced. The archive is still complete, and the next attempt continues.
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +57,7 @@ impl<'a> Reviser<'a> {
         let Some(state) = state else {
             return Ok(None);
         };
-        location::confirm(archiver, archive).await?;
+        confirm_location(archiver, archive).await?;
         let objects = matching_objects(archiver, archive, partition, state)
             .await?
             .ok_or(RevisionError::NotLeader)?;

@@ -13,11 +13,11 @@ use klamm_model::{Offset, TopicPartition};
 use klamm_table::TableCounts;
 use serde_json::Value;
 
-use super::opening::described;
-use super::task_status::TaskStatus;
-use super::{pressure, table};
-use crate::Archiver;
+use crate::connecting::described;
 use crate::local_state::ArchivedPartition;
+use crate::table_progress::{has_table, table_end_offset};
+use crate::task_status::TaskStatus;
+use crate::{Archiver, pressure, table};
 
 /// Partitions to look at before other tasks get a turn.
 const STEP: usize = 256;
@@ -94,10 +94,10 @@ fn partition_status(archiver: &Archiver, partition: &ArchivedPartition) -> Parti
             trouble: local.log_failure(),
             ..progress(&local.log, end)
         },
-        table: table::is_wanted(partition).then(|| TableProgress {
+        table: has_table(partition).then(|| TableProgress {
             task: TaskProgress {
                 trouble: local.table_failure(),
-                ..progress(&local.table, table::end(&driver))
+                ..progress(&local.table, table_end_offset(&driver))
             },
             counts: table::counts::current(partition).map(row_counts),
         }),

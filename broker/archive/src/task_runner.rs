@@ -2,12 +2,16 @@
 
 use std::fmt::Display;
 use std::rc::Rc;
+use std::time::Duration;
 
 use klamm_data_plane::tasks;
 
 use crate::local_state::ArchivedPartition;
 use crate::task_status::TaskStatus;
 use crate::{Archiver, OpenArchive};
+
+/// How often the worker checks which tasks are due.
+pub const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Selects one of a partition's tasks.
 type TaskSelector = fn(&ArchivedPartition) -> &TaskStatus;

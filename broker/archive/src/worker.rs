@@ -12,14 +12,13 @@ use crate::completeness::Moment;
 use crate::copying::{self, CopyError};
 use crate::local_state::{ArchivedPartition, PublishedManifest};
 use crate::next::{Situation, Step};
+use crate::opening::{self, confirm_location};
 use crate::reconciling::matching_objects;
 use crate::step_error::StepError;
+pub use crate::task_runner::INTERVAL;
 use crate::task_runner::start_task;
 use crate::task_status::TaskStatus;
-use crate::{Archiver, OpenArchive, compaction, location, opening, pressure, removing, table};
-
-/// How often to check for work.
-pub const INTERVAL: Duration = Duration::from_secs(1);
+use crate::{Archiver, OpenArchive, compaction, pressure, removing, table};
 
 /// Pause between two manifests of a partition. The manifest may lag behind by this much; readers
 /// make up for it with a listing.
@@ -206,7 +205,7 @@ async fn write_planned(
     };
 
     // 2. Write the object. The agreed plan fixes its key, so a replaced leader and its successor write the same one.
-    location::confirm(archiver, archive).await?;
+    confirm_location(archiver, archive).await?;
     let copied = copying::copy(archiver, archive, partition, &objects, state).await;
     if let (Err(CopyError::UnexpectedObject(_)), Some(plan)) = (&copied, state.plan()) {
         // The last leader may have written other content, if records were deleted before or since.
@@ -221,7 +220,7 @@ async fn write_planned(
     let copied = copied?;
 
     // 3. Check the location again. If the archive was unmounted meanwhile, the object is not in it.
-    location::confirm(archiver, archive).await?;
+    confirm_location(archiver, archive).await?;
 
     // 4. Have the group agree that the object exists. This comes last, because it lets replicas delete the records.
     let is_agreed = agree(archiver, partition, |driver, now, outcomes| {

@@ -11,9 +11,9 @@ use klamm_metadata::TableSettings;
 use klamm_model::{PartitionIndex, TopicId, TopicName};
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
 
-use super::selection::FOREIGN_ROWS_PARTITION;
+use super::error::ErasureError;
+use super::selection::{FOREIGN_ROWS_PARTITION, Selection};
 use super::tables::{self, Matches};
-use super::{ErasureError, Selection};
 use crate::table::places;
 use crate::{Archiver, OpenArchive};
 

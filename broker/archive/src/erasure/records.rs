@@ -6,18 +6,25 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 use klamm_tiering::{
     ArchivedObject, BatchFilter, ObjectName, PartitionArchive, RewriteError, StoreError,
 };
 
-use super::selection::FilteredBatch;
-use super::{ErasureError, POLL_INTERVAL, Selection, WAIT_MAX};
+use super::error::ErasureError;
+use super::selection::{FilteredBatch, Selection};
 use crate::deleting::delete_from_disk;
 use crate::local_state::ArchivedPartition;
 use crate::revising::{Reviser, RevisionError};
-use crate::{Archiver, OpenArchive, removing, table};
+use crate::table_progress::has_table;
+use crate::{Archiver, OpenArchive, removing};
+
+/// How long a replica may take to close its segment, and records to reach the archive and the table.
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(120);
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The search in a partition that is led here.
 pub(super) struct RecordSearch<'a> {
@@ -291,8 +298,8 @@ impl<'a> RecordSearch<'a> {
                 return Err(RevisionError::NotLeader.into());
             }
             let state = partition.driver().archive();
-            let has_rows = !table::is_wanted(partition)
-                || state.is_some_and(|state| state.table_end() >= table_end);
+            let has_rows =
+                !has_table(partition) || state.is_some_and(|state| state.table_end() >= table_end);
             if has_rows && state.is_some_and(|state| state.end() >= end) {
                 return Ok(());
             }

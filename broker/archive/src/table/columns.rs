@@ -17,10 +17,10 @@ use klamm_model::TopicId;
 use klamm_table::{Edition, RowRules, TableSchema};
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout, list_keys};
 
-use super::{TableError, table_config};
-use crate::Archiver;
-use crate::OpenArchive;
+use super::error::TableError;
+use super::settings::table_config;
 use crate::local_state::ArchivedPartition;
+use crate::{Archiver, OpenArchive};
 
 /// Limit for the size of a schema object. Klamm writes no larger ones.
 const BYTES_MAX: u64 = 16 << 20;

@@ -11,6 +11,7 @@ use klamm_tiering::{ObjectStore, ObjectTag, StoreError, layout};
 
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
+use crate::table_progress::table_end_offset;
 use crate::table_state::StoredCounts;
 
 /// Limit for the size of the object.
@@ -18,7 +19,7 @@ const BYTES_MAX: u64 = 64 << 10;
 
 /// The counts of a partition that is led here; `None` until they are read from the store.
 pub fn current(partition: &ArchivedPartition) -> Option<TableCounts> {
-    let end = super::end(&partition.driver());
+    let end = table_end_offset(&partition.driver());
     if !has_plans(partition) {
         return Some(TableCounts::empty(end, true));
     }

@@ -6,20 +6,21 @@ use klamm_data_plane::opening;
 use klamm_lake::Side;
 use klamm_metadata::{TableSettings, TopicConfig};
 use klamm_model::{PartitionIndex, Timestamp, TopicId, TopicName};
-use klamm_settings::ArchivePlace;
 use klamm_storage::GroupId;
 use klamm_table::{
     AthenaTable, Engine, IcebergDefinition, NoDefinition, TableConfig, TableDefinition,
 };
 use klamm_tiering::{ArchiveOwner, PartitionArchive};
 
+use super::error::TableError;
 use super::first_file::first_file;
 use super::places::{self, TablePrefix};
-use super::settings::CatalogName;
-use super::{TableError, columns, iceberg, occupied, table_config};
-use crate::Archiver;
-use crate::OpenArchive;
+use super::settings::{CatalogName, table_config};
+use super::{columns, iceberg, occupied};
+use crate::connecting::url_of;
 use crate::local_state::ArchivedPartition;
+use crate::table_progress::table_end_offset;
+use crate::{Archiver, OpenArchive};
 
 /// Why there is no definition.
 #[derive(Debug, thiserror::Error)]
@@ -123,17 +124,6 @@ pub async fn definition(
         true => format!("{}\n{}", ddl?.trim_end(), latest?),
         false => ddl?,
     })
-}
-
-/// The path of a directory, or the URL of a bucket.
-pub(super) fn url_of(place: &ArchivePlace) -> String {
-    match place {
-        ArchivePlace::Directory(path) => {
-            let whole = std::path::absolute(path).unwrap_or_else(|_| path.clone());
-            whole.display().to_string()
-        }
-        ArchivePlace::Bucket(bucket) => format!("s3://{}/{}", bucket.bucket, bucket.prefix),
-    }
 }
 
 /// Whether a definition includes the current prefix while it has no files.
@@ -248,7 +238,11 @@ async fn backlog_of(
     let (end, archived, log_start) = {
         let driver = partition.driver();
         let archived = driver.archive().map(|state| state.end());
-        (super::end(&driver), archived, driver.log_start_offset())
+        (
+            table_end_offset(&driver),
+            archived,
+            driver.log_start_offset(),
+        )
     };
     let Some(archived) = archived.filter(|_| end < log_start) else {
         return Ok(None);

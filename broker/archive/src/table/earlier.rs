@@ -10,8 +10,7 @@ use klamm_model::archive::TablePart;
 use klamm_table::{Audit, PlanNote};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
-use super::FILE_BYTES_MAX;
-use super::plans::plans_of;
+use super::plans::{FILE_BYTES_MAX, plans_of};
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 

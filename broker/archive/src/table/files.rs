@@ -13,9 +13,10 @@ use klamm_table::{
 };
 use klamm_tiering::{ObjectName, ObjectStore, StoreError};
 
+use super::error::TableError;
 use super::iceberg::PendingCommit;
 use super::records::{self, Records};
-use super::{TableError, columns, earlier, places, settings};
+use super::{columns, earlier, places, settings};
 use crate::local_state::ArchivedPartition;
 use crate::{Archiver, OpenArchive};
 

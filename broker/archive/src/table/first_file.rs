@@ -7,7 +7,7 @@ use klamm_model::{Timestamp, TopicId};
 use klamm_table::Prefix;
 use klamm_tiering::{ObjectKey, StoreError};
 
-use super::TableError;
+use super::error::TableError;
 use crate::OpenArchive;
 
 /// Objects in one page of a listing.

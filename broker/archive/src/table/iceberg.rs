@@ -9,7 +9,7 @@ mod leaders;
 pub mod rebuilding;
 pub(super) mod rounds;
 mod served;
-mod synchronizing;
+pub(super) mod synchronizing;
 pub(crate) mod verifying;
 
 use std::rc::Rc;
@@ -26,10 +26,11 @@ use klamm_tiering::ObjectName;
 
 use self::committer::PeerLink;
 pub use self::served::{ServedTable, load, register, served_tables};
-pub(super) use self::synchronizing::synchronize;
+use super::error::TableError;
 use super::settings::CatalogName;
-use super::{TableError, end, is_wanted};
+use crate::connecting::url_of;
 use crate::local_state::ArchivedPartition;
+use crate::table_progress::{has_table, table_end_offset};
 use crate::table_state::Position;
 use crate::{Archiver, OpenArchive};
 
@@ -55,9 +56,9 @@ impl Archiver {
             store: archive.store.clone(),
             archive: match self.place.as_ref().ok_or(TableError::ArchiveUnavailable)? {
                 place @ ArchivePlace::Directory(_) => {
-                    format!("file://{}", super::definition::url_of(place))
+                    format!("file://{}", url_of(place))
                 }
-                place @ ArchivePlace::Bucket(_) => super::definition::url_of(place),
+                place @ ArchivePlace::Bucket(_) => url_of(place),
             },
             topic: topic.clone(),
             topic_id,
@@ -107,7 +108,7 @@ impl Archiver {
 /// Whether a partition that is led here has an Iceberg table, and does not know its position there.
 pub(super) fn needs_synchronization(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
     let config = partition.config();
-    if !config.table.is_iceberg || !is_wanted(partition) {
+    if !config.table.is_iceberg || !has_table(partition) {
         return false;
     }
     let driver = partition.driver();
@@ -116,7 +117,7 @@ pub(super) fn needs_synchronization(archiver: &Archiver, partition: &ArchivedPar
     let is_current = |position: &Position| {
         position.epoch == driver.leader_epoch()
             && state.keys.get().is_setting_text == config.table.has_text_keys
-            && position.progress.end == end(&driver)
+            && position.progress.end == table_end_offset(&driver)
             && lake.is_some_and(|lake| Arc::ptr_eq(&lake, &position.lake))
     };
     !state.position.borrow().as_ref().is_some_and(is_current)

@@ -12,12 +12,16 @@ use klamm_lake::{Catalog, MaintenanceSettings, Side, TableMaintenance};
 use klamm_model::PartitionIndex;
 
 use super::definition::{self, EmptyLocation};
-use super::{TableError, columns, is_wanted, places, table_config};
+use super::error::TableError;
+use super::settings::table_config;
+use super::{columns, places};
 use crate::local_state::ArchivedPartition;
+use crate::opening::confirm_location;
+use crate::table_progress::has_table;
 use crate::table_state::{GlueDefinition, LakeMaintenance, LastRound};
 use crate::task_runner::start_task;
 use crate::task_status::TaskStatus;
-use crate::{Archiver, OpenArchive, location};
+use crate::{Archiver, OpenArchive};
 
 /// The pause between two rounds is the table's flush interval, within these limits.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
@@ -38,7 +42,7 @@ pub(crate) fn start_when_due(
     let (config, now) = (partition.config(), archiver.shard.clock.now());
     let settings = &config.table;
     let has_work = settings.is_iceberg || !settings.catalog.is_empty();
-    if !has_work || !is_wanted(partition) || partition.id().partition != PartitionIndex(0) {
+    if !has_work || !has_table(partition) || partition.id().partition != PartitionIndex(0) {
         return release_state(archiver, partition);
     }
     let state = &partition.local().lake.maintenance;
@@ -77,7 +81,7 @@ async fn run_round(
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
     let (config, began) = (partition.config(), archiver.shard.clock.now());
-    location::confirm(archiver, archive).await?;
+    confirm_location(archiver, archive).await?;
     match config.table.is_iceberg {
         true => maintain_lake(archiver, archive, partition).await?,
         false => define_in_glue(archiver, archive, partition).await?,
@@ -103,7 +107,7 @@ async fn maintain_lake(
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
     let (state, counters) = (&partition.local().lake, archiver.shard.counters());
-    while partition.driver().is_leader() && !partition.is_deleted() && is_wanted(partition) {
+    while partition.driver().is_leader() && !partition.is_deleted() && has_table(partition) {
         let (lake, config) = (archiver.lake_of(archive, partition)?, partition.config());
         let LakeMaintenance {
             mut maintenance,

@@ -7,7 +7,8 @@ use klamm_model::TopicId;
 use klamm_table::{FileOwner, OwnPlaces, TableConfig};
 use klamm_tiering::{ObjectKey, StoreError};
 
-use super::{TableError, table_config};
+use super::error::TableError;
+use super::settings::table_config;
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 

@@ -10,12 +10,15 @@ use klamm_model::archive::ArchiveState;
 use klamm_partition::PartitionDriver;
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
 
-use super::plans::plans_of;
-use super::{FILE_BYTES_MAX, TableError, counts, end};
+use super::counts;
+use super::error::TableError;
+use super::plans::{FILE_BYTES_MAX, plans_of};
 use crate::agreement::agree;
 use crate::local_state::ArchivedPartition;
+use crate::opening::confirm_location;
 use crate::reconciling::matching_objects;
-use crate::{Archiver, OpenArchive, location};
+use crate::table_progress::table_end_offset;
+use crate::{Archiver, OpenArchive};
 
 /// Moves the files beyond the end of the table, while it has no plan. Returns `false` if the caller has to
 /// begin again.
@@ -24,7 +27,10 @@ pub(super) async fn remove(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, TableError> {
-    let (epoch, table_end) = (partition.driver().leader_epoch(), end(&partition.driver()));
+    let (epoch, table_end) = (
+        partition.driver().leader_epoch(),
+        table_end_offset(&partition.driver()),
+    );
     // The counts save a listing of the whole table.
     if counts::stored_end(archive, partition).await? <= Some(table_end) {
         return Ok(true);
@@ -46,8 +52,9 @@ pub(super) async fn remove(
         return Ok(false);
     }
     // The agreement proves that no later leader has written these files, and keeps their names unused.
-    let is_unchanged =
-        |driver: &PartitionDriver| driver.leader_epoch() == epoch && end(driver) == table_end;
+    let is_unchanged = |driver: &PartitionDriver| {
+        driver.leader_epoch() == epoch && table_end_offset(driver) == table_end
+    };
     let skipping = agree(archiver, partition, |driver, now, outcomes| {
         if is_unchanged(driver) {
             driver.skip_table_plans(now, last_number, outcomes);
@@ -56,7 +63,7 @@ pub(super) async fn remove(
     if !skipping.await || !is_unchanged(&partition.driver()) {
         return Ok(false);
     }
-    location::confirm(archiver, archive).await?;
+    confirm_location(archiver, archive).await?;
     for file in plans.into_values().flat_map(|files| files.into_all()) {
         let (store, moved) = (archive.store.clone(), file.clone());
         let place = archive.run(async move { move_to_lost(&*store, &moved).await });

@@ -12,9 +12,8 @@ use klamm_table::{Prefix, TableConfig};
 use klamm_tiering::{ObjectStore, StoreError, layout, list_keys};
 use serde_json::{Value, json};
 
-use super::TableError;
+use super::error::TableError;
 use super::first_file::first_file;
-use super::plans::outermost;
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
@@ -193,4 +192,28 @@ pub(super) async fn earlier(
         }
     }
     Ok(places)
+}
+
+/// The prefixes that are not within another one, so that no file is listed twice.
+pub(super) fn outermost<'a>(prefixes: impl Iterator<Item = &'a String>) -> Vec<&'a str> {
+    let mut prefixes: Vec<_> = prefixes.map(String::as_str).collect();
+    prefixes.sort_unstable();
+    prefixes.dedup_by(|next, kept| next.starts_with(*kept));
+    prefixes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_within_another_one_is_not_listed_again() {
+        let check = |prefixes: &[&str], expected: &[&str]| {
+            let prefixes: Vec<_> = prefixes.iter().map(|&prefix| prefix.to_owned()).collect();
+            assert_eq!(outermost(prefixes.iter()), expected, "{prefixes:?}");
+        };
+        check(&["b/", "a/", "b/"], &["a/", "b/"]);
+        check(&["a/errors/", "a/", "a-b/", "a/x/y/"], &["a-b/", "a/"]);
+        check(&["tables/x/", "", "b/"], &[""]);
+    }
 }

@@ -8,7 +8,7 @@ use klamm_model::{PartitionIndex, TopicId, TopicName};
 use klamm_table::TableFileName;
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError, layout, list_keys};
 
-use super::places;
+use super::places::{self, outermost};
 use crate::OpenArchive;
 use crate::local_state::ArchivedPartition;
 
@@ -97,26 +97,5 @@ pub async fn plans(
     Ok(found)
 }
 
-/// The prefixes that are not within another one, so that no file is listed twice.
-pub(super) fn outermost<'a>(prefixes: impl Iterator<Item = &'a String>) -> Vec<&'a str> {
-    let mut prefixes: Vec<_> = prefixes.map(String::as_str).collect();
-    prefixes.sort_unstable();
-    prefixes.dedup_by(|next, kept| next.starts_with(*kept));
-    prefixes
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_prefix_within_another_one_is_not_listed_again() {
-        let check = |prefixes: &[&str], expected: &[&str]| {
-            let prefixes: Vec<_> = prefixes.iter().map(|&prefix| prefix.to_owned()).collect();
-            assert_eq!(outermost(prefixes.iter()), expected, "{prefixes:?}");
-        };
-        check(&["b/", "a/", "b/"], &["a/", "b/"]);
-        check(&["a/errors/", "a/", "a-b/", "a/x/y/"], &["a-b/", "a/"]);
-        check(&["tables/x/", "", "b/"], &[""]);
-    }
-}
+/// Largest file of a table.
+pub(crate) const FILE_BYTES_MAX: u64 = 4 << 30;

@@ -11,7 +11,7 @@ use klamm_model::record_batch::{Header, Record};
 use klamm_model::{Offset, Timestamp, TopicName};
 use klamm_table::Proposal;
 
-use super::TableError;
+use super::error::TableError;
 use super::iceberg::{ServedTable, served_tables};
 use crate::Archiver;
 

@@ -5,14 +5,15 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use klamm_data_plane::background::POPULATE_ROUNDS_MAX;
+use klamm_data_plane::partition::Partition;
 use klamm_model::{Offset, RecordBatch, Timestamp};
 use klamm_storage::{AbortedTransaction, Attempt, ExportReader, ReadError};
 
-use super::TableError;
-use crate::Archiver;
-use crate::OpenArchive;
+use super::error::TableError;
 use crate::local_state::ArchivedPartition;
 use crate::reading::{self, ArchiveFetch, ArchivedBatches};
+use crate::table_progress::table_end_offset;
+use crate::{Archiver, OpenArchive};
 
 /// Bytes to read from the archive at once, if the memory allows it.
 const ARCHIVED_BYTES: usize = 16 << 20;
@@ -33,7 +34,7 @@ pub(super) async fn end_of_plan_from(
     partition: &Rc<ArchivedPartition>,
     from: Offset,
 ) -> Result<Offset, TableError> {
-    let bytes_max = super::plan_bytes(archiver, partition);
+    let bytes_max = plan_bytes(archiver, partition);
     let committed = partition.driver().decided_offset();
     if from >= partition.driver().log_start_offset() {
         return Ok(end_in_log(archiver, partition, from..committed, bytes_max).await?);
@@ -55,8 +56,8 @@ pub(super) async fn time_of(
     if end > partition.driver().log_start_offset() {
         return Ok(now);
     }
-    let from = super::end(&partition.driver());
-    let bytes_max = usize::try_from(super::plan_bytes(archiver, partition)).unwrap_or(usize::MAX);
+    let from = table_end_offset(&partition.driver());
+    let bytes_max = usize::try_from(plan_bytes(archiver, partition)).unwrap_or(usize::MAX);
     let archived = read_archived(archiver, partition, from, bytes_max).await?;
     let batches = batches(archived.records.records, from)?;
     Ok(latest_plausible(
@@ -186,4 +187,10 @@ fn one_wrong_clock_does_not_decide_the_time_of_a_plan() {
     assert_eq!(time(&[800, 801, 5]), 801);
     assert_eq!(time(&[800, 9999]), 800);
     assert_eq!(time(&[-1]), 1000);
+}
+
+/// The size of the records in one plan: `klamm.table.flush.bytes`, if the memory allows it.
+pub(super) fn plan_bytes(archiver: &Archiver, partition: &Partition) -> u64 {
+    let affordable = archiver.memory().table_plan_bytes() as u64;
+    partition.config().table.flush_bytes.min(affordable)
 }

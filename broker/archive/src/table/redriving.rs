@@ -17,11 +17,14 @@ use klamm_table::{
 use klamm_tiering::{ObjectKey, ObjectName, ObjectTag};
 use serde_json::Value;
 
-use super::plans::{PlanFiles, Plans, plans_of};
-use super::{FILE_BYTES_MAX, TableError, columns, counts, files, is_wanted, places, table_config};
+use super::error::TableError;
+use super::plans::{FILE_BYTES_MAX, PlanFiles, Plans, plans_of};
+use super::settings::table_config;
+use super::{columns, counts, files, places};
 use crate::archiver::{led_partitions, report_on_led};
 use crate::job::{self, JobStartError};
 use crate::local_state::ArchivedPartition;
+use crate::table_progress::{has_table, table_end_offset};
 use crate::{Archiver, OpenArchive};
 
 /// Starts to retry the errors of a topic's partitions that are led here. Fails if a retry is
@@ -37,11 +40,11 @@ async fn redrive_topic(archiver: Rc<Archiver>, topic: String) -> Result<Value, T
     let archive = archiver.opened().ok_or(TableError::ArchiveUnavailable)?;
     // Schemas that the registry did not know may be registered by now.
     archiver.registry.forget_unknown();
-    let partitions = led_partitions(&archiver, &topic).filter(|partition| is_wanted(partition));
+    let partitions = led_partitions(&archiver, &topic).filter(|partition| has_table(partition));
     let partitions: Vec<_> = partitions.collect();
     let ends: Vec<_> = partitions
         .iter()
-        .map(|partition| super::end(&partition.driver()))
+        .map(|partition| table_end_offset(&partition.driver()))
         .collect();
     let is_iceberg = partitions
         .first()
@@ -50,7 +53,7 @@ async fn redrive_topic(archiver: Rc<Archiver>, topic: String) -> Result<Value, T
     let mut rows = Vec::new();
     for (partition, listed_end) in partitions.into_iter().zip(ends) {
         let plans = plans.remove(&partition.id().partition).unwrap_or_default();
-        let end = super::end(&partition.driver());
+        let end = table_end_offset(&partition.driver());
         let result = match is_iceberg {
             true => lake::redrive_all(&archiver, &archive, &partition).await?,
             false => redrive_in_folders(&archiver, &archive, &partition, plans, end).await?,

@@ -4,7 +4,7 @@ use klamm_lake::{Side, data_prefix};
 use klamm_metadata::{TABLE_PARTITIONS_LEVEL, TableChecks, TableSettings};
 use klamm_table::{JsonSchema, KeyFormat, PartitionScheme, Prefix, TableConfig, ValueFormat};
 
-use super::TableError;
+use super::error::TableError;
 use crate::Archiver;
 use crate::local_state::ArchivedPartition;
 

@@ -22,10 +22,12 @@ use serde_json::Value;
 use self::leader::Query;
 pub use self::leader::answer;
 use super::leaders;
+use crate::Archiver;
 use crate::archiver::report_on_led;
 use crate::job::{self, JobStartError};
-use crate::table::{TableError, columns};
-use crate::{Archiver, location};
+use crate::opening::confirm_location;
+use crate::table::columns;
+use crate::table::error::TableError;
 
 /// Attempts at one query, between which a partition can elect another leader.
 const ATTEMPTS_MAX: usize = 60;
@@ -121,7 +123,7 @@ async fn run(
         .await_opened()
         .await
         .ok_or(TableError::ArchiveUnavailable)?;
-    location::confirm(&archiver, &archive)
+    confirm_location(&archiver, &archive)
         .await
         .map_err(TableError::from)?;
     let lake = archiver.lake(&archive, &topic.name, topic.id, settings)?;
@@ -151,7 +153,7 @@ async fn run(
     // 4. Commit. The columns are read only here, because step 3 may have added some. The location is checked again,
     //    because the archive may have been unmounted since step 2.
     let retyped = columns::newest(&archive, topic.id).await?.retyped_fields();
-    location::confirm(&archiver, &archive)
+    confirm_location(&archiver, &archive)
         .await
         .map_err(TableError::from)?;
     let outcome = archive

@@ -10,13 +10,15 @@ use klamm_data_plane::tasks;
 use klamm_model::{Timestamp, TopicId};
 
 use crate::local_state::ArchivedPartition;
-use crate::table::{TableError, has_backlog, table_task, write_rows};
-use crate::task_runner::start_task;
-use crate::{Archiver, OpenArchive, worker};
+use crate::table::error::TableError;
+use crate::table::writing::{table_task, write_rows};
+use crate::table_progress::has_backlog;
+use crate::task_runner::{self, start_task};
+use crate::{Archiver, OpenArchive};
 
 /// Rounds get a timer this long before they begin, so that a late check misses none. Records whose partition was
 /// busy when their round began wait this much longer than the flush interval.
-pub(in crate::table) const LEAD_TIME: Duration = worker::INTERVAL.saturating_mul(2);
+pub(in crate::table) const LEAD_TIME: Duration = task_runner::INTERVAL.saturating_mul(2);
 /// The longest time for which a commit waits for a slow partition, if the flush interval is not shorter.
 const COMMIT_WAIT_MAX: Duration = Duration::from_secs(10);
 

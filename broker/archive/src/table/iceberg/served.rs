@@ -10,8 +10,9 @@ use klamm_metadata::TableSettings;
 use klamm_model::{TopicId, TopicName};
 use klamm_table::unique_table_name;
 
-use crate::table::TableError;
-use crate::{Archiver, OpenArchive, location};
+use crate::opening::confirm_location;
+use crate::table::error::TableError;
+use crate::{Archiver, OpenArchive};
 
 /// A table in the brokers' own catalogue.
 #[derive(Clone, Debug)]
@@ -82,7 +83,7 @@ pub async fn register(
 ) -> Result<Registration, TableError> {
     let (archive, lake) = open(archiver, table)?;
     let side = table.side;
-    location::confirm(archiver, &archive).await?;
+    confirm_location(archiver, &archive).await?;
     let queried_lake = lake.clone();
     let noted_catalog = archive
         .run(async move { queried_lake.table(side).noted_catalog().await })

@@ -20,11 +20,14 @@ use klamm_tiering::ObjectName;
 
 use crate::agreement::agree;
 use crate::local_state::ArchivedPartition;
+use crate::opening::confirm_location;
 use crate::reconciling::matching_objects;
+use crate::table::agreeing::{agree_on_completion, agree_on_plan};
+use crate::table::error::TableError;
 use crate::table::plans::plans_of;
-use crate::table::{TableError, agree_on_completion, agree_on_plan, end};
+use crate::table_progress::table_end_offset;
 use crate::table_state::{KeyTypes, Position};
-use crate::{Archiver, OpenArchive, location};
+use crate::{Archiver, OpenArchive};
 
 /// Files that one commit lists after a switch from folders.
 const IMPORTED_FILES: usize = 2000;
@@ -35,7 +38,10 @@ pub(in crate::table) async fn synchronize(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, TableError> {
-    let (epoch, table_end) = (partition.driver().leader_epoch(), end(&partition.driver()));
+    let (epoch, table_end) = (
+        partition.driver().leader_epoch(),
+        table_end_offset(&partition.driver()),
+    );
     let state = partition
         .driver()
         .archive()
@@ -50,7 +56,7 @@ pub(in crate::table) async fn synchronize(
         epoch,
         state,
     };
-    location::confirm(archiver, archive).await?;
+    confirm_location(archiver, archive).await?;
     let (lake, index) = (step.lake.clone(), partition.id().partition);
     let is_setting_text = partition.config().table.has_text_keys;
     let version = archive
@@ -238,7 +244,7 @@ impl Synchronization<'_> {
                 .archive()
                 .map_or(0, |state| state.table_plan_number());
             driver.leader_epoch() == self.epoch
-                && end(driver) == self.state.table_end()
+                && table_end_offset(driver) == self.state.table_end()
                 && number == self.state.table_plan_number()
         };
         let agreed = agree(self.archiver, self.partition, |driver, now, outcomes| {

@@ -12,7 +12,7 @@ use klamm_tiering::ObjectName;
 
 use super::Attempt;
 use crate::local_state::ArchivedPartition;
-use crate::table::TableError;
+use crate::table::error::TableError;
 use crate::table::settings::config_for_new_files;
 use crate::{Archiver, OpenArchive};
 

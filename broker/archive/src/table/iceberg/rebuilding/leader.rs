@@ -13,9 +13,11 @@ use klamm_tiering::ObjectName;
 use serde::{Deserialize, Serialize};
 
 use crate::local_state::ArchivedPartition;
+use crate::table::error::TableError;
 use crate::table::files::{self, Conversion};
 use crate::table::iceberg::leaders;
-use crate::table::{TableError, columns, counts, end, records, settings};
+use crate::table::{columns, counts, records, settings};
+use crate::table_progress::table_end_offset;
 use crate::{Archiver, OpenArchive};
 
 /// A request for a partition's leader. It is sent as JSON, so the names are part of the protocol between brokers.
@@ -64,7 +66,7 @@ async fn carry_out(
             Ok(encode(&Progress {
                 plan,
                 epoch: driver.leader_epoch(),
-                end: end(&driver),
+                end: table_end_offset(&driver),
             }))
         }
         Query::Build(order) => Ok(encode(&build(archiver, &archive, partition, order).await?)),
@@ -72,7 +74,7 @@ async fn carry_out(
             // A table that had stopped can continue now.
             partition.local().table.retry_now();
             partition.local().maintenance.retry_now();
-            let end = end(&partition.driver());
+            let end = table_end_offset(&partition.driver());
             if more_errors != 0 {
                 counts::change(&archive, partition, end, |counts| {
                     counts.add_rebuild(more_errors)

@@ -7,18 +7,20 @@ use klamm_data_plane::partition::Partition;
 use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
 
-use crate::agreement::{agree, agree_on_start, wait_until_settled};
-use crate::completeness::Moment;
-use crate::copying::{self, CopyError};
-use crate::local_state::{ArchivedPartition, PublishedManifest};
-use crate::next::{Situation, Step};
-use crate::opening::{self, confirm_location};
-use crate::reconciling::matching_objects;
-use crate::step_error::StepError;
-pub use crate::task_runner::INTERVAL;
-use crate::task_runner::start_task;
-use crate::task_status::TaskStatus;
-use crate::{Archiver, OpenArchive, compaction, pressure, removing, table};
+use crate::objects::agreement::{agree, agree_on_start, wait_until_settled};
+use crate::objects::copying::{self, CopyError};
+use crate::objects::next::{Situation, Step};
+use crate::objects::reconciling::matching_objects;
+use crate::objects::step_error::StepError;
+use crate::objects::{compaction, pressure, removing};
+use crate::state::completeness::Moment;
+use crate::state::local_state::PublishedManifest;
+pub use crate::state::task_runner::INTERVAL;
+use crate::state::task_runner::start_task;
+use crate::state::task_status::TaskStatus;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
+use crate::store::opening::{self, confirm_location};
+use crate::table;
 
 /// Pause between two manifests of a partition. The manifest may lag behind by this much; readers
 /// make up for it with a listing.

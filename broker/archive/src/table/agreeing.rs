@@ -5,11 +5,10 @@ use std::rc::Rc;
 use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_table::Audit;
 
-use crate::Archiver;
-use crate::agreement::agree;
-use crate::local_state::ArchivedPartition;
-use crate::table_progress::table_end_offset;
-use crate::table_state::OwnPlan;
+use crate::objects::agreement::agree;
+use crate::state::table_progress::table_end_offset;
+use crate::state::table_state::OwnPlan;
+use crate::state::{ArchivedPartition, Archiver};
 
 /// Has the group agree on a plan.
 pub(super) async fn agree_on_plan(

@@ -19,8 +19,7 @@ use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout, list_keys};
 
 use super::error::TableError;
 use super::settings::table_config;
-use crate::local_state::ArchivedPartition;
-use crate::{Archiver, OpenArchive};
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 
 /// Limit for the size of a schema object. Klamm writes no larger ones.
 const BYTES_MAX: u64 = 16 << 20;

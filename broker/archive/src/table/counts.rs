@@ -9,10 +9,9 @@ use klamm_storage::GroupId;
 use klamm_table::TableCounts;
 use klamm_tiering::{ObjectStore, ObjectTag, StoreError, layout};
 
-use crate::OpenArchive;
-use crate::local_state::ArchivedPartition;
-use crate::table_progress::table_end_offset;
-use crate::table_state::StoredCounts;
+use crate::state::table_progress::table_end_offset;
+use crate::state::table_state::StoredCounts;
+use crate::state::{ArchivedPartition, OpenArchive};
 
 /// Limit for the size of the object.
 const BYTES_MAX: u64 = 64 << 10;

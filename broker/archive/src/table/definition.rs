@@ -17,10 +17,9 @@ use super::first_file::first_file;
 use super::places::{self, TablePrefix};
 use super::settings::{CatalogName, table_config};
 use super::{columns, iceberg, occupied};
-use crate::connecting::url_of;
-use crate::local_state::ArchivedPartition;
-use crate::table_progress::table_end_offset;
-use crate::{Archiver, OpenArchive};
+use crate::state::table_progress::table_end_offset;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
+use crate::store::connecting::url_of;
 
 /// Why there is no definition.
 #[derive(Debug, thiserror::Error)]

@@ -11,8 +11,7 @@ use klamm_table::{Audit, PlanNote};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
 use super::plans::{FILE_BYTES_MAX, plans_of};
-use crate::OpenArchive;
-use crate::local_state::ArchivedPartition;
+use crate::state::{ArchivedPartition, OpenArchive};
 
 /// Returns the files that earlier attempts at a plan have left, under any prefix.
 pub(super) async fn files(

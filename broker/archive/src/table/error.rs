@@ -9,8 +9,8 @@ use klamm_table::{
 };
 use klamm_tiering::{ObjectKey, StoreError};
 
-use crate::open_error::OpenError;
-use crate::registry::RegistryError;
+use crate::clients::registry::RegistryError;
+use crate::store::open_error::OpenError;
 
 /// Why a table's files were not written. Every failure is retried.
 #[derive(Debug, thiserror::Error)]

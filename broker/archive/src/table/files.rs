@@ -17,8 +17,7 @@ use super::error::TableError;
 use super::iceberg::PendingCommit;
 use super::records::{self, Records};
 use super::{columns, earlier, places, settings};
-use crate::local_state::ArchivedPartition;
-use crate::{Archiver, OpenArchive};
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 
 /// Result of carrying out a plan.
 pub(super) enum PlanOutput {

@@ -8,7 +8,7 @@ use klamm_table::Prefix;
 use klamm_tiering::{ObjectKey, StoreError};
 
 use super::error::TableError;
-use crate::OpenArchive;
+use crate::state::OpenArchive;
 
 /// Objects in one page of a listing.
 const PAGE_KEYS: usize = 1_000;

@@ -28,11 +28,10 @@ use self::committer::PeerLink;
 pub use self::served::{ServedTable, load, register, served_tables};
 use super::error::TableError;
 use super::settings::CatalogName;
-use crate::connecting::url_of;
-use crate::local_state::ArchivedPartition;
-use crate::table_progress::{has_table, table_end_offset};
-use crate::table_state::Position;
-use crate::{Archiver, OpenArchive};
+use crate::state::table_progress::{has_table, table_end_offset};
+use crate::state::table_state::Position;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
+use crate::store::connecting::url_of;
 
 /// The files of a plan, ready to be listed once they exist.
 pub(super) struct PendingCommit {

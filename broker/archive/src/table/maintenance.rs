@@ -15,13 +15,12 @@ use super::definition::{self, EmptyLocation};
 use super::error::TableError;
 use super::settings::table_config;
 use super::{columns, places};
-use crate::local_state::ArchivedPartition;
-use crate::opening::confirm_location;
-use crate::table_progress::has_table;
-use crate::table_state::{GlueDefinition, LakeMaintenance, LastRound};
-use crate::task_runner::start_task;
-use crate::task_status::TaskStatus;
-use crate::{Archiver, OpenArchive};
+use crate::state::table_progress::has_table;
+use crate::state::table_state::{GlueDefinition, LakeMaintenance, LastRound};
+use crate::state::task_runner::start_task;
+use crate::state::task_status::TaskStatus;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
+use crate::store::opening::confirm_location;
 
 /// The pause between two rounds is the table's flush interval, within these limits.
 const PAUSE_MIN: Duration = Duration::from_secs(5);

@@ -9,8 +9,7 @@ use klamm_tiering::{ObjectKey, StoreError};
 
 use super::error::TableError;
 use super::settings::table_config;
-use crate::OpenArchive;
-use crate::local_state::ArchivedPartition;
+use crate::state::{ArchivedPartition, OpenArchive};
 
 /// Objects in one page of a listing.
 const PAGE_KEYS: usize = 1000;

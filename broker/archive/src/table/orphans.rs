@@ -13,12 +13,11 @@ use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
 use super::counts;
 use super::error::TableError;
 use super::plans::{FILE_BYTES_MAX, plans_of};
-use crate::agreement::agree;
-use crate::local_state::ArchivedPartition;
-use crate::opening::confirm_location;
-use crate::reconciling::matching_objects;
-use crate::table_progress::table_end_offset;
-use crate::{Archiver, OpenArchive};
+use crate::objects::agreement::agree;
+use crate::objects::reconciling::matching_objects;
+use crate::state::table_progress::table_end_offset;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
+use crate::store::opening::confirm_location;
 
 /// Moves the files beyond the end of the table, while it has no plan. Returns `false` if the caller has to
 /// begin again.

@@ -14,8 +14,7 @@ use serde_json::{Value, json};
 
 use super::error::TableError;
 use super::first_file::first_file;
-use crate::OpenArchive;
-use crate::local_state::ArchivedPartition;
+use crate::state::{ArchivedPartition, OpenArchive};
 
 /// Maximum number of bytes to read from a note.
 const NOTE_BYTES_MAX: u64 = 64 << 10;

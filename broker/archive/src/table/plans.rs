@@ -9,8 +9,7 @@ use klamm_table::TableFileName;
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError, layout, list_keys};
 
 use super::places::{self, outermost};
-use crate::OpenArchive;
-use crate::local_state::ArchivedPartition;
+use crate::state::{ArchivedPartition, OpenArchive};
 
 /// The plans of one partition, in order.
 pub type Plans = BTreeMap<ObjectName, PlanFiles>;

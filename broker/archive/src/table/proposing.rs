@@ -13,7 +13,7 @@ use klamm_table::Proposal;
 
 use super::error::TableError;
 use super::iceberg::{ServedTable, served_tables};
-use crate::Archiver;
+use crate::state::Archiver;
 
 /// The settings of a new table besides its formats. With a minute, its requests to S3 cost a few dollars a month.
 const SETTINGS: [(&str, &str); 4] = [

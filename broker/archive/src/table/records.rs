@@ -10,10 +10,9 @@ use klamm_model::{Offset, RecordBatch, Timestamp};
 use klamm_storage::{AbortedTransaction, Attempt, ExportReader, ReadError};
 
 use super::error::TableError;
-use crate::local_state::ArchivedPartition;
-use crate::reading::{self, ArchiveFetch, ArchivedBatches};
-use crate::table_progress::table_end_offset;
-use crate::{Archiver, OpenArchive};
+use crate::objects::reading::{self, ArchiveFetch, ArchivedBatches};
+use crate::state::table_progress::table_end_offset;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 
 /// Bytes to read from the archive at once, if the memory allows it.
 const ARCHIVED_BYTES: usize = 16 << 20;

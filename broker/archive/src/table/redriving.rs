@@ -21,11 +21,10 @@ use super::error::TableError;
 use super::plans::{FILE_BYTES_MAX, PlanFiles, Plans, plans_of};
 use super::settings::table_config;
 use super::{columns, counts, files, places};
-use crate::archiver::{led_partitions, report_on_led};
-use crate::job::{self, JobStartError};
-use crate::local_state::ArchivedPartition;
-use crate::table_progress::{has_table, table_end_offset};
-use crate::{Archiver, OpenArchive};
+use crate::state::archiver::{led_partitions, report_on_led};
+use crate::state::job::{self, JobStartError};
+use crate::state::table_progress::{has_table, table_end_offset};
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 
 /// Starts to retry the errors of a topic's partitions that are led here. Fails if a retry is
 /// running.

@@ -9,10 +9,9 @@ use super::counts;
 use super::iceberg::{self, rounds};
 use super::records::plan_bytes;
 use super::writing::{load_counts, table_task, write_rows};
-use crate::local_state::ArchivedPartition;
-use crate::table_progress::{has_backlog, has_table, table_end_offset};
-use crate::task_runner::start_task;
-use crate::{Archiver, OpenArchive};
+use crate::state::table_progress::{has_backlog, has_table, table_end_offset};
+use crate::state::task_runner::start_task;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 
 /// Starts to write rows if enough records are waiting, or have waited for long enough.
 pub(crate) fn start_when_due(

@@ -5,8 +5,7 @@ use klamm_metadata::{TABLE_PARTITIONS_LEVEL, TableChecks, TableSettings};
 use klamm_table::{JsonSchema, KeyFormat, PartitionScheme, Prefix, TableConfig, ValueFormat};
 
 use super::error::TableError;
-use crate::Archiver;
-use crate::local_state::ArchivedPartition;
+use crate::state::{ArchivedPartition, Archiver};
 
 /// The value of `klamm.table.catalog`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

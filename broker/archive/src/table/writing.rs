@@ -11,12 +11,11 @@ use super::error::TableError;
 use super::files::{self, PlanOutput, WrittenPlan};
 use super::iceberg::synchronizing::synchronize;
 use super::{columns, counts, iceberg, occupied, orphans, records};
-use crate::agreement::wait_until_settled;
-use crate::local_state::ArchivedPartition;
-use crate::opening::confirm_location;
-use crate::table_progress::{has_table, table_end_offset};
-use crate::task_status::TaskStatus;
-use crate::{Archiver, OpenArchive};
+use crate::objects::agreement::wait_until_settled;
+use crate::state::table_progress::{has_table, table_end_offset};
+use crate::state::task_status::TaskStatus;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
+use crate::store::opening::confirm_location;
 
 pub(super) fn table_task(partition: &ArchivedPartition) -> &TaskStatus {
     &partition.local().table

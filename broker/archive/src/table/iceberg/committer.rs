@@ -14,7 +14,7 @@ use klamm_storage::GroupId;
 use tokio::sync::{mpsc, oneshot};
 
 use super::leaders;
-use crate::Archiver;
+use crate::state::Archiver;
 
 /// Queries that wait for the data plane.
 const QUEUED_MAX: usize = 64;

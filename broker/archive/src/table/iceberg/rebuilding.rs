@@ -22,10 +22,10 @@ use serde_json::Value;
 use self::leader::Query;
 pub use self::leader::answer;
 use super::leaders;
-use crate::Archiver;
-use crate::archiver::report_on_led;
-use crate::job::{self, JobStartError};
-use crate::opening::confirm_location;
+use crate::state::Archiver;
+use crate::state::archiver::report_on_led;
+use crate::state::job::{self, JobStartError};
+use crate::store::opening::confirm_location;
 use crate::table::columns;
 use crate::table::error::TableError;
 

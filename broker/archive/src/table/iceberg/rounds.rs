@@ -9,12 +9,11 @@ use std::time::Duration;
 use klamm_data_plane::tasks;
 use klamm_model::{Timestamp, TopicId};
 
-use crate::local_state::ArchivedPartition;
+use crate::state::table_progress::has_backlog;
+use crate::state::task_runner::{self, start_task};
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 use crate::table::error::TableError;
 use crate::table::writing::{table_task, write_rows};
-use crate::table_progress::has_backlog;
-use crate::task_runner::{self, start_task};
-use crate::{Archiver, OpenArchive};
 
 /// Rounds get a timer this long before they begin, so that a late check misses none. Records whose partition was
 /// busy when their round began wait this much longer than the flush interval.

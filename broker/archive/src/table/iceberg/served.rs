@@ -10,9 +10,9 @@ use klamm_metadata::TableSettings;
 use klamm_model::{TopicId, TopicName};
 use klamm_table::unique_table_name;
 
-use crate::opening::confirm_location;
+use crate::state::{Archiver, OpenArchive};
+use crate::store::opening::confirm_location;
 use crate::table::error::TableError;
-use crate::{Archiver, OpenArchive};
 
 /// A table in the brokers' own catalogue.
 #[derive(Clone, Debug)]

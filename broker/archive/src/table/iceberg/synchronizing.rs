@@ -18,16 +18,15 @@ use klamm_partition::{Outcome, PartitionDriver};
 use klamm_table::Audit;
 use klamm_tiering::ObjectName;
 
-use crate::agreement::agree;
-use crate::local_state::ArchivedPartition;
-use crate::opening::confirm_location;
-use crate::reconciling::matching_objects;
+use crate::objects::agreement::agree;
+use crate::objects::reconciling::matching_objects;
+use crate::state::table_progress::table_end_offset;
+use crate::state::table_state::{KeyTypes, Position};
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
+use crate::store::opening::confirm_location;
 use crate::table::agreeing::{agree_on_completion, agree_on_plan};
 use crate::table::error::TableError;
 use crate::table::plans::plans_of;
-use crate::table_progress::table_end_offset;
-use crate::table_state::{KeyTypes, Position};
-use crate::{Archiver, OpenArchive};
 
 /// Files that one commit lists after a switch from folders.
 const IMPORTED_FILES: usize = 2000;

@@ -11,10 +11,9 @@ use klamm_table::TableConfig;
 use klamm_tiering::ObjectName;
 
 use super::Attempt;
-use crate::local_state::ArchivedPartition;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 use crate::table::error::TableError;
 use crate::table::settings::config_for_new_files;
-use crate::{Archiver, OpenArchive};
 
 /// How often the errors are read, if their files are merged meanwhile.
 const PASSES_MAX: usize = 10;

@@ -12,13 +12,12 @@ use klamm_table::{TableFile, TablePlan};
 use klamm_tiering::ObjectName;
 use serde::{Deserialize, Serialize};
 
-use crate::local_state::ArchivedPartition;
+use crate::state::table_progress::table_end_offset;
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 use crate::table::error::TableError;
 use crate::table::files::{self, Conversion};
 use crate::table::iceberg::leaders;
 use crate::table::{columns, counts, records, settings};
-use crate::table_progress::table_end_offset;
-use crate::{Archiver, OpenArchive};
 
 /// A request for a partition's leader. It is sent as JSON, so the names are part of the protocol between brokers.
 #[derive(Serialize, Deserialize)]

@@ -1,0 +1,113 @@
+//! Takes a step of an erasure in the tables of a topic, and adds up what was found.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_admin_api::job::{Erasure, ErasureStep, FoundRecords};
+use klamm_lake::{FoundRows, LakeError, RowSearch};
+use klamm_model::{Offset, PartitionIndex};
+
+use super::selection::FOREIGN_ROWS_PARTITION;
+use crate::state::OpenArchive;
+
+/// The selected records and rows of one partition.
+#[derive(Default)]
+pub(super) struct Matches {
+    pub(super) records: BTreeSet<Offset>,
+    pub(super) objects: u64,
+    rows: BTreeSet<Offset>,
+    /// Rows that engines have added. Each copy counts, because nothing identifies them.
+    foreign_rows: u64,
+    files: u64,
+}
+
+/// Searches the tables, and erases from them if that is the step. `matches` has the partitions that are searched.
+pub(super) async fn take_step(
+    archive: &OpenArchive,
+    mut search: RowSearch,
+    step: &ErasureStep,
+    matches: &mut BTreeMap<PartitionIndex, Matches>,
+    report: &mut Erasure,
+) -> Result<(), LakeError> {
+    let erases = *step == ErasureStep::Erase;
+    // Leftovers can exist even if no rows were found. They concern the whole table, so one broker purges them.
+    let purges_leftovers =
+        *step == ErasureStep::Check && matches.contains_key(&FOREIGN_ROWS_PARTITION);
+    let searched = archive.run(async move {
+        search.search().await?;
+        // Erasing changes `found`, but the report shows the rows that were there before.
+        let found = search.found.clone();
+        if erases {
+            search.erase().await?;
+        } else if purges_leftovers {
+            search.purge_leftovers().await?;
+        }
+        search.found = found;
+        Ok::<_, LakeError>(search)
+    });
+    let search = searched.await?;
+    search
+        .found
+        .values()
+        .for_each(|file| add_file(file, matches));
+    report.remains.extend(search.unresolved);
+
+    let store = archive.store.clone();
+    match archive
+        .run(async move { store.keeps_versions().await })
+        .await?
+    {
+        Some(false) => {}
+        Some(true) => report.remains.push(VERSIONING.to_owned()),
+        None => report.notes.push(VERSIONING_UNKNOWN.to_owned()),
+    }
+    Ok(())
+}
+
+const VERSIONING: &str = "the bucket has versioning: it keeps earlier versions of the objects until a rule with \
+    NoncurrentVersionExpiration removes them";
+const VERSIONING_UNKNOWN: &str = "the bucket may keep earlier versions of the objects: the brokers may not call \
+    s3:GetBucketVersioning";
+
+fn add_file(file: &FoundRows, matches: &mut BTreeMap<PartitionIndex, Matches>) {
+    let mut partitions = BTreeSet::new();
+    for record in &file.records {
+        matches
+            .entry(record.partition)
+            .or_default()
+            .rows
+            .insert(record.offset);
+        partitions.insert(record.partition);
+    }
+    if file.foreign_row_count > 0 {
+        // Foreign rows belong to no partition, so they count for the first one that is searched here.
+        let first = matches
+            .keys()
+            .next()
+            .copied()
+            .unwrap_or(FOREIGN_ROWS_PARTITION);
+        matches.entry(first).or_default().foreign_rows += file.foreign_row_count;
+        partitions.insert(first);
+    }
+    for partition in partitions {
+        matches.entry(partition).or_default().files += 1;
+    }
+}
+
+impl Matches {
+    pub(super) fn summary(&self) -> FoundRecords {
+        let offsets = || {
+            self.records
+                .iter()
+                .chain(&self.rows)
+                .map(|offset| offset.get())
+        };
+        FoundRecords {
+            records: self.records.len() as u64,
+            objects: self.objects,
+            rows: self.rows.len() as u64 + self.foreign_rows,
+            files: self.files,
+            first_offset: offsets().min(),
+            last_offset: offsets().max(),
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Verifies a topic's archive: everything that the groups have agreed on must exist and be intact.
+//!
+//! Every batch is read from the store, and its checksum is checked. For a table, every file is
+//! read, and each offset must be accounted for exactly once.
+
+mod error;
+mod objects;
+mod rows;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klamm_admin_api::job::Verification;
+use klamm_admin_api::to_json;
+use klamm_model::{Offset, PartitionIndex};
+use klamm_tiering::{ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, ReadAheadLimits};
+use serde_json::Value;
+
+use self::error::VerificationError;
+use self::objects::{load_objects, read_all};
+use self::rows::{PartitionTable, TableFiles, verify_table};
+use crate::state::archiver::{led_partitions, report_on_led};
+use crate::state::job::{self, JobStartError};
+use crate::state::table_progress::{has_table, table_end_offset};
+use crate::state::{ArchivedPartition, Archiver, OpenArchive};
+use crate::table::iceberg::verifying;
+use crate::table::{self, TableError};
+
+/// Maximum number of problems that the report lists for each partition.
+const DAMAGES_MAX: usize = 100;
+
+/// Temporary directory in the first log directory.
+pub(crate) const DIRECTORY: &str = "archive-verification";
+
+/// Starts to verify the partitions of a topic that are led here. Fails if a verification is
+/// running.
+pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, JobStartError> {
+    archiver.open_when_needed();
+    job::begin(
+        archiver,
+        |archiver| &archiver.verification,
+        verify(archiver.clone(), topic),
+    )
+}
+
+async fn verify(archiver: Rc<Archiver>, topic: String) -> Result<Value, VerificationError> {
+    let is_only_local = |partition: Rc<ArchivedPartition>| {
+        !partition.config().remote.is_enabled && partition.driver().archive().is_none()
+    };
+    let only_local: Vec<_> = led_partitions(&archiver, &topic)
+        .map(is_only_local)
+        .collect();
+    if !only_local.is_empty() && !only_local.contains(&false) {
+        return Err(VerificationError::NotArchived(topic));
+    }
+    let archive = archiver.opened().ok_or(VerificationError::NoArchive)?;
+    let reader = Arc::new(reader(&archiver, &archive));
+    let mut tables = tables(&archiver, &archive, &topic).await?;
+    let mut rows = Vec::new();
+    for partition in led_partitions(&archiver, &topic) {
+        let table = tables.remove(&partition.id().partition);
+        let result = verify_partition(&archive, &reader, &partition, table).await?;
+        rows.push((partition.id().partition, result));
+    }
+    Ok(to_json(&report_on_led(&archiver, &topic, rows)))
+}
+
+/// Lists or reads the table's files for each partition that is led here.
+async fn tables(
+    archiver: &Archiver,
+    archive: &OpenArchive,
+    topic: &str,
+) -> Result<BTreeMap<PartitionIndex, PartitionTable>, VerificationError> {
+    let partitions = led_partitions(archiver, topic).filter(|partition| has_table(partition));
+    // Take the table ends before listing the files: every file up to a table end then exists when
+    // it is listed.
+    let ends = partitions.map(|partition| {
+        let end = table_end_offset(&partition.driver());
+        (partition, end)
+    });
+    let ends: Vec<_> = ends.collect();
+    let first = ends.first().map(|(partition, _)| partition);
+    let (mut plans, mut listed) = (BTreeMap::new(), BTreeMap::new());
+    match first.filter(|first| first.config().table.is_iceberg) {
+        Some(first) => {
+            let lake = archiver.lake_of(archive, first)?;
+            let partitions = ends
+                .iter()
+                .map(|(partition, _)| partition.id().partition)
+                .collect();
+            let read = archive.run(async move { verifying::read(&lake, partitions).await });
+            listed = read.await.map_err(TableError::from)?;
+        }
+        None => plans = table::plans_of(archive, first).await?,
+    }
+    let tables = ends.into_iter().map(|(partition, end)| {
+        let index = partition.id().partition;
+        let files = match listed.remove(&index) {
+            Some(rows) => TableFiles::Iceberg(rows),
+            None => TableFiles::Folders(plans.remove(&index).unwrap_or_default()),
+        };
+        (index, PartitionTable { end, files })
+    });
+    Ok(tables.collect())
+}
+
+/// Reads without a cache, because the content of the store is what counts.
+fn reader(archiver: &Archiver, archive: &OpenArchive) -> ArchiveReader {
+    let config = ArchiveReaderConfig {
+        cache: ChunkCacheConfig {
+            directory: archiver.shard.config().identity.log_dirs[0].join(DIRECTORY),
+            bytes_max: 0,
+            chunk_bytes: ChunkCacheConfig::CHUNK_BYTES,
+            fetches_max: archiver.memory().archive_downloads(),
+        },
+        index_bytes_max: 0,
+        read_ahead: ReadAheadLimits {
+            bytes_min: 0,
+            bytes_max: 0,
+        },
+    };
+    ArchiveReader::open(archive.store.clone(), &config, archive.runtime.clone())
+}
+
+async fn verify_partition(
+    archive: &OpenArchive,
+    reader: &Arc<ArchiveReader>,
+    partition: &Rc<ArchivedPartition>,
+    table: Option<PartitionTable>,
+) -> Result<Verification, VerificationError> {
+    let state = partition.driver().archive();
+    let range = state.map_or(Offset::ZERO..Offset::ZERO, |state| {
+        state.start()..state.end()
+    });
+    let mut found = load_objects(archive, partition, range.clone()).await?;
+    let store = archive.store.clone();
+    let object_reader = reader.clone();
+    let read = archive.run(async move {
+        for objects in found.pieces.clone() {
+            read_all(&*store, &object_reader, &objects, &mut found).await?;
+        }
+        Ok::<_, VerificationError>(found)
+    });
+    let mut found = read.await?;
+    let mut audit = None;
+    if let Some(table) = table {
+        let (store, reader) = (archive.store.clone(), reader.clone());
+        let group = partition.group();
+        let pieces = found.pieces;
+        let verified =
+            archive.run(async move { verify_table(&*store, &reader, group, table, &pieces).await });
+        let table = verified.await?;
+        audit = Some(table.audit);
+        found.damages.extend(table.damages);
+    }
+    found.damages.truncate(DAMAGES_MAX);
+    Ok(Verification {
+        topic: partition.id().topic.to_string(),
+        start: range.start.get(),
+        end: range.end.get(),
+        bytes: found.bytes,
+        table: audit,
+        damages: found.damages,
+    })
+}

@@ -1,0 +1,5 @@
+//! Clients of outside services, and the interfaces through which the binary provides them.
+
+pub(crate) mod bucket;
+pub mod http_client;
+pub(crate) mod registry;

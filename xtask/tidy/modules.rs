@@ -1,4 +1,4 @@
-//! The layers of the broker's two large crates: a module uses only modules in lower layers, so it
+//! The layers of the broker's large crates: a module uses only modules in lower layers, so it
 //! can be read, tested and moved together with what is below it.
 //!
 //! Where a module needs something from a higher layer, move that down or pass it in.
@@ -13,8 +13,11 @@ type Layer = &'static [(&'static str, &'static str)];
 /// The sources of each layered crate, with its layers from the top down.
 const CRATES: &[(&str, &[Layer])] = &[
     ("broker/src/", BROKER),
+    (ARCHIVE_SOURCES, ARCHIVE),
     ("broker/data-plane/src/", DATA_PLANE),
 ];
+
+const ARCHIVE_SOURCES: &str = "broker/archive/src/";
 
 const BROKER: &[Layer] = &[
     &[("server", "wiring, start and stop of the process")],
@@ -62,6 +65,18 @@ const BROKER: &[Layer] = &[
         ("relay", "carries requests to the admin port's thread"),
         ("closer", "closes files on a thread of its own"),
     ],
+];
+
+const ARCHIVE: &[Layer] = &[
+    &[
+        ("admin", "erasure, verification and status"),
+        ("worker", "starts due tasks, and archives the log"),
+    ],
+    &[("table", "writes records as Parquet and Iceberg tables")],
+    &[("objects", "the archived objects of one partition")],
+    &[("store", "opens the object store, and checks its owner")],
+    &[("state", "the state in memory, and the status of tasks")],
+    &[("clients", "the schema registry, HTTP and buckets")],
 ];
 
 const DATA_PLANE: &[Layer] = &[
@@ -113,6 +128,19 @@ fn modules_use_only_lower_layers() {
 }
 
 #[test]
+fn the_archive_does_not_use_its_own_re_exports() {
+    let mut findings = Vec::new();
+    for file in sources(ARCHIVE_SOURCES) {
+        for used in modules_used(&file.text) {
+            if layer_of(ARCHIVE, used).is_none() {
+                findings.push(format!("{} uses {used}", file.path));
+            }
+        }
+    }
+    assert_none(&findings, "a path through lib.rs would hide its layer");
+}
+
+#[test]
 fn every_module_has_a_layer() {
     let mut findings = Vec::new();
     for (root, layers) in CRATES {
@@ -141,7 +169,8 @@ fn every_module_that_logs_is_a_logger() {
     let loggers = files(&["logging/loggers.rs"]);
     let loggers = &loggers.first().expect("the settings have loggers").text;
     let mut missing = BTreeSet::new();
-    for (root, layers) in CRATES {
+    // All modules of the archive belong to one logger.
+    for (root, layers) in CRATES.iter().filter(|(root, _)| *root != ARCHIVE_SOURCES) {
         for file in sources(root) {
             let module = module_of(root, &file.path);
             let logs = MACROS.iter().any(|name| file.text.contains(name));

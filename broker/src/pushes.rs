@@ -6,8 +6,8 @@
 pub(crate) mod changes;
 pub(crate) mod credentials;
 mod dead_letter_topics;
-mod orders;
 mod process;
+mod worker_configs;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -24,13 +24,13 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
 
-use self::orders::Orders;
+use self::worker_configs::WorkerConfigs;
 use crate::controller::Controller;
 
 /// The pause before a process that has ended is started again.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// How long changes of the metadata are collected for the next order.
-const ORDER_PAUSE: Duration = Duration::from_millis(20);
+const CONFIG_PAUSE: Duration = Duration::from_millis(20);
 /// How long a stopping broker waits for running calls, and how long the controller may take.
 const WAIT_TIME: Duration = Duration::from_secs(3);
 /// How soon credentials are encrypted again after the cluster's secret or the controller has changed.
@@ -90,14 +90,14 @@ impl Pushes {
     /// Kafka clients.
     pub(crate) async fn supervise(self: Rc<Self>, own_ports: Vec<u16>) {
         tasks::spawn(self.clone().keep_credentials_sealed());
-        let mut orders = Orders::new(self.controller.shard.clone(), own_ports);
+        let mut worker_configs = WorkerConfigs::new(self.controller.shard.clone(), own_ports);
         loop {
-            let Some(order) = self.next_order(&mut orders) else {
+            let Some(worker_config) = self.current_config(&mut worker_configs) else {
                 self.changed.notified().await;
                 continue;
             };
             let running = self.running.lock().await;
-            let failure = self.run_process(order, &mut orders).await;
+            let failure = self.run_process(worker_config, &mut worker_configs).await;
             drop(running);
             let mut reports = self.reports.take();
             if let Some(failure) = failure {
@@ -125,62 +125,66 @@ impl Pushes {
                 self.may_have_subscriptions.notified().await;
                 continue;
             }
-            changes::seal_again(&self.controller).await;
+            changes::reseal_credentials(&self.controller).await;
             sleep(SEALING_INTERVAL).await;
         }
     }
 
     /// `None` if no process is needed.
-    fn next_order(&self, orders: &mut Orders) -> Option<String> {
+    fn current_config(&self, worker_configs: &mut WorkerConfigs) -> Option<String> {
         if self.is_stopping.get() {
             return None;
         }
-        orders.next().unwrap_or_else(|problem| {
+        worker_configs.next().unwrap_or_else(|problem| {
             self.warn("", &problem);
             None
         })
     }
 
     /// Runs one process until it ends. Returns why, unless it was told to.
-    async fn run_process(&self, first: String, orders: &mut Orders) -> Option<String> {
-        let ((sender, ordered), (reported, mut reports)) =
+    async fn run_process(
+        &self,
+        first: String,
+        worker_configs: &mut WorkerConfigs,
+    ) -> Option<String> {
+        let ((sender, config_receiver), (report_sender, mut reports)) =
             (watch::channel(first), watch::channel(Reports::new()));
         let mut process = pin!(tasks::run_on(
             &self.runtime,
-            process::run(ordered, reported)
+            process::run(config_receiver, report_sender)
         ));
-        let ordering = async {
+        let sending_configs = async {
             loop {
                 // Certificates expire although nothing changes.
-                timeout(orders::CHECK_INTERVAL, self.changed.notified())
+                timeout(worker_configs::CHECK_INTERVAL, self.changed.notified())
                     .await
                     .ok();
-                let Some(order) = self.next_order(orders) else {
+                let Some(worker_config) = self.current_config(worker_configs) else {
                     break;
                 };
-                sender.send_if_modified(|last| std::mem::replace(last, order) != *last);
-                sleep(ORDER_PAUSE).await;
+                sender.send_if_modified(|last| std::mem::replace(last, worker_config) != *last);
+                sleep(CONFIG_PAUSE).await;
             }
         };
-        let following = async {
+        let receiving_reports = async {
             while reports.changed().await.is_ok() {
                 let latest = reports.borrow_and_update().clone();
-                self.take_reports(latest).await;
+                self.handle_reports(latest).await;
             }
             std::future::pending().await
         };
         tokio::select! {
             biased;
             failure = &mut process => return Some(failure),
-            () = ordering => {}
-            () = following => {}
+            () = sending_configs => {}
+            () = receiving_reports => {}
         }
         drop(sender);
         process.await;
         None
     }
 
-    async fn take_reports(&self, reports: Reports) {
+    async fn handle_reports(&self, reports: Reports) {
         self.reports.replace(reports.clone());
         for (name, report) in reports {
             if let Some(problem) = report.problem.filter(|_| report.is_failing) {

@@ -137,12 +137,12 @@ pub(crate) async fn create(
     }
     definition.options = new.options;
     let push = PushImage {
-        definition: stored(&definition),
+        definition: to_json(&definition),
         user: new.user,
         pause: old.and_then(|old| old.pause.clone()),
     };
     replace(controller, &new.name, old, Some(push.clone())).await?;
-    dead_letter_topics::make_room(controller, &definition.options).await;
+    dead_letter_topics::raise_size_limit(controller, &definition.options).await;
     Ok(push)
 }
 
@@ -183,7 +183,7 @@ fn check_credentials(
 }
 
 /// Encrypts all credentials with the cluster's newest secret, so that an older one can be removed.
-pub(super) async fn seal_again(controller: &Rc<Controller>) {
+pub(super) async fn reseal_credentials(controller: &Rc<Controller>) {
     let image = controller.shard.image();
     for (name, old) in image.pushes().filter(|_| controller.shard.is_controller()) {
         let Ok(mut definition) = definition_of(old) else {
@@ -196,7 +196,7 @@ pub(super) async fn seal_again(controller: &Rc<Controller>) {
         if sealed != definition.credentials {
             definition.credentials = sealed;
             let new = PushImage {
-                definition: stored(&definition),
+                definition: to_json(&definition),
                 ..PushImage::clone(old)
             };
             // The next round repeats it if this fails.
@@ -287,7 +287,7 @@ async fn update(
     let mut definition = definition_of(&old)?;
     change(&mut definition);
     let push = PushImage {
-        definition: stored(&definition),
+        definition: to_json(&definition),
         ..old.clone()
     };
     replace(controller, name, Some(&old), Some(push.clone())).await?;
@@ -310,6 +310,6 @@ async fn replace(
     }
 }
 
-fn stored(definition: &Definition) -> String {
+fn to_json(definition: &Definition) -> String {
     serde_json::to_string(definition).expect("its keys are texts")
 }

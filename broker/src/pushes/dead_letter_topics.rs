@@ -13,8 +13,9 @@ const SIZE_LIMIT: &str = "max.message.bytes";
 /// For the headers, which quote 1 KiB of a response, and for records of devices, which may exceed their limit a little.
 const ADDED_BYTES: u32 = 8 << 10;
 
-/// Raises the topic's limit, unless it has one of its own. After a failure, the status shows a record that does not fit.
-pub(super) async fn make_room(controller: &Rc<Controller>, options: &Options) {
+/// Raises the topic's limit, unless it has one of its own. After a failure, the status shows a record that does
+/// not fit.
+pub(super) async fn raise_size_limit(controller: &Rc<Controller>, options: &Options) {
     let Some(name) = &options.dead_letters else {
         return;
     };

@@ -11,17 +11,17 @@ use crate::jobs::Job;
 /// Passes on orders and reports until the process ends, and returns how it has. The process is told to
 /// stop when the sender of the orders is dropped.
 pub(super) async fn run(
-    orders: watch::Receiver<String>,
-    reported: watch::Sender<Reports>,
+    worker_configs: watch::Receiver<String>,
+    report_sender: watch::Sender<Reports>,
 ) -> String {
-    converse(orders, reported)
+    exchange_lines(worker_configs, report_sender)
         .await
         .unwrap_or_else(|error| error.to_string())
 }
 
-async fn converse(
-    mut orders: watch::Receiver<String>,
-    reported: watch::Sender<Reports>,
+async fn exchange_lines(
+    mut worker_configs: watch::Receiver<String>,
+    report_sender: watch::Sender<Reports>,
 ) -> io::Result<String> {
     let Job {
         mut child,
@@ -29,10 +29,10 @@ async fn converse(
         mut output,
         mut errors,
     } = Job::start(&["push-worker"])?;
-    let ordering = async move {
-        orders.mark_changed();
-        while orders.changed().await.is_ok() {
-            let line = format!("{}\n", *orders.borrow_and_update());
+    let sending_configs = async move {
+        worker_configs.mark_changed();
+        while worker_configs.changed().await.is_ok() {
+            let line = format!("{}\n", *worker_configs.borrow_and_update());
             // If the process no longer reads, it has ended, which its output shows.
             input.write_all(line.as_bytes()).await.ok();
         }
@@ -41,7 +41,7 @@ async fn converse(
     };
     let reading = async {
         while let Some(line) = output.next_line().await? {
-            reported.send_replace(serde_json::from_str(&line)?);
+            report_sender.send_replace(serde_json::from_str(&line)?);
         }
         io::Result::Ok(())
     };
@@ -54,7 +54,7 @@ async fn converse(
     tokio::select! {
         biased;
         ended = async { tokio::try_join!(reading, logging) } => drop(ended?),
-        () = ordering => {}
+        () = sending_configs => {}
     }
     Ok(child.wait().await?.to_string())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_delivery::{Commit, Definition, GROUP_PREFIX, Progress, Source, Subscription};
+use klamm_delivery::{Commit, Definition, GROUP_PREFIX, Progress, SourcePartition, Subscription};
 use parking_lot::Mutex;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerContext};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
@@ -24,19 +24,19 @@ const POLL_TIME: Duration = Duration::from_millis(100);
 /// How long the coordinator may take to name the committed offsets.
 const LOOKUP_TIME: Duration = Duration::from_secs(10);
 /// How often positions are passed on.
-const INTERVAL: Duration = Duration::from_millis(500);
+const POSITION_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What the consumer has to tell.
 pub(crate) enum Event {
-    Assigned(Source, Progress),
+    Assigned(SourcePartition, Progress),
     /// The record at an offset of the source.
-    Record(Source, i64, Record),
+    Record(SourcePartition, i64, Record),
     /// There is nothing more to deliver below an offset.
-    Passed(Source, i64),
+    Position(SourcePartition, i64),
     /// The partitions go to another member when the sender is dropped.
-    Revoked(Vec<Source>, oneshot::Sender<()>),
+    Revoked(Vec<SourcePartition>, oneshot::Sender<()>),
     /// They may belong to another member already.
-    Lost(Vec<Source>),
+    Lost(Vec<SourcePartition>),
     Problem(String),
     /// The consumer has to be replaced.
     Failed(String),
@@ -53,7 +53,7 @@ struct Member {
     events: mpsc::Sender<Event>,
     /// The sources with a record since their assignment. The position of any other could be from an
     /// earlier assignment.
-    started: Mutex<BTreeSet<Source>>,
+    started: Mutex<BTreeSet<SourcePartition>>,
 }
 
 impl Consumer {
@@ -115,7 +115,7 @@ impl Consumer {
     }
 
     /// Commits offsets, and waits for the coordinator.
-    pub(crate) fn commit(&self, commits: &[(Source, Commit)]) -> KafkaResult<()> {
+    pub(crate) fn commit(&self, commits: &[(SourcePartition, Commit)]) -> KafkaResult<()> {
         let mut list = TopicPartitionList::new();
         for (source, commit) in commits {
             let mut entry =
@@ -140,12 +140,16 @@ impl Consumer {
     }
 
     /// Stops or continues reading a partition.
-    pub(crate) fn set_paused(&self, source: Source, is_paused: bool) -> KafkaResult<()> {
+    pub(crate) fn set_paused(&self, source: SourcePartition, is_paused: bool) -> KafkaResult<()> {
         set_paused(&self.0, source, is_paused)
     }
 }
 
-fn set_paused(consumer: &BaseConsumer<Member>, source: Source, is_paused: bool) -> KafkaResult<()> {
+fn set_paused(
+    consumer: &BaseConsumer<Member>,
+    source: SourcePartition,
+    is_paused: bool,
+) -> KafkaResult<()> {
     let mut list = TopicPartitionList::new();
     list.add_partition(consumer.context().topic_of(source), source.partition);
     if is_paused {
@@ -157,30 +161,30 @@ fn set_paused(consumer: &BaseConsumer<Member>, source: Source, is_paused: bool) 
 
 fn poll(consumer: &BaseConsumer<Member>) {
     let member = consumer.context();
-    let mut passed_at = Instant::now();
+    let mut positions_sent_at = Instant::now();
     while !member.events.is_closed() {
         match consumer.poll(POLL_TIME) {
             None => {}
             Some(Ok(message)) => member.read(consumer, &message),
             Some(Err(error @ KafkaError::MessageConsumptionFatal(_))) => {
-                member.tell(Event::Failed(error.to_string()))
+                member.send_event(Event::Failed(error.to_string()))
             }
             // librdkafka reports these only once, so only a new consumer shows whether they last.
             Some(Err(KafkaError::MessageConsumption(
                 code @ (RDKafkaErrorCode::TopicAuthorizationFailed
                 | RDKafkaErrorCode::GroupAuthorizationFailed),
-            ))) => member.tell(Event::Failed(format!(
+            ))) => member.send_event(Event::Failed(format!(
                 "the subscription's user needs Read on its topic and its group: {code}"
             ))),
             // Other brokers take over. If none does, commits fail.
             Some(Err(KafkaError::MessageConsumption(RDKafkaErrorCode::BrokerTransportFailure))) => {
             }
-            Some(Err(error)) => member.tell(Event::Problem(format!(
+            Some(Err(error)) => member.send_event(Event::Problem(format!(
                 "the records cannot be read: {error}"
             ))),
         }
-        if passed_at.elapsed() >= INTERVAL {
-            passed_at = Instant::now();
+        if positions_sent_at.elapsed() >= POSITION_INTERVAL {
+            positions_sent_at = Instant::now();
             for entry in consumer
                 .position()
                 .iter()
@@ -190,7 +194,7 @@ fn poll(consumer: &BaseConsumer<Member>) {
                 if let (Offset::Offset(position), true) =
                     (entry.offset(), member.has_started(source))
                 {
-                    member.tell(Event::Passed(source, position.min(member.end_of(source))));
+                    member.send_event(Event::Position(source, position.min(member.end_of(source))));
                 }
             }
         }
@@ -198,29 +202,29 @@ fn poll(consumer: &BaseConsumer<Member>) {
 }
 
 impl Member {
-    fn tell(&self, event: Event) {
+    fn send_event(&self, event: Event) {
         self.events.blocking_send(event).ok();
     }
 
-    fn source(&self, topic: &str, partition: i32) -> Source {
-        Source {
+    fn source(&self, topic: &str, partition: i32) -> SourcePartition {
+        SourcePartition {
             is_redrive: topic != &*self.topic,
             partition,
         }
     }
 
-    fn has_started(&self, source: Source) -> bool {
+    fn has_started(&self, source: SourcePartition) -> bool {
         self.started.lock().contains(&source)
     }
 
-    fn topic_of(&self, source: Source) -> &str {
+    fn topic_of(&self, source: SourcePartition) -> &str {
         let dead_letters = self.definition.options.dead_letters.as_deref();
         dead_letters
             .filter(|_| source.is_redrive)
             .unwrap_or(&self.topic)
     }
 
-    fn topic_id_of(&self, source: Source) -> &str {
+    fn topic_id_of(&self, source: SourcePartition) -> &str {
         if source.is_redrive {
             &self.definition.redrive_topic_id
         } else {
@@ -248,7 +252,7 @@ impl Member {
     }
 
     /// The offset from which the records of a source are not delivered.
-    fn end_of(&self, source: Source) -> i64 {
+    fn end_of(&self, source: SourcePartition) -> i64 {
         let end = self.definition.redrive_ends.get(source.partition as usize);
         if source.is_redrive {
             end.copied().unwrap_or(0)
@@ -274,12 +278,12 @@ impl Member {
             Some(record)
         };
         if let Some(record) = record {
-            self.tell(Event::Record(source, offset, record));
+            self.send_event(Event::Record(source, offset, record));
         }
     }
 
     /// Where delivery continues in a partition.
-    fn progress(&self, source: Source, commit: Option<Commit>) -> Progress {
+    fn progress(&self, source: SourcePartition, commit: Option<Commit>) -> Progress {
         let definition = &self.definition;
         let is_earlier =
             |commit: &Commit| commit.subscription().is_some_and(|id| id != definition.id);
@@ -309,7 +313,7 @@ impl Member {
                 entry.partition(),
                 Offset::Offset(progress.position()),
             )?;
-            self.tell(Event::Assigned(source, progress));
+            self.send_event(Event::Assigned(source, progress));
         }
         // A partition stays paused from one assignment to the next.
         consumer.resume(&starts)?;
@@ -338,10 +342,10 @@ impl Member {
             .map(|entry| self.source(entry.topic(), entry.partition()))
             .collect();
         if consumer.assignment_lost() {
-            self.tell(Event::Lost(sources));
+            self.send_event(Event::Lost(sources));
         } else {
             let (handed_over, is_handed_over) = oneshot::channel();
-            self.tell(Event::Revoked(sources, handed_over));
+            self.send_event(Event::Revoked(sources, handed_over));
             is_handed_over.blocking_recv().ok();
         }
         consumer.incremental_unassign(list)
@@ -372,7 +376,7 @@ impl ConsumerContext for Member {
         if let Err(error) = result
             && !self.events.is_closed()
         {
-            self.tell(Event::Failed(format!(
+            self.send_event(Event::Failed(format!(
                 "the partitions cannot be taken over: {error}"
             )));
         }

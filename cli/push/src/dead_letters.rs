@@ -19,7 +19,7 @@ const ERROR: &str = "klamm.error";
 const ADDED_HEADERS: usize = 5;
 
 /// The producer of one subscription.
-pub(crate) struct DeadLetters {
+pub(crate) struct DeadLetterProducer {
     producer: ThreadedProducer<Acknowledgements>,
     topic: String,
     subscription: String,
@@ -47,7 +47,7 @@ impl ProducerContext for Acknowledgements {
     }
 }
 
-impl DeadLetters {
+impl DeadLetterProducer {
     pub(crate) fn new(
         properties: &BTreeMap<String, String>,
         topic: &str,

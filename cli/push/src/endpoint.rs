@@ -3,13 +3,13 @@
 //! Redirects are not followed, and proxies in the environment are ignored: either would lead to an
 //! address that was not checked.
 
-mod answer;
 mod client;
 mod connector;
 mod lambda;
 mod login;
 mod oauth;
 mod payload;
+mod result;
 mod sizes;
 mod webhook;
 
@@ -20,16 +20,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::{Method, Request, Uri};
-use klamm_delivery::{AllowList, Definition, Destination, Order};
+use klamm_delivery::{AllowList, Definition, Destination, WorkerConfig};
 use klamm_s3::Signer;
 use parking_lot::Mutex;
 use rustls::{ClientConfig, RootCertStore};
 
-pub(crate) use self::answer::Answer;
 use self::client::HttpClient;
 use self::connector::{Connector, Policy, SystemNetwork};
 use self::login::Login;
 use self::payload::Labels;
+pub(crate) use self::result::CallResult;
 use crate::clock;
 use crate::record::Record;
 use crate::subscription::Context;
@@ -65,14 +65,14 @@ impl Clients {
             .clone()
     }
 
-    pub(crate) fn follow(&self, order: &Order) {
+    pub(crate) fn configure(&self, config: &WorkerConfig) {
         *self.policy.lock() = Arc::new(Policy {
             // The broker has checked it. An empty list allows nothing.
-            allow: AllowList::parse(&order.allow).unwrap_or_default(),
-            broker_hosts: order.broker_hosts.clone(),
-            broker_ports: order.broker_ports.clone(),
+            allow: AllowList::parse(&config.allow).unwrap_or_default(),
+            broker_hosts: config.broker_hosts.clone(),
+            broker_ports: config.broker_ports.clone(),
         });
-        self.lambda_endpoint.replace(order.lambda_endpoint.clone());
+        self.lambda_endpoint.replace(config.lambda_endpoint.clone());
     }
 
     fn tls(&self) -> ClientConfig {
@@ -136,17 +136,17 @@ impl Endpoint {
         sizes::in_call(self.definition.options.format, record)
     }
 
-    pub(crate) async fn call(&self, records: &[Rc<Record>]) -> Answer {
+    pub(crate) async fn call(&self, records: &[Rc<Record>]) -> CallResult {
         self.send(records).await.unwrap_or_else(|failure| failure)
     }
 
-    async fn send(&self, records: &[Rc<Record>]) -> Result<Answer, Answer> {
+    async fn send(&self, records: &[Rc<Record>]) -> Result<CallResult, CallResult> {
         let request = self
             .signed_request(records)
             .await
-            .map_err(Answer::unavailable)?;
+            .map_err(CallResult::unavailable)?;
         let exchange = self.login.post(&self.client, request).await?;
-        Ok(Answer::of(
+        Ok(CallResult::of(
             &exchange.response,
             records,
             self.signer.is_some(),

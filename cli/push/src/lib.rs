@@ -1,7 +1,7 @@
 //! The process that delivers records to web services and Lambda functions for a broker
 //! (`docs/development/design/push.md`). It is an ordinary Kafka client, on librdkafka.
 //!
-//! Start with [`run`], then `subscription`. The broker writes each [`Order`] as a line to standard input,
+//! Start with [`run`], then `subscription`. The broker writes each [`WorkerConfig`] as a line to standard input,
 //! and closes it to stop the process. The process writes the progress of all subscriptions as a line
 //! to standard output. Its decisions are in the crate `klamm-delivery`.
 #![forbid(unsafe_code)]
@@ -22,7 +22,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_admin_api::push::PushProgress;
-use klamm_delivery::{Order, Subscription};
+use klamm_delivery::{Subscription, WorkerConfig};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::signal::unix::{SignalKind, signal};
@@ -46,7 +46,7 @@ struct Reports {
 }
 
 /// The task of a subscription.
-struct Worker {
+struct SubscriptionTask {
     /// With the sender that stops the task when it is dropped; `None` once it is stopping.
     running: Option<(Subscription, oneshot::Sender<()>)>,
     task: JoinHandle<()>,
@@ -68,15 +68,15 @@ pub fn run() -> io::Result<()> {
         .enable_all()
         .build()?;
     let tasks = LocalSet::new();
-    let result = tasks.block_on(&runtime, obey());
+    let result = tasks.block_on(&runtime, follow_configs());
     // Threads that wait for brokers or for input must not keep the process.
     std::mem::forget(tasks);
     runtime.shutdown_background();
     result
 }
 
-async fn obey() -> io::Result<()> {
-    let mut orders = BufReader::new(tokio::io::stdin()).lines();
+async fn follow_configs() -> io::Result<()> {
+    let mut input = BufReader::new(tokio::io::stdin()).lines();
     // Ctrl-C and systemd signal all processes of the broker.
     let (mut terminate, mut interrupt) = (
         signal(SignalKind::terminate())?,
@@ -84,19 +84,22 @@ async fn obey() -> io::Result<()> {
     );
     let (clients, reports) = (Rc::new(Clients::default()), Rc::new(Reports::default()));
     spawn_local(report(reports.clone()));
-    let mut workers = BTreeMap::new();
+    let mut subscriptions = BTreeMap::new();
     loop {
         let line = tokio::select! {
-            line = orders.next_line() => line?,
+            line = input.next_line() => line?,
             _ = terminate.recv() => None,
             _ = interrupt.recv() => None,
         };
         let Some(line) = line else { break };
-        let order: Order = serde_json::from_str(&line)?;
-        clients.follow(&order);
-        reconcile(&mut workers, order, &clients, &reports);
+        let config: WorkerConfig = serde_json::from_str(&line)?;
+        clients.configure(&config);
+        reconcile(&mut subscriptions, config, &clients, &reports);
     }
-    let tasks: Vec<_> = workers.into_values().map(|worker| worker.task).collect();
+    let tasks: Vec<_> = subscriptions
+        .into_values()
+        .map(|subscription| subscription.task)
+        .collect();
     timeout(STOP_TIME, futures_util::future::join_all(tasks))
         .await
         .ok();
@@ -104,37 +107,39 @@ async fn obey() -> io::Result<()> {
 }
 
 fn reconcile(
-    workers: &mut BTreeMap<String, Worker>,
-    order: Order,
+    subscriptions: &mut BTreeMap<String, SubscriptionTask>,
+    config: WorkerConfig,
     clients: &Rc<Clients>,
     reports: &Rc<Reports>,
 ) {
-    workers.retain(|name, worker| {
-        worker
+    subscriptions.retain(|name, subscription| {
+        subscription
             .running
-            .take_if(|(running, _)| order.subscriptions.get(name) != Some(running));
-        !worker.task.is_finished()
+            .take_if(|(running, _)| config.subscriptions.get(name) != Some(running));
+        !subscription.task.is_finished()
     });
-    for (name, subscription) in order.subscriptions {
-        if workers
+    for (name, subscription) in config.subscriptions {
+        if subscriptions
             .get(&name)
-            .is_some_and(|worker| worker.running.is_some())
+            .is_some_and(|subscription| subscription.running.is_some())
         {
             continue;
         }
-        let earlier = workers.remove(&name).map(|worker| worker.task);
+        let predecessor = subscriptions
+            .remove(&name)
+            .map(|subscription| subscription.task);
         let (stop, stopped) = oneshot::channel();
         let context = subscription::Context {
             name: name.clone(),
-            cluster: order.cluster.clone(),
-            address: order.address.clone(),
+            cluster: config.cluster.clone(),
+            address: config.address.clone(),
             subscription: subscription.clone(),
             clients: clients.clone(),
             reports: reports.clone(),
         };
         let task = spawn_local(async move {
-            if let Some(earlier) = earlier {
-                earlier.await.ok();
+            if let Some(predecessor) = predecessor {
+                predecessor.await.ok();
             }
             // A bug would otherwise leave the subscription without deliveries, and nobody would know.
             if spawn_local(subscription::run(context, stopped))
@@ -144,9 +149,9 @@ fn reconcile(
                 std::process::exit(1);
             }
         });
-        workers.insert(
+        subscriptions.insert(
             name,
-            Worker {
+            SubscriptionTask {
                 running: Some((subscription, stop)),
                 task,
             },

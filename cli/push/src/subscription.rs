@@ -11,15 +11,15 @@ use std::time::Duration;
 
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use klamm_delivery::{Burial, CallId, Commit, Dispatcher, Source, Subscription};
+use klamm_delivery::{CallId, Commit, DeadLetter, Dispatcher, SourcePartition, Subscription};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use self::status::Status;
 use crate::consumer::{Consumer, Event};
-use crate::dead_letters::DeadLetters;
-use crate::endpoint::{Answer, Clients, Endpoint};
+use crate::dead_letters::DeadLetterProducer;
+use crate::endpoint::{CallResult, Clients, Endpoint};
 use crate::record::Record;
 use crate::{Reports, clock};
 
@@ -54,28 +54,28 @@ pub(crate) struct Context {
 /// The end of something that runs in the background.
 enum Completion {
     /// With the time at which it began.
-    Call(CallId, Answer, i64),
-    Burial(CallId, Result<(), String>),
-    Commit(Vec<(Source, Commit)>, Result<(), String>),
+    Call(CallId, CallResult, i64),
+    DeadLetter(CallId, Result<(), String>),
+    Commit(Vec<(SourcePartition, Commit)>, Result<(), String>),
     /// When the last successful call of any member began.
     Success(Option<i64>),
 }
 
 /// The state of one membership in the group.
-struct Delivery<'a> {
+struct Membership<'a> {
     context: &'a Context,
     status: &'a mut Status,
     consumer: Consumer,
     endpoint: Rc<Endpoint>,
-    dead_letters: Option<DeadLetters>,
+    dead_letters: Option<DeadLetterProducer>,
     dispatcher: Dispatcher<Rc<Record>>,
     running: FuturesUnordered<LocalBoxFuture<'static, Completion>>,
-    committed: BTreeMap<Source, Commit>,
+    committed: BTreeMap<SourcePartition, Commit>,
     is_committing: bool,
     /// By partition: when its last successful call began.
     successes: BTreeMap<i32, i64>,
-    is_asking: bool,
-    paused: BTreeSet<Source>,
+    is_looking_up_success: bool,
+    paused: BTreeSet<SourcePartition>,
     started: Instant,
 }
 
@@ -98,7 +98,7 @@ async fn join(
     let endpoint = Rc::new(Endpoint::new(context)?);
     let (consumer, mut events, has_left) = Consumer::start(&context.name, &context.subscription)?;
     let options = context.subscription.definition.options.clone();
-    let mut delivery = Delivery {
+    let mut membership = Membership {
         context,
         status,
         consumer,
@@ -109,25 +109,25 @@ async fn join(
         committed: BTreeMap::new(),
         is_committing: false,
         successes: BTreeMap::new(),
-        is_asking: false,
+        is_looking_up_success: false,
         paused: BTreeSet::new(),
         started: Instant::now(),
     };
-    let result = delivery.deliver(&mut events, stopped).await;
-    let all: Vec<_> = delivery
+    let result = membership.deliver(&mut events, stopped).await;
+    let all: Vec<_> = membership
         .dispatcher
         .sources()
         .map(|(source, ..)| source)
         .collect();
-    delivery.hand_over(&all).await;
+    membership.hand_over(&all).await;
     // The consumer's own thread has to drop it last: that waits for the coordinator.
-    drop(delivery);
+    drop(membership);
     drop(events);
     has_left.await.ok();
     result
 }
 
-impl Delivery<'_> {
+impl Membership<'_> {
     async fn deliver(
         &mut self,
         events: &mut mpsc::Receiver<Event>,
@@ -146,8 +146,8 @@ impl Delivery<'_> {
                 _ = &mut *stopped => return Ok(()),
                 _ = ticks.tick() => {
                     self.commit();
-                    self.ask_other_members();
-                    self.regulate(Resume::BelowLimit);
+                    self.look_up_success_elsewhere();
+                    self.apply_backpressure(Resume::BelowLimit);
                     self.status.publish(&self.dispatcher);
                 }
                 Some(completion) = self.running.next() => self.complete(completion),
@@ -158,7 +158,7 @@ impl Delivery<'_> {
                     for event in received.drain(..) {
                         self.handle(event).await?;
                     }
-                    self.regulate(Resume::AtHalf);
+                    self.apply_backpressure(Resume::AtHalf);
                 }
                 () = &mut timer, if wake_at.is_some() => {}
             }
@@ -174,9 +174,9 @@ impl Delivery<'_> {
         while !self.status.is_gone() {
             match self.dispatcher.poll(self.now()) {
                 Ok(call) => {
-                    let (endpoint, begun) = (self.endpoint.clone(), clock::wall().millis());
+                    let (endpoint, began_at_ms) = (self.endpoint.clone(), clock::wall().millis());
                     let calling = async move {
-                        Completion::Call(call.id, endpoint.call(&call.records).await, begun)
+                        Completion::Call(call.id, endpoint.call(&call.records).await, began_at_ms)
                     };
                     self.running.push(calling.boxed_local());
                 }
@@ -202,14 +202,14 @@ impl Delivery<'_> {
                     Rc::new(record),
                 );
             }
-            Event::Passed(source, position) => self.dispatcher.pass(source, position),
+            Event::Position(source, position) => self.dispatcher.advance_to(source, position),
             Event::Assigned(source, progress) => {
                 self.dispatcher.assign(source, progress);
                 self.status.publish(&self.dispatcher);
             }
             Event::Revoked(sources, _handed_over) => self.hand_over(&sources).await,
             Event::Lost(sources) => self.forget(&sources),
-            Event::Problem(problem) => self.status.obstruct(problem),
+            Event::Problem(problem) => self.status.note_client_problem(problem),
             Event::Failed(problem) => return Err(problem),
         }
         Ok(())
@@ -217,38 +217,42 @@ impl Delivery<'_> {
 
     fn complete(&mut self, completion: Completion) {
         match completion {
-            Completion::Call(id, answer, begun) => {
-                let (finished, burials) = self.dispatcher.called(self.now(), id, &answer.verdict);
-                self.status.note_call(&answer, &finished);
+            Completion::Call(id, result, began_at_ms) => {
+                let (finished, dead_letters) =
+                    self.dispatcher.call_ended(self.now(), id, &result.outcome);
+                self.status.note_call(&result, &finished);
                 let delivered = finished.iter().filter(|record| !record.is_redriven);
                 self.successes
-                    .extend(delivered.map(|record| (record.partition, begun)));
-                burials
+                    .extend(delivered.map(|record| (record.partition, began_at_ms)));
+                dead_letters
                     .into_iter()
-                    .for_each(|burial| self.bury(burial, &answer.text));
+                    .for_each(|dead_letter| self.write_dead_letter(dead_letter, &result.text));
                 if !self.paused.is_empty() {
-                    self.regulate(Resume::AtHalf);
+                    self.apply_backpressure(Resume::AtHalf);
                 }
             }
-            Completion::Burial(id, result) => {
+            Completion::DeadLetter(id, result) => {
                 self.dispatcher.buried(self.now(), id, result.is_ok());
                 if result.is_err() {
                     // An idempotent producer does not recover from some errors. Dropping it waits.
                     let failed = self.dead_letters.take();
                     spawn_blocking(|| drop(failed));
                 }
-                self.status.note_burial(result);
+                self.status.note_dead_letter(result);
             }
-            Completion::Success(begun) => {
-                self.is_asking = false;
-                let age = begun.map(|begun| clock::wall().millis().saturating_sub(begun).max(0));
+            Completion::Success(began_at_ms) => {
+                self.is_looking_up_success = false;
+                let age = began_at_ms
+                    .map(|began_at_ms| clock::wall().millis().saturating_sub(began_at_ms).max(0));
                 let at = age.and_then(|age| {
                     self.started
                         .elapsed()
                         .checked_sub(Duration::from_millis(age as u64))
                 });
                 self.dispatcher
-                    .succeeded_elsewhere(klamm_model::Instant::after_start(at.unwrap_or_default()));
+                    .note_success_elsewhere(klamm_model::Instant::after_start(
+                        at.unwrap_or_default(),
+                    ));
             }
             Completion::Commit(commits, result) => {
                 self.is_committing = false;
@@ -256,13 +260,13 @@ impl Delivery<'_> {
                     Ok(()) => self.committed.extend(commits),
                     Err(error) => self
                         .status
-                        .obstruct(format!("the progress cannot be committed: {error}")),
+                        .note_client_problem(format!("the progress cannot be committed: {error}")),
                 }
             }
         }
     }
 
-    fn bury(&mut self, burial: Burial<Rc<Record>>, error: &str) {
+    fn write_dead_letter(&mut self, dead_letter: DeadLetter<Rc<Record>>, error: &str) {
         let Context {
             name, subscription, ..
         } = self.context;
@@ -273,18 +277,20 @@ impl Delivery<'_> {
             .as_deref()
             .unwrap_or_default();
         let producer = self.dead_letters.take().map_or_else(
-            || DeadLetters::new(&subscription.properties, topic, name),
+            || DeadLetterProducer::new(&subscription.properties, topic, name),
             Ok,
         );
         let writing = producer.map(|producer| {
-            self.dead_letters
-                .insert(producer)
-                .write(&burial.record, burial.attempts, error)
+            self.dead_letters.insert(producer).write(
+                &dead_letter.record,
+                dead_letter.attempts,
+                error,
+            )
         });
         let written = async move { writing?.await };
         self.running.push(
             written
-                .map(move |result| Completion::Burial(burial.id, result))
+                .map(move |result| Completion::DeadLetter(dead_letter.id, result))
                 .boxed_local(),
         );
     }
@@ -316,8 +322,10 @@ impl Delivery<'_> {
     }
 
     /// Looks up whether the endpoint takes the records of other members, while it takes none of ours.
-    fn ask_other_members(&mut self) {
-        if !self.dispatcher.is_in_doubt() || std::mem::replace(&mut self.is_asking, true) {
+    fn look_up_success_elsewhere(&mut self) {
+        if !self.dispatcher.is_awaiting_proof()
+            || std::mem::replace(&mut self.is_looking_up_success, true)
+        {
             return;
         }
         let (consumer, partitions) = (self.consumer.clone(), self.context.subscription.partitions);
@@ -327,7 +335,7 @@ impl Delivery<'_> {
     }
 
     /// Pauses the partitions that have too many unfinished records, and resumes others.
-    fn regulate(&mut self, resume: Resume) {
+    fn apply_backpressure(&mut self, resume: Resume) {
         let share = (BUFFER_BYTES / self.dispatcher.sources().count().max(1)).max(SHARE_BYTES_MIN);
         let total: usize = self.dispatcher.sources().map(|(_, _, bytes)| bytes).sum();
         for (source, _, bytes) in self.dispatcher.sources() {
@@ -351,7 +359,7 @@ impl Delivery<'_> {
     }
 
     /// Waits for the calls of these partitions, commits, and forgets them.
-    async fn hand_over(&mut self, sources: &[Source]) {
+    async fn hand_over(&mut self, sources: &[SourcePartition]) {
         let mut has_committed = false;
         loop {
             let busy = sources
@@ -370,7 +378,7 @@ impl Delivery<'_> {
         }
     }
 
-    fn forget(&mut self, sources: &[Source]) {
+    fn forget(&mut self, sources: &[SourcePartition]) {
         for source in sources {
             self.dispatcher.remove(*source);
             self.committed.remove(source);

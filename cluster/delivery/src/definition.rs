@@ -82,7 +82,7 @@ pub struct Definition {
 
 /// Everything that a broker wants its process to do. Each order replaces the one before.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Order {
+pub struct WorkerConfig {
     /// The id of the cluster.
     pub cluster: String,
     /// The broker's address for Kafka clients.

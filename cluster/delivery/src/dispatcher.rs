@@ -27,7 +27,7 @@ pub const CALL_BYTES_MAX: usize = 5_000_000;
 
 /// A partition of the topic, or of the dead-letter topic during a redrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Source {
+pub struct SourcePartition {
     /// Whether it belongs to the dead-letter topic.
     pub is_redrive: bool,
     /// Its number.
@@ -38,7 +38,7 @@ pub struct Source {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId(pub(crate) u64);
 
-/// Records that the caller has to send. It reports the result to [`Dispatcher::called`].
+/// Records that the caller has to send. It reports the result to [`Dispatcher::call_ended`].
 #[derive(Debug)]
 pub struct Call<T> {
     /// Identifies the call.
@@ -49,7 +49,7 @@ pub struct Call<T> {
 
 /// A record that the caller has to write as a dead letter. It reports to [`Dispatcher::buried`].
 #[derive(Debug)]
-pub struct Burial<T> {
+pub struct DeadLetter<T> {
     /// Identifies the burial.
     pub id: CallId,
     /// The record.
@@ -60,7 +60,7 @@ pub struct Burial<T> {
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum CallOutcome {
     /// The endpoint has taken all records.
     Delivered,
     /// It has taken all but those with these indexes.
@@ -86,13 +86,13 @@ pub struct Dispatcher<T> {
     lanes: Lanes<T>,
     pacer: Pacer,
     calls: BTreeMap<CallId, RunningCall>,
-    burials: BTreeMap<CallId, LaneId>,
+    dead_letters: BTreeMap<CallId, LaneId>,
     next_id: CallId,
     /// When a record was last given up for lack of patience.
-    impatient_at: Instant,
+    patience_ended_at: Instant,
     /// When the last successful call of another member began.
     success_elsewhere: Instant,
-    is_in_doubt: bool,
+    is_awaiting_proof: bool,
 }
 
 struct RunningCall {
@@ -100,13 +100,13 @@ struct RunningCall {
     /// The lane of each record; `None` once its partition is lost.
     lanes: Vec<Option<LaneId>>,
     /// The newest success when the call began.
-    witness: Option<CallId>,
+    preceding_success: Option<CallId>,
     /// The same of other members.
     success_elsewhere: Instant,
 }
 
 /// What follows from the result of a call: the records that are finished, and new dead letters.
-type Consequences<T> = (Vec<T>, Vec<Burial<T>>);
+type Consequences<T> = (Vec<T>, Vec<DeadLetter<T>>);
 
 impl<T: Clone> Dispatcher<T> {
     /// A dispatcher without partitions, for a topic that has this many.
@@ -117,40 +117,40 @@ impl<T: Clone> Dispatcher<T> {
             lanes: Lanes::default(),
             pacer: Pacer::new(),
             calls: BTreeMap::new(),
-            burials: BTreeMap::new(),
+            dead_letters: BTreeMap::new(),
             next_id: CallId(0),
-            impatient_at: Instant::START,
+            patience_ended_at: Instant::START,
             success_elsewhere: Instant::START,
-            is_in_doubt: false,
+            is_awaiting_proof: false,
         }
     }
 
     /// Takes over a partition.
-    pub fn assign(&mut self, source: Source, progress: Progress) {
+    pub fn assign(&mut self, source: SourcePartition, progress: Progress) {
         self.remove(source);
         self.lanes.assign(source, progress);
         self.divide_limits();
     }
 
     /// Begins no further call for a partition. Returns whether none is running either.
-    pub fn drain(&mut self, source: Source) -> bool {
+    pub fn drain(&mut self, source: SourcePartition) -> bool {
         self.lanes.stop(source);
         let calls = self
             .calls
             .values()
             .flat_map(|call| call.lanes.iter().flatten());
         !calls
-            .chain(self.burials.values())
+            .chain(self.dead_letters.values())
             .any(|lane| lane.0 == source)
     }
 
     /// Gives up a partition with its records. The results of its running calls are ignored.
-    pub fn remove(&mut self, source: Source) {
+    pub fn remove(&mut self, source: SourcePartition) {
         self.lanes.remove(source);
         for lane in self.calls.values_mut().flat_map(|call| &mut call.lanes) {
             lane.take_if(|lane| lane.0 == source);
         }
-        self.burials.retain(|_, lane| lane.0 != source);
+        self.dead_letters.retain(|_, lane| lane.0 != source);
         self.divide_limits();
     }
 
@@ -175,7 +175,7 @@ impl<T: Clone> Dispatcher<T> {
     pub fn push(
         &mut self,
         now: Instant,
-        (source, offset): (Source, i64),
+        (source, offset): (SourcePartition, i64),
         key: Option<u32>,
         bytes: usize,
         record: T,
@@ -184,12 +184,12 @@ impl<T: Clone> Dispatcher<T> {
     }
 
     /// Notes that a partition has nothing more to deliver below `position`.
-    pub fn pass(&mut self, source: Source, position: i64) {
-        self.lanes.pass(source, position);
+    pub fn advance_to(&mut self, source: SourcePartition, position: i64) {
+        self.lanes.advance_to(source, position);
     }
 
     /// Each partition, with its progress and the size of its unfinished records.
-    pub fn sources(&self) -> impl Iterator<Item = (Source, &Progress, usize)> {
+    pub fn sources(&self) -> impl Iterator<Item = (SourcePartition, &Progress, usize)> {
         self.lanes.sources()
     }
 
@@ -209,12 +209,12 @@ impl<T: Clone> Dispatcher<T> {
     }
 
     /// Whether a record has used up its attempts, but may not be the one to blame.
-    pub fn is_in_doubt(&self) -> bool {
-        self.is_in_doubt
+    pub fn is_awaiting_proof(&self) -> bool {
+        self.is_awaiting_proof
     }
 
     /// Notes when a successful call of another member began.
-    pub fn succeeded_elsewhere(&mut self, at: Instant) {
+    pub fn note_success_elsewhere(&mut self, at: Instant) {
         self.success_elsewhere = self.success_elsewhere.max(at);
     }
 
@@ -255,17 +255,17 @@ impl<T: Clone> Dispatcher<T> {
             .take(batch)
             .map(|(lane, record)| (Some(lane), record))
             .unzip();
-        let (id, witness) = (self.new_id(), self.pacer.last_success);
+        let (id, preceding_success) = (self.new_id(), self.pacer.last_success);
         self.calls.insert(
             id,
             RunningCall {
                 track,
                 lanes,
-                witness,
+                preceding_success,
                 success_elsewhere: self.success_elsewhere,
             },
         );
-        self.pacer.began(now, track, id);
+        self.pacer.call_began(now, track, id);
         Ok(Call { id, records })
     }
 
@@ -277,7 +277,7 @@ impl<T: Clone> Dispatcher<T> {
     /// Takes the result of a burial. A record that was not written is sent to the endpoint again.
     pub fn buried(&mut self, now: Instant, id: CallId, is_written: bool) {
         const PAUSE: Duration = Duration::from_secs(5);
-        if let Some(lane) = self.burials.remove(&id) {
+        if let Some(lane) = self.dead_letters.remove(&id) {
             if is_written {
                 self.lanes.finish(lane);
             }

@@ -20,9 +20,11 @@ mod masking;
 pub use allow_list::{AllowList, Denial};
 pub use credentials::{Credentials, OAuthClient, StoredCredentials};
 pub use definition::{
-    Definition, Format, GROUP_PREFIX, Options, Order, Subscription, check_name, new_secret,
+    Definition, Format, GROUP_PREFIX, Options, Subscription, WorkerConfig, check_name, new_secret,
 };
 pub use destination::Destination;
-pub use dispatcher::{Burial, CALL_BYTES_MAX, Call, CallId, Dispatcher, Source, Verdict};
+pub use dispatcher::{
+    CALL_BYTES_MAX, Call, CallId, CallOutcome, DeadLetter, Dispatcher, SourcePartition,
+};
 pub use masking::{MASK, masked, secrets_in};
 pub use progress::{Commit, Progress};

@@ -28,12 +28,12 @@ pub(crate) struct Pacer {
     /// The time between two calls; zero without a rate.
     interval: Duration,
     /// The part of concurrency and rate that is used, from 0 to 1. Throttling halves it.
-    factor: f64,
+    throttle_factor: f64,
     /// Calls before this one were made with a higher factor, so their throttling says nothing new.
-    slowed_from: CallId,
+    throttled_from: CallId,
     next_call_at: Instant,
     /// From `Retry-After`.
-    silent_until: Instant,
+    paused_until: Instant,
     /// By [`Track`].
     breakers: [Breaker; 2],
     in_flight: [usize; 2],
@@ -60,10 +60,10 @@ impl Pacer {
         Self {
             concurrency: 1,
             interval: Duration::ZERO,
-            factor: 1.0,
-            slowed_from: CallId(0),
+            throttle_factor: 1.0,
+            throttled_from: CallId(0),
             next_call_at: Instant::START,
-            silent_until: Instant::START,
+            paused_until: Instant::START,
             breakers: Default::default(),
             in_flight: [0; 2],
             last_success: None,
@@ -84,29 +84,30 @@ impl Pacer {
 
     /// When a call may begin; `None` if one has to end first.
     pub(crate) fn next_call(&self, track: Track) -> Option<Instant> {
-        let calls_max = (self.concurrency as f64 * self.factor).ceil() as usize;
+        let calls_max = (self.concurrency as f64 * self.throttle_factor).ceil() as usize;
         // Retries that run into their timeouts must leave room for other records.
-        let has_its_share =
+        let are_retries_at_limit =
             track == Track::Retry && self.in_flight[track as usize] >= calls_max.div_ceil(2);
-        if has_its_share || self.in_flight.iter().sum::<usize>() >= calls_max {
+        if are_retries_at_limit || self.in_flight.iter().sum::<usize>() >= calls_max {
             return None;
         }
         Some(
             self.breakers[track as usize]
                 .next_call()?
                 .max(self.next_call_at)
-                .max(self.silent_until),
+                .max(self.paused_until),
         )
     }
 
-    pub(crate) fn began(&mut self, now: Instant, track: Track, call: CallId) {
+    pub(crate) fn call_began(&mut self, now: Instant, track: Track, call: CallId) {
         let due = Instant::after_start(now.since_start().saturating_sub(RATE_SLACK));
-        self.next_call_at = self.next_call_at.max(due) + self.interval.div_f64(self.factor);
+        self.next_call_at =
+            self.next_call_at.max(due) + self.interval.div_f64(self.throttle_factor);
         self.in_flight[track as usize] += 1;
-        self.breaker(track).began(call);
+        self.breaker(track).call_began(call);
     }
 
-    pub(crate) fn ended(&mut self, track: Track) {
+    pub(crate) fn call_ended(&mut self, track: Track) {
         self.in_flight[track as usize] -= 1;
     }
 
@@ -114,19 +115,20 @@ impl Pacer {
     pub(crate) fn succeeded(&mut self, call: CallId) {
         self.breakers = Default::default();
         self.last_success = self.last_success.max(Some(call));
-        self.factor = (self.factor + 0.1 / self.concurrency as f64).min(1.0);
+        self.throttle_factor = (self.throttle_factor + 0.1 / self.concurrency as f64).min(1.0);
     }
 
     /// Obeys `Retry-After`.
     pub(crate) fn pause(&mut self, until: Instant) {
-        self.silent_until = self.silent_until.max(until);
+        self.paused_until = self.paused_until.max(until);
     }
 
     /// The endpoint has asked for fewer calls. `next` is the id of the next one.
     pub(crate) fn throttled(&mut self, call: CallId, next: CallId) {
-        if call >= self.slowed_from {
-            self.slowed_from = next;
-            self.factor = (self.factor / 2.0).max((1.0 / self.concurrency as f64).min(1.0 / 16.0));
+        if call >= self.throttled_from {
+            self.throttled_from = next;
+            self.throttle_factor =
+                (self.throttle_factor / 2.0).max((1.0 / self.concurrency as f64).min(1.0 / 16.0));
         }
     }
 }

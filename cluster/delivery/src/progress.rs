@@ -100,12 +100,12 @@ impl Progress {
             self.next = offset;
             self.finished_ahead.clear();
         }
-        self.pass(offset);
+        self.advance_to(offset);
         let is_finished = self
             .finished_ahead
             .front()
             .is_some_and(|run| run.contains(&offset));
-        self.pass(offset + 1);
+        self.advance_to(offset + 1);
         if !is_finished {
             *self.unfinished.entry(offset).or_default() += 1;
         }
@@ -113,7 +113,7 @@ impl Progress {
     }
 
     /// Notes that there is nothing more to deliver below `position`, such as markers of transactions.
-    pub(crate) fn pass(&mut self, position: i64) {
+    pub(crate) fn advance_to(&mut self, position: i64) {
         self.next = self.next.max(position);
         while self
             .finished_ahead

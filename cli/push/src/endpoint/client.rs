@@ -15,7 +15,7 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
 use serde::de::IgnoredAny;
 
-use super::Answer;
+use super::CallResult;
 use super::connector::{Connector, SystemNetwork};
 
 /// How long an unused connection is kept. Many servers close theirs after five seconds, and a call that
@@ -53,7 +53,7 @@ impl HttpClient {
     pub(super) async fn post(
         &self,
         mut request: Request<Bytes>,
-    ) -> Result<Response<Vec<u8>>, Answer> {
+    ) -> Result<Response<Vec<u8>>, CallResult> {
         *request.method_mut() = Method::POST;
         request
             .headers_mut()
@@ -69,8 +69,8 @@ impl HttpClient {
         });
         // Without a connection, the endpoint has seen no record, so none can be to blame.
         response.map_err(|problem| match connection.connection_metadata().is_some() {
-            true => Answer::unanswered(problem),
-            false => Answer::unavailable(problem),
+            true => CallResult::unanswered(problem),
+            false => CallResult::unavailable(problem),
         })
     }
 

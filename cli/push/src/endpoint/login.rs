@@ -8,7 +8,7 @@ use hyper::{HeaderMap, Request, Response, StatusCode};
 use klamm_delivery::{Credentials, MASK, secrets_in};
 use percent_encoding::percent_decode_str;
 
-use super::Answer;
+use super::CallResult;
 use super::client::HttpClient;
 use super::oauth::Tokens;
 
@@ -53,7 +53,7 @@ impl Login {
         &self,
         client: &HttpClient,
         mut request: Request<Bytes>,
-    ) -> Result<Exchange, Answer> {
+    ) -> Result<Exchange, CallResult> {
         request.headers_mut().extend(self.headers.clone());
         let Some(tokens) = &self.tokens else {
             return Ok(Exchange {
@@ -61,7 +61,10 @@ impl Login {
                 token: None,
             });
         };
-        let mut token = tokens.current(client).await.map_err(Answer::unavailable)?;
+        let mut token = tokens
+            .current(client)
+            .await
+            .map_err(CallResult::unavailable)?;
         request.headers_mut().insert(AUTHORIZATION, token.clone());
         let mut response = client.post(request.clone()).await?;
         if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status()) {
@@ -69,7 +72,7 @@ impl Login {
             let renewed = tokens
                 .after_refusal(client, &token, response.status())
                 .await
-                .map_err(Answer::unavailable)?;
+                .map_err(CallResult::unavailable)?;
             if renewed != token {
                 request.headers_mut().insert(AUTHORIZATION, renewed.clone());
                 response = client.post(request).await?;
@@ -97,7 +100,8 @@ impl Login {
     }
 }
 
-/// A service may have decoded a secret, or escaped its signs. Its runs of letters and digits are the same in every spelling.
+/// A service may have decoded a secret, or escaped its signs. Its runs of letters and digits are the same in
+/// every spelling.
 fn masked(text: String, secret: &str) -> String {
     const RUN_BYTES_MIN: usize = 4;
     let decoded = percent_decode_str(secret).decode_utf8_lossy();

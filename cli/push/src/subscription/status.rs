@@ -4,19 +4,19 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_admin_api::push::{Delays, PushProgress};
-use klamm_delivery::{Dispatcher, Verdict};
+use klamm_delivery::{CallOutcome, Dispatcher};
 use tokio::time::Instant;
 
-use crate::endpoint::Answer;
+use crate::endpoint::CallResult;
 use crate::record::Record;
 use crate::{Reports, clock};
 
 /// The time that recent delays cover at most. A problem is shown for twice as long, because by default a bad
 /// record is tried only that often.
-const MEMORY: Duration = Duration::from_secs(60);
+const RECENT_WINDOW: Duration = Duration::from_secs(60);
 /// How long an error of the Kafka client counts as a failure.
-const OBSTRUCTION_TIME: Duration = Duration::from_secs(15);
-const DOUBT: &str =
+const CLIENT_PROBLEM_TIME: Duration = Duration::from_secs(15);
+const AWAITING_PROOF_HINT: &str =
     "; the record becomes a dead letter once the endpoint has taken another, or after --patience";
 
 pub(super) struct Status {
@@ -24,9 +24,9 @@ pub(super) struct Status {
     reports: Rc<Reports>,
     progress: PushProgress,
     problem_at: Instant,
-    is_in_doubt: bool,
-    obstructed_until: Instant,
-    /// The recent delays are these two halves of [`MEMORY`].
+    is_awaiting_proof: bool,
+    client_problem_until: Instant,
+    /// The recent delays are these two halves of [`RECENT_WINDOW`].
     halves: [Delays; 2],
     half_since: Instant,
 }
@@ -39,8 +39,8 @@ impl Status {
             reports,
             progress: PushProgress::default(),
             problem_at: now,
-            is_in_doubt: false,
-            obstructed_until: now,
+            is_awaiting_proof: false,
+            client_problem_until: now,
             halves: Default::default(),
             half_since: now,
         }
@@ -50,60 +50,62 @@ impl Status {
         self.progress.is_gone
     }
 
-    pub(super) fn note_call(&mut self, answer: &Answer, finished: &[Rc<Record>]) {
+    pub(super) fn note_call(&mut self, result: &CallResult, finished: &[Rc<Record>]) {
         let progress = &mut self.progress;
-        *match answer.verdict {
-            Verdict::Delivered => &mut progress.calls_succeeded,
-            Verdict::Partial(_) | Verdict::Rejected => &mut progress.calls_rejected,
-            Verdict::Unanswered | Verdict::Unavailable { .. } => &mut progress.calls_unavailable,
+        *match result.outcome {
+            CallOutcome::Delivered => &mut progress.calls_succeeded,
+            CallOutcome::Partial(_) | CallOutcome::Rejected => &mut progress.calls_rejected,
+            CallOutcome::Unanswered | CallOutcome::Unavailable { .. } => {
+                &mut progress.calls_unavailable
+            }
         } += 1;
         progress.delivered += finished.len() as u64;
-        progress.is_gone |= answer.is_gone;
+        progress.is_gone |= result.is_gone;
         let now = clock::wall().millis();
-        for delay in finished.iter().filter_map(|record| age(record, now)) {
+        for delay in finished.iter().filter_map(|record| age_ms(record, now)) {
             progress.delays.observe(delay);
             self.halves[1].observe(delay);
         }
-        if answer.verdict != Verdict::Delivered {
-            self.note(answer.text.clone());
+        if result.outcome != CallOutcome::Delivered {
+            self.note_endpoint_problem(result.text.clone());
         }
     }
 
-    pub(super) fn note_burial(&mut self, result: Result<(), String>) {
+    pub(super) fn note_dead_letter(&mut self, result: Result<(), String>) {
         match result {
             Ok(()) => self.progress.dead += 1,
-            Err(error) => self.obstruct(format!(
+            Err(error) => self.note_client_problem(format!(
                 "a dead letter cannot be written, and its key waits: {error}"
             )),
         }
     }
 
-    fn note(&mut self, problem: String) {
-        if self.obstructed_until <= Instant::now() {
+    fn note_endpoint_problem(&mut self, problem: String) {
+        if self.client_problem_until <= Instant::now() {
             (self.progress.problem, self.problem_at) = (Some(problem), Instant::now());
         }
     }
 
     /// Notes a problem that is not the endpoint's.
-    pub(super) fn obstruct(&mut self, problem: String) {
+    pub(super) fn note_client_problem(&mut self, problem: String) {
         (self.progress.problem, self.problem_at) = (Some(problem), Instant::now());
-        self.obstructed_until = self.problem_at + OBSTRUCTION_TIME;
+        self.client_problem_until = self.problem_at + CLIENT_PROBLEM_TIME;
     }
 
     /// Reports that nothing is delivered.
     pub(super) fn fail(&mut self, problem: String) {
-        self.obstruct(problem);
+        self.note_client_problem(problem);
         self.progress.is_failing = true;
         self.send();
     }
 
     pub(super) fn publish(&mut self, dispatcher: &Dispatcher<Rc<Record>>) {
         let (now, wall) = (Instant::now(), clock::wall().millis());
-        if now - self.half_since >= MEMORY / 2 {
+        if now - self.half_since >= RECENT_WINDOW / 2 {
             self.halves = [std::mem::take(&mut self.halves[1]), Delays::default()];
             self.half_since = now;
         }
-        self.is_in_doubt = dispatcher.is_in_doubt();
+        self.is_awaiting_proof = dispatcher.is_awaiting_proof();
         let progress = &mut self.progress;
         progress.partitions = dispatcher
             .sources()
@@ -112,11 +114,11 @@ impl Status {
         progress.in_flight = dispatcher.in_flight() as u64;
         progress.oldest_ms = dispatcher
             .first_records()
-            .filter_map(|record| age(record, wall))
+            .filter_map(|record| age_ms(record, wall))
             .max()
             .unwrap_or(0);
-        progress.is_failing = dispatcher.is_failing() || now < self.obstructed_until;
-        if !progress.is_failing && now - self.problem_at > 2 * MEMORY {
+        progress.is_failing = dispatcher.is_failing() || now < self.client_problem_until;
+        if !progress.is_failing && now - self.problem_at > 2 * RECENT_WINDOW {
             progress.problem = None;
         }
         progress.recent_delays = self.halves[0].clone();
@@ -126,15 +128,16 @@ impl Status {
 
     fn send(&self) {
         let mut progress = self.progress.clone();
-        if let Some(problem) = progress.problem.as_mut().filter(|_| self.is_in_doubt) {
-            problem.push_str(DOUBT);
+        if let Some(problem) = progress.problem.as_mut().filter(|_| self.is_awaiting_proof) {
+            problem.push_str(AWAITING_PROOF_HINT);
         }
         let earlier = self
             .reports
             .by_name
             .borrow_mut()
             .insert(self.name.clone(), progress);
-        let state = |one: &PushProgress| (one.partitions, one.is_failing, one.is_gone);
+        let state =
+            |progress: &PushProgress| (progress.partitions, progress.is_failing, progress.is_gone);
         if earlier.as_ref().map(state) != Some(state(&self.progress)) {
             self.reports.urgent.notify_one();
         }
@@ -149,7 +152,7 @@ impl Drop for Status {
 }
 
 /// In milliseconds. A redriven record has none: it would hide the delays of the others.
-fn age(record: &Record, now: i64) -> Option<u64> {
+fn age_ms(record: &Record, now: i64) -> Option<u64> {
     let timestamp = record.timestamp.filter(|_| !record.is_redriven)?;
     Some(now.saturating_sub(timestamp).try_into().unwrap_or(0))
 }

@@ -7,22 +7,22 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use klamm_model::Instant;
 
-use super::{CallId, Source};
+use super::{CallId, SourcePartition};
 use crate::Progress;
 use crate::pacer::Track;
 
 /// The lanes of a partition for records with keys. Each record without one has its own.
 const LANES: u32 = 4_096;
 
-pub(super) type LaneId = (Source, u64);
+pub(super) type LaneId = (SourcePartition, u64);
 
 pub(super) struct Lanes<T> {
-    partitions: BTreeMap<Source, Partition>,
+    partitions: BTreeMap<SourcePartition, Partition>,
     /// None is empty, unless it is busy.
-    lanes: BTreeMap<LaneId, VecDeque<Item<T>>>,
+    lanes: BTreeMap<LaneId, VecDeque<QueuedRecord<T>>>,
     /// By the track and the number of their first record.
     ready: [BTreeMap<u64, LaneId>; 2],
-    resting: BTreeSet<(Instant, LaneId)>,
+    delayed: BTreeSet<(Instant, LaneId)>,
     records: u64,
 }
 
@@ -32,18 +32,18 @@ struct Partition {
     is_stopped: bool,
 }
 
-struct Item<T> {
+struct QueuedRecord<T> {
     record: T,
     number: u64,
     offset: i64,
     bytes: usize,
     arrived: Instant,
-    suspicion: Suspicion,
+    history: FailureHistory,
 }
 
 /// What the failed calls with a record say about it.
 #[derive(Clone, Copy)]
-pub(super) struct Suspicion {
+pub(super) struct FailureHistory {
     /// The most records in its next call. Only records with the same limit share a call, so each
     /// rejection halves the suspects.
     pub(super) batch_max: usize,
@@ -52,8 +52,8 @@ pub(super) struct Suspicion {
     /// The failures that count as no attempt.
     pub(super) postponements: u32,
     /// How often it was refused or left unanswered by itself, and when first.
-    pub(super) refusals: u32,
-    pub(super) refused_at: Option<Instant>,
+    pub(super) own_failures: u32,
+    pub(super) first_own_failure_at: Option<Instant>,
     /// The refusals that count: the first, and those while the endpoint was known to work.
     pub(super) attempts: u32,
 }
@@ -67,14 +67,14 @@ pub(super) struct Batch {
     pub(super) is_full: bool,
 }
 
-impl Suspicion {
+impl FailureHistory {
     const NONE: Self = Self {
         batch_max: usize::MAX,
         proof_from: None,
         track: Track::Ordinary,
         postponements: 0,
-        refusals: 0,
-        refused_at: None,
+        own_failures: 0,
+        first_own_failure_at: None,
         attempts: 0,
     };
 
@@ -95,14 +95,14 @@ impl<T> Default for Lanes<T> {
             partitions: BTreeMap::new(),
             lanes: BTreeMap::new(),
             ready: Default::default(),
-            resting: BTreeSet::new(),
+            delayed: BTreeSet::new(),
             records: 0,
         }
     }
 }
 
 impl<T: Clone> Lanes<T> {
-    pub(super) fn assign(&mut self, source: Source, progress: Progress) {
+    pub(super) fn assign(&mut self, source: SourcePartition, progress: Progress) {
         self.partitions.insert(
             source,
             Partition {
@@ -114,7 +114,7 @@ impl<T: Clone> Lanes<T> {
     }
 
     /// No lane of the partition becomes ready any more.
-    pub(super) fn stop(&mut self, source: Source) {
+    pub(super) fn stop(&mut self, source: SourcePartition) {
         if let Some(partition) = self
             .partitions
             .get_mut(&source)
@@ -124,18 +124,18 @@ impl<T: Clone> Lanes<T> {
             for ready in &mut self.ready {
                 ready.retain(|_, lane| lane.0 != source);
             }
-            self.resting.retain(|(_, lane)| lane.0 != source);
+            self.delayed.retain(|(_, lane)| lane.0 != source);
         }
     }
 
-    pub(super) fn remove(&mut self, source: Source) {
+    pub(super) fn remove(&mut self, source: SourcePartition) {
         self.stop(source);
         if self.partitions.remove(&source).is_some() {
             self.lanes.retain(|lane, _| lane.0 != source);
         }
     }
 
-    pub(super) fn sources(&self) -> impl Iterator<Item = (Source, &Progress, usize)> {
+    pub(super) fn sources(&self) -> impl Iterator<Item = (SourcePartition, &Progress, usize)> {
         self.partitions
             .iter()
             .map(|(source, one)| (*source, &one.progress, one.bytes))
@@ -147,20 +147,20 @@ impl<T: Clone> Lanes<T> {
             .filter_map(|items| Some(&items.front()?.record))
     }
 
-    pub(super) fn pass(&mut self, source: Source, position: i64) {
+    pub(super) fn advance_to(&mut self, source: SourcePartition, position: i64) {
         if let Some(partition) = self
             .partitions
             .get_mut(&source)
             .filter(|one| !one.is_stopped)
         {
-            partition.progress.pass(position);
+            partition.progress.advance_to(position);
         }
     }
 
     pub(super) fn push(
         &mut self,
         arrived: Instant,
-        (source, offset): (Source, i64),
+        (source, offset): (SourcePartition, i64),
         key: Option<u32>,
         bytes: usize,
         record: T,
@@ -186,24 +186,24 @@ impl<T: Clone> Lanes<T> {
             self.ready[Track::Ordinary as usize].insert(number, lane);
             VecDeque::with_capacity(1)
         });
-        items.push_back(Item {
+        items.push_back(QueuedRecord {
             record,
             number,
             offset,
             bytes,
             arrived,
-            suspicion: Suspicion::NONE,
+            history: FailureHistory::NONE,
         });
     }
 
     /// Makes the lanes ready whose rest is over. Returns when that of the next one is.
     pub(super) fn wake(&mut self, now: Instant) -> Option<Instant> {
         loop {
-            let &(until, lane) = self.resting.first()?;
+            let &(until, lane) = self.delayed.first()?;
             if now < until {
                 return Some(until);
             }
-            self.resting.pop_first();
+            self.delayed.pop_first();
             self.release(lane, None);
         }
     }
@@ -231,7 +231,7 @@ impl<T: Clone> Lanes<T> {
         })
         .peekable();
         let first = &self.lanes[ready.peek()?][0];
-        let batch_max = first.suspicion.batch_max;
+        let batch_max = first.history.batch_max;
         let (mut records, mut bytes) = (0, 0);
         let mut batch = Batch {
             parts: Vec::new(),
@@ -242,7 +242,7 @@ impl<T: Clone> Lanes<T> {
             let fitting = self.lanes[lane].iter().take_while(|item| {
                 let has_room =
                     records < records_max.min(batch_max) && bytes + item.bytes <= bytes_max;
-                let fits = records == 0 || has_room && item.suspicion.batch_max == batch_max;
+                let fits = records == 0 || has_room && item.history.batch_max == batch_max;
                 (records, bytes) = if fits {
                     (records + 1, bytes + item.bytes)
                 } else {
@@ -265,7 +265,7 @@ impl<T: Clone> Lanes<T> {
         let mut records = Vec::new();
         for (lane, count) in batch.parts {
             let items = &self.lanes[&lane];
-            self.ready[items[0].suspicion.track as usize].remove(&items[0].number);
+            self.ready[items[0].history.track as usize].remove(&items[0].number);
             records.extend(
                 items
                     .iter()
@@ -282,17 +282,17 @@ impl<T: Clone> Lanes<T> {
     }
 
     /// Those of the first `count` records of a busy lane.
-    pub(super) fn suspicions(
+    pub(super) fn histories(
         &mut self,
         lane: LaneId,
         count: usize,
-    ) -> impl Iterator<Item = &mut Suspicion> {
+    ) -> impl Iterator<Item = &mut FailureHistory> {
         let items = self.lanes.get_mut(&lane).expect("a busy lane stays");
-        items.iter_mut().take(count).map(|item| &mut item.suspicion)
+        items.iter_mut().take(count).map(|item| &mut item.history)
     }
 
-    pub(super) fn first_suspicion(&mut self, lane: LaneId) -> &mut Suspicion {
-        self.suspicions(lane, 1)
+    pub(super) fn first_history(&mut self, lane: LaneId) -> &mut FailureHistory {
+        self.histories(lane, 1)
             .next()
             .expect("the record was in a call")
     }
@@ -312,9 +312,9 @@ impl<T: Clone> Lanes<T> {
         match (self.lanes[&lane].front(), until) {
             (None, _) => drop(self.lanes.remove(&lane)),
             _ if self.partitions[&lane.0].is_stopped => {}
-            (Some(_), Some(until)) => drop(self.resting.insert((until, lane))),
+            (Some(_), Some(until)) => drop(self.delayed.insert((until, lane))),
             (Some(first), None) => {
-                self.ready[first.suspicion.track as usize].insert(first.number, lane);
+                self.ready[first.history.track as usize].insert(first.number, lane);
             }
         }
     }

@@ -7,7 +7,7 @@ use super::*;
 use crate::Commit;
 
 const CALL_TIME: Duration = Duration::from_millis(20);
-const DOWN: Verdict = Verdict::Unavailable {
+const DOWN: CallOutcome = CallOutcome::Unavailable {
     retry_after: None,
     is_throttled: false,
 };
@@ -21,7 +21,7 @@ struct Record {
 
 enum Completion {
     Call(Call<Record>),
-    Burial(Burial<Record>),
+    DeadLetter(DeadLetter<Record>),
 }
 
 /// One process, with the logs, the committed offsets and the endpoint.
@@ -40,8 +40,8 @@ struct World {
     random: ChaCha8Rng,
 }
 
-fn source(partition: usize) -> Source {
-    Source {
+fn source(partition: usize) -> SourcePartition {
+    SourcePartition {
         is_redrive: false,
         partition: partition as i32,
     }
@@ -122,7 +122,7 @@ impl World {
     }
 
     /// Runs for `time`, and wakes the dispatcher only when it has asked for that.
-    fn run(&mut self, time: Duration, mut endpoint: impl FnMut(&[Record]) -> Verdict) {
+    fn run(&mut self, time: Duration, mut endpoint: impl FnMut(&[Record]) -> CallOutcome) {
         let end = self.now + time;
         loop {
             let wake_at = self.begin_calls();
@@ -161,27 +161,28 @@ impl World {
     fn complete(
         &mut self,
         completion: Completion,
-        endpoint: &mut impl FnMut(&[Record]) -> Verdict,
+        endpoint: &mut impl FnMut(&[Record]) -> CallOutcome,
     ) {
         match completion {
             Completion::Call(call) => {
-                let (finished, burials) =
+                let (finished, dead_letters) =
                     self.dispatcher
-                        .called(self.now, call.id, &endpoint(&call.records));
+                        .call_ended(self.now, call.id, &endpoint(&call.records));
                 assert!(finished.iter().all(|record| call.records.contains(record)));
                 self.finished.extend(finished);
-                for burial in burials {
+                for dead_letter in dead_letters {
                     self.running.insert(
-                        (self.now + CALL_TIME, burial.id),
-                        Completion::Burial(burial),
+                        (self.now + CALL_TIME, dead_letter.id),
+                        Completion::DeadLetter(dead_letter),
                     );
                 }
             }
-            Completion::Burial(burial) => {
+            Completion::DeadLetter(dead_letter) => {
                 let is_written = !self.random.next_u32().is_multiple_of(20);
-                self.dispatcher.buried(self.now, burial.id, is_written);
-                self.finished.extend(is_written.then_some(burial.record));
-                self.dead.extend(is_written.then_some(burial.record));
+                self.dispatcher.buried(self.now, dead_letter.id, is_written);
+                self.finished
+                    .extend(is_written.then_some(dead_letter.record));
+                self.dead.extend(is_written.then_some(dead_letter.record));
             }
         }
     }
@@ -213,16 +214,16 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-fn accept(_: &[Record]) -> Verdict {
-    Verdict::Delivered
+fn accept(_: &[Record]) -> CallOutcome {
+    CallOutcome::Delivered
 }
 
-fn reject(is_bad: impl Fn(&Record) -> bool) -> impl Fn(&[Record]) -> Verdict {
+fn reject(is_bad: impl Fn(&Record) -> bool) -> impl Fn(&[Record]) -> CallOutcome {
     move |records| {
         if records.iter().any(&is_bad) {
-            Verdict::Rejected
+            CallOutcome::Rejected
         } else {
-            Verdict::Delivered
+            CallOutcome::Delivered
         }
     }
 }
@@ -288,8 +289,8 @@ fn a_partial_failure_repeats_only_the_named_record_and_the_rest_of_its_key() {
     world.run(seconds(60), |records| {
         sent.extend_from_slice(records);
         let failed = records.iter().position(|record| *record == bad);
-        failed.map_or(Verdict::Delivered, |index| {
-            Verdict::Partial(BTreeSet::from([index]))
+        failed.map_or(CallOutcome::Delivered, |index| {
+            CallOutcome::Partial(BTreeSet::from([index]))
         })
     });
     assert_eq!((world.check_order(), &world.dead[..]), (0, &[bad][..]));
@@ -305,8 +306,8 @@ fn a_partial_failure_repeats_only_the_named_record_and_the_rest_of_its_key() {
 fn an_endpoint_that_fails_for_ten_minutes_causes_no_dead_letters_and_few_calls() {
     for (failure, calls_max) in [
         (DOWN, 60),
-        (Verdict::Unanswered, 60),
-        (Verdict::Rejected, 9_000),
+        (CallOutcome::Unanswered, 60),
+        (CallOutcome::Rejected, 9_000),
     ] {
         let mut world = World::new(options(10, 16), 4, 0);
         world.append(1_000, 500);
@@ -337,9 +338,9 @@ fn while_nothing_succeeds_one_record_is_given_up_for_each_patience() {
         0,
     );
     world.append(20, 20);
-    world.run(seconds(599), |_| Verdict::Rejected);
+    world.run(seconds(599), |_| CallOutcome::Rejected);
     assert_eq!(world.dead.len(), 0);
-    world.run(seconds(1_100), |_| Verdict::Rejected);
+    world.run(seconds(1_100), |_| CallOutcome::Rejected);
     assert_eq!(world.dead.len(), 2);
 }
 
@@ -375,7 +376,7 @@ fn a_record_for_which_the_endpoint_is_unavailable_is_never_given_up() {
             if records[0].offset == 0 {
                 DOWN
             } else {
-                Verdict::Delivered
+                CallOutcome::Delivered
             }
         });
     }
@@ -393,7 +394,7 @@ fn throttling_lowers_the_concurrency_and_retry_after_is_obeyed() {
     let mut world = World::new(options(1, 64), 1, 0);
     world.append(5_000, 4_000);
     let retry_after = Some(seconds(5));
-    world.run(seconds(5), |_| Verdict::Unavailable {
+    world.run(seconds(5), |_| CallOutcome::Unavailable {
         retry_after,
         is_throttled: true,
     });
@@ -424,9 +425,9 @@ fn keys_stay_in_order_through_failures_handovers_and_crashes() {
                 .collect();
             match faults.next_u32() % 10 {
                 0 => DOWN,
-                _ if bad.is_empty() => Verdict::Delivered,
-                1..5 => Verdict::Partial(bad),
-                _ => Verdict::Rejected,
+                _ if bad.is_empty() => CallOutcome::Delivered,
+                1..5 => CallOutcome::Partial(bad),
+                _ => CallOutcome::Rejected,
             }
         };
         for _ in 0..100 {
@@ -476,12 +477,12 @@ fn the_calls_of_a_lost_partition_do_not_finish_the_records_of_its_next_assignmen
 fn the_success_of_another_member_counts_if_it_follows_the_refusal() {
     let mut world = World::new(options(1, 4), 1, 0);
     world.append(1, 1);
-    world.dispatcher.succeeded_elsewhere(world.now);
-    world.run(seconds(300), |_| Verdict::Rejected);
-    assert!(world.dead.is_empty() && world.dispatcher.is_in_doubt());
-    world.dispatcher.succeeded_elsewhere(world.now);
-    world.run(seconds(90), |_| Verdict::Rejected);
-    assert!(world.dead.len() == 1 && !world.dispatcher.is_in_doubt());
+    world.dispatcher.note_success_elsewhere(world.now);
+    world.run(seconds(300), |_| CallOutcome::Rejected);
+    assert!(world.dead.is_empty() && world.dispatcher.is_awaiting_proof());
+    world.dispatcher.note_success_elsewhere(world.now);
+    world.run(seconds(90), |_| CallOutcome::Rejected);
+    assert!(world.dead.len() == 1 && !world.dispatcher.is_awaiting_proof());
 }
 
 #[test]
@@ -504,11 +505,16 @@ fn by_default_the_attempts_of_a_record_span_minutes() {
 
 #[test]
 fn however_a_record_fails_other_keys_wait_less_than_a_second() {
-    let throttled = Verdict::Unavailable {
+    let throttled = CallOutcome::Unavailable {
         retry_after: None,
         is_throttled: true,
     };
-    for failure in [Verdict::Rejected, Verdict::Unanswered, DOWN, throttled] {
+    for failure in [
+        CallOutcome::Rejected,
+        CallOutcome::Unanswered,
+        DOWN,
+        throttled,
+    ] {
         for (batch, neighbours) in [(1, 0), (1, 40), (100, 0), (100, 40)] {
             let mut world = World::new(
                 Options {
@@ -521,7 +527,7 @@ fn however_a_record_fails_other_keys_wait_less_than_a_second() {
             let endpoint =
                 |records: &[Record]| match records.iter().any(|record| record.offset == 0) {
                     true => failure.clone(),
-                    false => Verdict::Delivered,
+                    false => CallOutcome::Delivered,
                 };
             world.append(1 + neighbours, 4_000);
             for quiet in [45, 600, 0, 7] {
@@ -542,14 +548,14 @@ fn however_a_record_fails_other_keys_wait_less_than_a_second() {
 fn bad_records_on_a_quiet_topic_do_not_add_up_to_an_outage() {
     let mut world = World::new(options(1, 16), 1, 0);
     for _ in 0..20 {
-        world.run(seconds(10), |_| Verdict::Unanswered);
+        world.run(seconds(10), |_| CallOutcome::Unanswered);
         world.append(1, 4_000);
     }
     world.run(seconds(1), |records| {
         if records[0].offset == 19 {
-            Verdict::Delivered
+            CallOutcome::Delivered
         } else {
-            Verdict::Unanswered
+            CallOutcome::Unanswered
         }
     });
     assert!(world.finished.contains(&world.logs[0][19]));
@@ -559,9 +565,9 @@ fn bad_records_on_a_quiet_topic_do_not_add_up_to_an_outage() {
 fn a_record_that_always_times_out_becomes_a_dead_letter() {
     let endpoint = |records: &[Record]| {
         if records[0].offset == 0 {
-            Verdict::Unanswered
+            CallOutcome::Unanswered
         } else {
-            Verdict::Delivered
+            CallOutcome::Delivered
         }
     };
     // With one key, no success shows that the endpoint works.

@@ -17,7 +17,7 @@ const STREAK_BACKOFF_MAX: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct Breaker {
     /// Whether the last call was not taken. One such call may be the fault of its record, and slows no other.
-    was_unavailable: bool,
+    was_last_call_unavailable: bool,
     outage: Option<Outage>,
     rejections: Option<Streak>,
 }
@@ -34,8 +34,8 @@ struct Streak {
 }
 
 impl Breaker {
-    pub(crate) fn was_unavailable(&self) -> bool {
-        self.was_unavailable
+    pub(crate) fn was_last_call_unavailable(&self) -> bool {
+        self.was_last_call_unavailable
     }
 
     pub(super) fn is_probing(&self) -> bool {
@@ -65,14 +65,14 @@ impl Breaker {
             .take_if(|outage| outage.running.is_none() && outage.probe_at < arrived);
     }
 
-    pub(super) fn began(&mut self, call: CallId) {
+    pub(super) fn call_began(&mut self, call: CallId) {
         if let Some(outage) = &mut self.outage {
             outage.running = Some(call);
         }
     }
 
     /// The call has failed because of its record, which says nothing about the endpoint.
-    pub(crate) fn disregard(&mut self, call: CallId) {
+    pub(crate) fn ignore_failure(&mut self, call: CallId) {
         if let Some(outage) = &mut self.outage {
             outage.running.take_if(|probe| *probe == call);
         }
@@ -80,7 +80,7 @@ impl Breaker {
 
     /// The endpoint has answered, and refused the records.
     pub(crate) fn rejected(&mut self, now: Instant, call: CallId) {
-        self.was_unavailable = false;
+        self.was_last_call_unavailable = false;
         let streak = self.rejections.get_or_insert(Streak {
             calls: 0,
             since: now,
@@ -95,10 +95,10 @@ impl Breaker {
 
     /// The endpoint has not taken the call.
     pub(crate) fn unavailable(&mut self, now: Instant, call: CallId) {
-        if self.was_unavailable || self.is_probing() {
+        if self.was_last_call_unavailable || self.is_probing() {
             self.fail(now, call, BACKOFF_MAX);
         }
-        self.was_unavailable = true;
+        self.was_last_call_unavailable = true;
     }
 
     fn fail(&mut self, now: Instant, call: CallId, pause_max: Duration) {

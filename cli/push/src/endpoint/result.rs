@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hyper::Response;
 use hyper::header::RETRY_AFTER;
-use klamm_delivery::Verdict;
+use klamm_delivery::CallOutcome;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -18,8 +18,8 @@ const FAILURES: &str = "batchItemFailures";
 
 /// The result of a call.
 #[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) verdict: Verdict,
+pub(crate) struct CallResult {
+    pub(crate) outcome: CallOutcome,
     /// The status and the beginning of the body, or why there is no response.
     pub(crate) text: String,
     /// Whether the endpoint wants no more calls.
@@ -46,10 +46,10 @@ struct Identifier {
     offset: i64,
 }
 
-impl Answer {
+impl CallResult {
     pub(super) fn unavailable(text: String) -> Self {
         Self {
-            verdict: Verdict::Unavailable {
+            outcome: CallOutcome::Unavailable {
                 retry_after: None,
                 is_throttled: false,
             },
@@ -60,7 +60,7 @@ impl Answer {
 
     pub(super) fn unanswered(text: String) -> Self {
         Self {
-            verdict: Verdict::Unanswered,
+            outcome: CallOutcome::Unanswered,
             text,
             is_gone: false,
         }
@@ -77,7 +77,7 @@ impl Answer {
             .headers()
             .get(RETRY_AFTER)
             .and_then(|header| header.to_str().ok()?.parse().ok());
-        let unavailable = |is_throttled| Verdict::Unavailable {
+        let unavailable = |is_throttled| CallOutcome::Unavailable {
             retry_after: retry_after.map(Duration::from_secs),
             is_throttled,
         };
@@ -85,19 +85,19 @@ impl Answer {
             response.status().as_u16(),
             is_lambda && response.headers().contains_key("x-amz-function-error"),
         );
-        let verdict = match status {
-            _ if has_failed => Verdict::Rejected,
-            200..300 => verdict_of_success(response.body(), records),
+        let outcome = match status {
+            _ if has_failed => CallOutcome::Rejected,
+            200..300 => outcome_of_success(response.body(), records),
             429 => unavailable(true),
-            413 => Verdict::Rejected,
+            413 => CallOutcome::Rejected,
             // All other errors are those of the service, and not of the function.
             _ if is_lambda => unavailable(false),
-            408 | 502 | 504 if retry_after.is_none() => Verdict::Unanswered,
+            408 | 502 | 504 if retry_after.is_none() => CallOutcome::Unanswered,
             300..400 | 408 | 410 | 502..=504 => unavailable(false),
-            _ => Verdict::Rejected,
+            _ => CallOutcome::Rejected,
         };
         let text = match status {
-            _ if verdict == Verdict::Delivered => String::new(),
+            _ if outcome == CallOutcome::Delivered => String::new(),
             300..400 => format!("{status}: redirects are not followed; use the final URL"),
             _ => {
                 let mut quote = quotable();
@@ -113,7 +113,7 @@ impl Answer {
             }
         };
         Self {
-            verdict,
+            outcome,
             text,
             is_gone: status == 410 && !is_lambda,
         }
@@ -121,16 +121,16 @@ impl Answer {
 }
 
 /// A list of failures that cannot be understood fails the whole call, as with Lambda.
-fn verdict_of_success(body: &[u8], records: &[Rc<Record>]) -> Verdict {
+fn outcome_of_success(body: &[u8], records: &[Rc<Record>]) -> CallOutcome {
     let has_list = body.trim_ascii_start().starts_with(b"{")
         && body
             .windows(FAILURES.len())
             .any(|window| window == FAILURES.as_bytes());
     if !has_list {
-        return Verdict::Delivered;
+        return CallOutcome::Delivered;
     }
     let Ok(report) = serde_json::from_slice::<Report>(body) else {
-        return Verdict::Rejected;
+        return CallOutcome::Rejected;
     };
     let mut indexes: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (index, record) in records.iter().enumerate() {
@@ -153,13 +153,13 @@ fn verdict_of_success(body: &[u8], records: &[Rc<Record>]) -> Verdict {
         };
         match partition.and_then(|partition| indexes.get(&(partition, item.offset))) {
             Some(found) => failed.extend(found),
-            None => return Verdict::Rejected,
+            None => return CallOutcome::Rejected,
         }
     }
     if failed.is_empty() {
-        Verdict::Delivered
+        CallOutcome::Delivered
     } else {
-        Verdict::Partial(failed)
+        CallOutcome::Partial(failed)
     }
 }
 
@@ -167,45 +167,45 @@ fn verdict_of_success(body: &[u8], records: &[Rc<Record>]) -> Verdict {
 mod tests {
     use super::*;
 
-    fn verdict(status: u16, header: (&str, &str), body: &str, is_lambda: bool) -> Verdict {
+    fn outcome(status: u16, header: (&str, &str), body: &str, is_lambda: bool) -> CallOutcome {
         let response = Response::builder()
             .status(status)
             .header(header.0, header.1)
             .body(body.as_bytes().to_vec());
         let records = [7, 8].map(|offset| Rc::new(Record::sample(offset, b"", &[])));
-        Answer::of(&response.unwrap(), &records, is_lambda, String::new).verdict
+        CallResult::of(&response.unwrap(), &records, is_lambda, String::new).outcome
     }
 
     const NONE: (&str, &str) = ("a", "b");
 
     #[test]
     fn the_status_says_whether_the_endpoint_or_a_record_is_to_blame() {
-        let down = Verdict::Unavailable {
+        let down = CallOutcome::Unavailable {
             retry_after: None,
             is_throttled: false,
         };
         for (status, of_service, of_lambda) in [
-            (204, Verdict::Delivered, Verdict::Delivered),
+            (204, CallOutcome::Delivered, CallOutcome::Delivered),
             (302, down.clone(), down.clone()),
-            (400, Verdict::Rejected, down.clone()),
-            (413, Verdict::Rejected, Verdict::Rejected),
-            (500, Verdict::Rejected, down.clone()),
+            (400, CallOutcome::Rejected, down.clone()),
+            (413, CallOutcome::Rejected, CallOutcome::Rejected),
+            (500, CallOutcome::Rejected, down.clone()),
             (503, down.clone(), down.clone()),
-            (504, Verdict::Unanswered, down.clone()),
+            (504, CallOutcome::Unanswered, down.clone()),
         ] {
             assert_eq!(
-                [false, true].map(|is_lambda| verdict(status, NONE, "", is_lambda)),
+                [false, true].map(|is_lambda| outcome(status, NONE, "", is_lambda)),
                 [of_service, of_lambda]
             );
         }
-        let throttled = Verdict::Unavailable {
+        let throttled = CallOutcome::Unavailable {
             retry_after: Some(Duration::from_secs(3)),
             is_throttled: true,
         };
-        assert_eq!(verdict(429, ("retry-after", "3"), "", false), throttled);
+        assert_eq!(outcome(429, ("retry-after", "3"), "", false), throttled);
         assert_eq!(
-            verdict(200, ("x-amz-function-error", "Unhandled"), "{}", true),
-            Verdict::Rejected
+            outcome(200, ("x-amz-function-error", "Unhandled"), "{}", true),
+            CallOutcome::Rejected
         );
     }
 
@@ -213,7 +213,7 @@ mod tests {
     fn a_list_of_failures_counts_only_if_each_names_a_record_of_the_call() {
         let check = |list: &str, expected| {
             assert_eq!(
-                verdict(
+                outcome(
                     200,
                     NONE,
                     &format!(r#"{{"batchItemFailures":{list}}}"#),
@@ -223,9 +223,9 @@ mod tests {
                 "{list}"
             );
         };
-        let second = Verdict::Partial(BTreeSet::from([1]));
-        check("[]", Verdict::Delivered);
-        check("null", Verdict::Delivered);
+        let second = CallOutcome::Partial(BTreeSet::from([1]));
+        check("[]", CallOutcome::Delivered);
+        check("null", CallOutcome::Delivered);
         check(
             r#"[{"itemIdentifier":{"partition":"orders.eu-2","offset":8}}]"#,
             second.clone(),
@@ -233,9 +233,9 @@ mod tests {
         check(r#"[{"itemIdentifier":{"partition":2,"offset":8}}]"#, second);
         check(
             r#"[{"itemIdentifier":{"partition":2,"offset":9}}]"#,
-            Verdict::Rejected,
+            CallOutcome::Rejected,
         );
-        check(r#"[{"itemIdentifier":"8"}]"#, Verdict::Rejected);
-        check("[", Verdict::Rejected);
+        check(r#"[{"itemIdentifier":"8"}]"#, CallOutcome::Rejected);
+        check("[", CallOutcome::Rejected);
     }
 }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::shard::Shard;
-use klamm_delivery::{Order, Subscription};
+use klamm_delivery::{Subscription, WorkerConfig};
 use klamm_metadata::{MetadataImage, PushImage};
 use klamm_model::{Instant, Principal};
 
@@ -18,14 +18,14 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// How long a certificate is used. A new one restarts the subscriptions of its user.
 const CERTIFICATE_TIME: Duration = Duration::from_secs(10 * 24 * 60 * 60);
 
-pub(super) struct Orders {
+pub(super) struct WorkerConfigs {
     shard: Rc<Shard>,
     own_ports: Vec<u16>,
     /// The client properties of each user, and when they were made.
     properties: BTreeMap<Principal, (BTreeMap<String, String>, Instant)>,
 }
 
-impl Orders {
+impl WorkerConfigs {
     pub(super) fn new(shard: Rc<Shard>, own_ports: Vec<u16>) -> Self {
         Self {
             shard,
@@ -66,7 +66,7 @@ impl Orders {
         ports.extend(config.listeners.iter().map(|listener| listener.port));
         let advertised = self.shard.advertised(self.shard.internal_listener());
         ports.extend(self.own_ports.iter().chain([&advertised.port]));
-        let order = Order {
+        let worker_config = WorkerConfig {
             cluster: image.cluster_id().unwrap_or_default().to_owned(),
             address: format!("{}:{}", advertised.host, advertised.port),
             allow: config.push.allow_entries.clone(),
@@ -76,7 +76,7 @@ impl Orders {
             subscriptions,
         };
         Ok(Some(
-            serde_json::to_string(&order).expect("its keys are texts"),
+            serde_json::to_string(&worker_config).expect("its keys are texts"),
         ))
     }
 

@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use klamm_delivery::{CallId, Commit, DeadLetter, Dispatcher, SourcePartition, Subscription};
+use klamm_delivery::{
+    CallId, Commit, DeadLetter, Dispatcher, IncomingRecord, NextCall, SourcePartition, Subscription,
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
@@ -51,14 +53,19 @@ pub(crate) struct Context {
     pub(crate) reports: Rc<Reports>,
 }
 
-/// The end of something that runs in the background.
+/// The result of an operation that has run in the background.
 enum Completion {
-    /// With the time at which it began.
-    Call(CallId, CallResult, i64),
+    Call {
+        id: CallId,
+        result: CallResult,
+        began_at_ms: i64,
+    },
     DeadLetter(CallId, Result<(), String>),
     Commit(Vec<(SourcePartition, Commit)>, Result<(), String>),
-    /// When the last successful call of any member began.
-    Success(Option<i64>),
+    SuccessLookup {
+        /// When the last successful call of any member began.
+        began_at_ms: Option<i64>,
+    },
 }
 
 /// The state of one membership in the group.
@@ -117,7 +124,7 @@ async fn join(
     let all: Vec<_> = membership
         .dispatcher
         .sources()
-        .map(|(source, ..)| source)
+        .map(|partition| partition.source)
         .collect();
     membership.hand_over(&all).await;
     // The consumer's own thread has to drop it last: that waits for the coordinator.
@@ -125,6 +132,11 @@ async fn join(
     drop(events);
     has_left.await.ok();
     result
+}
+
+/// The hash that selects a lane. A partitioner's hash would not do: its low bits are alike within a partition.
+fn hash_key(key: &[u8]) -> u32 {
+    crc32fast::hash(key).wrapping_mul(0x9e37_79b1) >> 16
 }
 
 impl Membership<'_> {
@@ -173,14 +185,19 @@ impl Membership<'_> {
     fn begin_calls(&mut self) -> Option<Instant> {
         while !self.status.is_gone() {
             match self.dispatcher.poll(self.now()) {
-                Ok(call) => {
+                NextCall::Ready(call) => {
                     let (endpoint, began_at_ms) = (self.endpoint.clone(), clock::wall().millis());
                     let calling = async move {
-                        Completion::Call(call.id, endpoint.call(&call.records).await, began_at_ms)
+                        let result = endpoint.call(&call.records).await;
+                        Completion::Call {
+                            id: call.id,
+                            result,
+                            began_at_ms,
+                        }
                     };
                     self.running.push(calling.boxed_local());
                 }
-                Err(wake_at) => return wake_at.map(|at| self.started + at.since_start()),
+                NextCall::Wait { until } => return until.map(|at| self.started + at.since_start()),
             }
         }
         None
@@ -189,18 +206,14 @@ impl Membership<'_> {
     async fn handle(&mut self, event: Event) -> Result<(), String> {
         match event {
             Event::Record(source, offset, record) => {
-                // Not the hash of a partitioner, whose low bits are alike within a partition.
-                let key = record
-                    .key
-                    .as_ref()
-                    .map(|key| crc32fast::hash(key).wrapping_mul(0x9e37_79b1) >> 16);
-                self.dispatcher.push(
-                    self.now(),
-                    (source, offset),
-                    key,
-                    self.endpoint.size_in_call(&record),
-                    Rc::new(record),
-                );
+                let incoming = IncomingRecord {
+                    source,
+                    offset,
+                    key_hash: record.key.as_deref().map(hash_key),
+                    bytes: self.endpoint.size_in_call(&record),
+                    record: Rc::new(record),
+                };
+                self.dispatcher.push(self.now(), incoming);
             }
             Event::Position(source, position) => self.dispatcher.advance_to(source, position),
             Event::Assigned(source, progress) => {
@@ -217,43 +230,13 @@ impl Membership<'_> {
 
     fn complete(&mut self, completion: Completion) {
         match completion {
-            Completion::Call(id, result, began_at_ms) => {
-                let (finished, dead_letters) =
-                    self.dispatcher.call_ended(self.now(), id, &result.outcome);
-                self.status.note_call(&result, &finished);
-                let delivered = finished.iter().filter(|record| !record.is_redriven);
-                self.successes
-                    .extend(delivered.map(|record| (record.partition, began_at_ms)));
-                dead_letters
-                    .into_iter()
-                    .for_each(|dead_letter| self.write_dead_letter(dead_letter, &result.text));
-                if !self.paused.is_empty() {
-                    self.apply_backpressure(Resume::AtHalf);
-                }
-            }
-            Completion::DeadLetter(id, result) => {
-                self.dispatcher.buried(self.now(), id, result.is_ok());
-                if result.is_err() {
-                    // An idempotent producer does not recover from some errors. Dropping it waits.
-                    let failed = self.dead_letters.take();
-                    spawn_blocking(|| drop(failed));
-                }
-                self.status.note_dead_letter(result);
-            }
-            Completion::Success(began_at_ms) => {
-                self.is_looking_up_success = false;
-                let age = began_at_ms
-                    .map(|began_at_ms| clock::wall().millis().saturating_sub(began_at_ms).max(0));
-                let at = age.and_then(|age| {
-                    self.started
-                        .elapsed()
-                        .checked_sub(Duration::from_millis(age as u64))
-                });
-                self.dispatcher
-                    .note_success_elsewhere(klamm_model::Instant::after_start(
-                        at.unwrap_or_default(),
-                    ));
-            }
+            Completion::Call {
+                id,
+                result,
+                began_at_ms,
+            } => self.call_ended(id, &result, began_at_ms),
+            Completion::DeadLetter(id, result) => self.dead_letter_ended(id, result),
+            Completion::SuccessLookup { began_at_ms } => self.success_lookup_ended(began_at_ms),
             Completion::Commit(commits, result) => {
                 self.is_committing = false;
                 match result {
@@ -266,41 +249,84 @@ impl Membership<'_> {
         }
     }
 
+    /// Reports a call to the dispatcher. Records that need a retry come back from [`Dispatcher::poll`].
+    fn call_ended(&mut self, id: CallId, result: &CallResult, began_at_ms: i64) {
+        let effects = self.dispatcher.call_ended(self.now(), id, &result.outcome);
+        self.status.note_call(result, &effects.delivered);
+        for record in effects
+            .delivered
+            .iter()
+            .filter(|record| !record.is_redriven)
+        {
+            self.successes.insert(record.partition, began_at_ms);
+        }
+        for dead_letter in effects.dead_letters {
+            self.write_dead_letter(dead_letter, &result.text);
+        }
+        if !self.paused.is_empty() {
+            self.apply_backpressure(Resume::AtHalf);
+        }
+    }
+
     fn write_dead_letter(&mut self, dead_letter: DeadLetter<Rc<Record>>, error: &str) {
-        let Context {
-            name, subscription, ..
-        } = self.context;
-        let topic = subscription
-            .definition
-            .options
-            .dead_letters
-            .as_deref()
-            .unwrap_or_default();
-        let producer = self.dead_letters.take().map_or_else(
-            || DeadLetterProducer::new(&subscription.properties, topic, name),
-            Ok,
-        );
-        let writing = producer.map(|producer| {
-            self.dead_letters.insert(producer).write(
-                &dead_letter.record,
-                dead_letter.attempts,
-                error,
-            )
-        });
+        let writing = self
+            .dead_letter_producer()
+            .map(|producer| producer.write(&dead_letter.record, dead_letter.attempts, error));
         let written = async move { writing?.await };
-        self.running.push(
-            written
-                .map(move |result| Completion::DeadLetter(dead_letter.id, result))
-                .boxed_local(),
-        );
+        let completion = written.map(move |result| Completion::DeadLetter(dead_letter.id, result));
+        self.running.push(completion.boxed_local());
+    }
+
+    /// Creates the producer when it is first needed, and again after a failed write.
+    fn dead_letter_producer(&mut self) -> Result<&DeadLetterProducer, String> {
+        let subscription = &self.context.subscription;
+        let topic = subscription.definition.options.dead_letters.as_deref();
+        let producer = match self.dead_letters.take() {
+            Some(producer) => producer,
+            None => DeadLetterProducer::new(
+                &subscription.properties,
+                topic.unwrap_or_default(),
+                &self.context.name,
+            )?,
+        };
+        Ok(self.dead_letters.insert(producer))
+    }
+
+    fn dead_letter_ended(&mut self, id: CallId, result: Result<(), String>) {
+        if result.is_ok() {
+            self.dispatcher.dead_letter_written(id);
+        } else {
+            self.dispatcher.dead_letter_failed(self.now(), id);
+            // An idempotent producer does not recover from some errors. Dropping it blocks the thread.
+            let failed = self.dead_letters.take();
+            spawn_blocking(|| drop(failed));
+        }
+        self.status.note_dead_letter(result);
+    }
+
+    fn success_lookup_ended(&mut self, began_at_ms: Option<i64>) {
+        self.is_looking_up_success = false;
+        // Commits have wall-clock times, but the dispatcher counts from the start of this membership.
+        let since_start = began_at_ms.and_then(|began_at_ms| {
+            let age_ms = clock::wall().millis().saturating_sub(began_at_ms).max(0);
+            self.started
+                .elapsed()
+                .checked_sub(Duration::from_millis(age_ms as u64))
+        });
+        let began_at = klamm_model::Instant::after_start(since_start.unwrap_or_default());
+        self.dispatcher.note_success_elsewhere(began_at);
     }
 
     /// Commits the progress that has changed, unless a commit is running.
     fn commit(&mut self) {
         let id = self.context.subscription.definition.id;
-        let commits = self.dispatcher.sources().map(|(source, progress, _)| {
+        let commits = self.dispatcher.sources().map(|partition| {
+            let source = partition.source;
             let success = self.successes.get(&source.partition).copied();
-            (source, progress.commit(id, success.unwrap_or_default()))
+            (
+                source,
+                partition.progress.commit(id, success.unwrap_or_default()),
+            )
         });
         let commits: Vec<_> = commits
             .filter(|(source, commit)| self.committed.get(source) != Some(commit))
@@ -330,15 +356,23 @@ impl Membership<'_> {
         }
         let (consumer, partitions) = (self.consumer.clone(), self.context.subscription.partitions);
         let asking = spawn_blocking(move || consumer.last_success(partitions));
-        let asking = asking.map(|done| Completion::Success(done.ok().flatten()));
+        let asking = asking.map(|done| Completion::SuccessLookup {
+            began_at_ms: done.ok().flatten(),
+        });
         self.running.push(asking.boxed_local());
     }
 
     /// Pauses the partitions that have too many unfinished records, and resumes others.
     fn apply_backpressure(&mut self, resume: Resume) {
         let share = (BUFFER_BYTES / self.dispatcher.sources().count().max(1)).max(SHARE_BYTES_MIN);
-        let total: usize = self.dispatcher.sources().map(|(_, _, bytes)| bytes).sum();
-        for (source, _, bytes) in self.dispatcher.sources() {
+        let total: usize = self
+            .dispatcher
+            .sources()
+            .map(|partition| partition.unfinished_bytes)
+            .sum();
+        for partition in self.dispatcher.sources() {
+            let source = partition.source;
+            let bytes = partition.unfinished_bytes;
             let is_paused = self.paused.contains(&source);
             let limit = |bytes_max: usize| {
                 if is_paused && resume == Resume::AtHalf {
@@ -349,33 +383,46 @@ impl Membership<'_> {
             };
             let may_borrow = total <= limit(BUFFER_BYTES / 2) && bytes <= limit(BORROWED_BYTES_MAX);
             let is_full = bytes > limit(share) && !may_borrow;
-            if is_full != is_paused
-                && self.consumer.set_paused(source, is_full).is_ok()
-                && !self.paused.remove(&source)
-            {
-                self.paused.insert(source);
+            if is_full != is_paused && self.consumer.set_paused(source, is_full).is_ok() {
+                if is_full {
+                    self.paused.insert(source);
+                } else {
+                    self.paused.remove(&source);
+                }
             }
         }
     }
 
-    /// Waits for the calls of these partitions, commits, and forgets them.
+    /// Prepares partitions for their next owner.
     async fn hand_over(&mut self, sources: &[SourcePartition]) {
-        let mut has_committed = false;
-        loop {
-            let busy = sources
-                .iter()
-                .filter(|source| !self.dispatcher.drain(**source))
-                .count();
-            if busy == 0 && !self.is_committing && !std::mem::replace(&mut has_committed, true) {
-                self.commit();
-            }
-            if busy == 0 && !self.is_committing {
-                return self.forget(sources);
-            }
-            let completion = self.running.next().await;
-            self.complete(completion.expect("something is running"));
-            self.begin_calls();
+        // 1. Begin no further calls for these partitions, so that the wait in step 2 ends.
+        for source in sources {
+            self.dispatcher.stop(*source);
         }
+        // 2. Wait for their calls and dead letters. A call that was still running could arrive after the next
+        //    owner's calls with later records of its key. Wait for a running commit too: step 3 would be
+        //    skipped.
+        while self.is_committing
+            || sources
+                .iter()
+                .any(|source| self.dispatcher.is_busy(*source))
+        {
+            self.complete_next().await;
+        }
+        // 3. Commit the final progress. If that fails, the next owner only repeats some deliveries.
+        self.commit();
+        while self.is_committing {
+            self.complete_next().await;
+        }
+        // 4. Drop the unfinished records. The next owner reads them from the log.
+        self.forget(sources);
+    }
+
+    /// Waits for one running operation, and keeps the partitions going that are not being handed over.
+    async fn complete_next(&mut self) {
+        let completion = self.running.next().await;
+        self.complete(completion.expect("something is running"));
+        self.begin_calls();
     }
 
     fn forget(&mut self, sources: &[SourcePartition]) {

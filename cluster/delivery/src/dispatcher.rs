@@ -1,12 +1,25 @@
-//! Decides which records of a subscription are sent next, and what a failure means.
+//! Decides which records of a subscription are sent next, and when they are retried.
 //!
-//! The key of a record selects one of the *lanes* of its partition. A call takes the first records of
-//! idle lanes, so calls outnumber partitions, and a slow key holds up only its lane.
+//! Each partition has queues called *lanes*, and a record's key selects its lane. A *call* is one request to
+//! the endpoint, with the first records of some idle lanes. So there can be more calls than partitions, and a
+//! slow key blocks only its lane.
+//!
+//! The caller takes each record through these steps:
+//!
+//! 1. [`Dispatcher::push`] appends the record to its lane.
+//! 2. [`Dispatcher::poll`] puts a copy into a call. The record stays in its lane, which is busy until the call ends.
+//! 3. [`Dispatcher::call_ended`] removes a delivered record. A failed record stays ahead of the later records
+//!    of its key, and returns to step 2 after a pause. The module `failures` has the rules.
+//! 4. A record that has used up its attempts is returned as a [`DeadLetter`]. Its lane stays busy until
+//!    [`Dispatcher::dead_letter_written`] removes it.
+//!
+//! A record is *finished* when it leaves its lane. Only then does the partition's [`Progress`] include it, so a
+//! crash can repeat a record, but cannot lose it.
 //!
 //! Invariants:
 //! - At most one call has records of a lane, and a record leaves its lane only after those before it.
-//! - A record is given up only if the endpoint has taken others since it first refused this one, or
-//!   when the patience has run out. A redriven record needs neither: it only returns to where it was.
+//! - A record becomes a dead letter only if another record has succeeded since its first failure, or after
+//!   `patience_ms`. A redriven record needs neither, because it only returns to the dead-letter topic.
 
 mod failures;
 mod lanes;
@@ -18,7 +31,7 @@ use std::time::Duration;
 
 use klamm_model::Instant;
 
-use self::lanes::{LaneId, Lanes};
+use self::lanes::{LaneId, LaneOrder, Lanes};
 use crate::pacer::{Pacer, Track};
 use crate::{Options, Progress};
 
@@ -28,52 +41,91 @@ pub const CALL_BYTES_MAX: usize = 5_000_000;
 /// A partition of the topic, or of the dead-letter topic during a redrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SourcePartition {
-    /// Whether it belongs to the dead-letter topic.
+    /// Whether the partition belongs to the dead-letter topic.
     pub is_redrive: bool,
-    /// Its number.
+    /// The partition's number.
     pub partition: i32,
 }
 
-/// Numbers calls and burials in the order in which they begin.
+/// A partition that is assigned to this process.
+#[derive(Clone, Copy, Debug)]
+pub struct AssignedPartition<'a> {
+    /// Identifies the partition.
+    pub source: SourcePartition,
+    /// The state to commit.
+    pub progress: &'a Progress,
+    /// The size of the records in the partition's lanes.
+    pub unfinished_bytes: usize,
+}
+
+/// A record that the consumer has read.
+#[derive(Debug)]
+pub struct IncomingRecord<T> {
+    /// The partition that the record was read from.
+    pub source: SourcePartition,
+    /// The record's offset in `source`.
+    pub offset: i64,
+    /// Selects the lane; `None` if the record has no key.
+    pub key_hash: Option<u32>,
+    /// The record's size in a call.
+    pub bytes: usize,
+    /// The contents, which the dispatcher does not read.
+    pub record: T,
+}
+
+/// The result of [`Dispatcher::poll`].
+#[derive(Debug)]
+pub enum NextCall<T> {
+    /// The caller has to begin this call.
+    Ready(Call<T>),
+    /// No call is due. The caller polls again after its next input to the dispatcher.
+    Wait {
+        /// When to poll again even without input.
+        until: Option<Instant>,
+    },
+}
+
+/// Numbers calls and writes of dead letters in the order in which they begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId(pub(crate) u64);
 
-/// Records that the caller has to send. It reports the result to [`Dispatcher::call_ended`].
+/// Records to send in one request. The caller reports the outcome to [`Dispatcher::call_ended`].
 #[derive(Debug)]
 pub struct Call<T> {
     /// Identifies the call.
     pub id: CallId,
-    /// In their order in each partition.
+    /// The records, in the order in which they were read.
     pub records: Vec<T>,
 }
 
-/// A record that the caller has to write as a dead letter. It reports to [`Dispatcher::buried`].
+/// A record to write to the dead-letter topic. The caller reports the result to
+/// [`Dispatcher::dead_letter_written`] or [`Dispatcher::dead_letter_failed`].
 #[derive(Debug)]
 pub struct DeadLetter<T> {
-    /// Identifies the burial.
+    /// Identifies the write.
     pub id: CallId,
     /// The record.
     pub record: T,
-    /// How often the endpoint has refused it.
+    /// How often the record has failed by itself.
     pub attempts: u32,
 }
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallOutcome {
-    /// The endpoint has taken all records.
+    /// The endpoint has accepted all records.
     Delivered,
-    /// It has taken all but those with these indexes.
+    /// The endpoint has accepted all records except those at these indexes of the call.
     Partial(BTreeSet<usize>),
-    /// It has refused the call, perhaps because of one record.
+    /// The endpoint has refused the whole call, perhaps because of one record.
     Rejected,
-    /// It has got the call, and then crashed or taken too long. Either it is failing, or a record causes that.
+    /// The endpoint has received the call, and then crashed or timed out. The cause may be an outage or a record.
     Unanswered,
-    /// It is down or overloaded. No record is ever given up for that.
+    /// The endpoint is down or overloaded. This never counts as an attempt.
     Unavailable {
         /// From the header `Retry-After`.
         retry_after: Option<Duration>,
-        /// Whether it has asked for fewer calls.
+        /// Whether the endpoint has asked for fewer calls (status 429).
         is_throttled: bool,
     },
 }
@@ -86,9 +138,10 @@ pub struct Dispatcher<T> {
     lanes: Lanes<T>,
     pacer: Pacer,
     calls: BTreeMap<CallId, RunningCall>,
+    /// The dead letters that are being written. Each is the first record of its lane.
     dead_letters: BTreeMap<CallId, LaneId>,
     next_id: CallId,
-    /// When a record was last given up for lack of patience.
+    /// When a record last became a dead letter only because `patience_ms` had passed.
     patience_ended_at: Instant,
     /// When the last successful call of another member began.
     success_elsewhere: Instant,
@@ -99,17 +152,23 @@ struct RunningCall {
     track: Track,
     /// The lane of each record; `None` once its partition is lost.
     lanes: Vec<Option<LaneId>>,
-    /// The newest success when the call began.
+    /// The newest call of this member that had succeeded when this call began.
     preceding_success: Option<CallId>,
-    /// The same of other members.
+    /// The dispatcher's `success_elsewhere` when this call began.
     success_elsewhere: Instant,
 }
 
-/// What follows from the result of a call: the records that are finished, and new dead letters.
-type Consequences<T> = (Vec<T>, Vec<DeadLetter<T>>);
+/// The records that need no further call after a call has ended.
+#[derive(Debug)]
+pub struct CallEffects<T> {
+    /// The records that are finished.
+    pub delivered: Vec<T>,
+    /// The records that the caller has to write to the dead-letter topic.
+    pub dead_letters: Vec<DeadLetter<T>>,
+}
 
 impl<T: Clone> Dispatcher<T> {
-    /// A dispatcher without partitions, for a topic that has this many.
+    /// A dispatcher with no partition assigned yet. `partitions` is the number of the topic's partitions.
     pub fn new(options: Options, partitions: usize) -> Self {
         Self {
             options,
@@ -132,34 +191,39 @@ impl<T: Clone> Dispatcher<T> {
         self.divide_limits();
     }
 
-    /// Begins no further call for a partition. Returns whether none is running either.
-    pub fn drain(&mut self, source: SourcePartition) -> bool {
+    /// Begins no further call for a partition, to prepare its handover. Running calls still finish records.
+    pub fn stop(&mut self, source: SourcePartition) {
         self.lanes.stop(source);
-        let calls = self
+    }
+
+    /// Whether a record of this partition is in a running call, or is being written as a dead letter.
+    pub fn is_busy(&self, source: SourcePartition) -> bool {
+        let in_calls = self
             .calls
             .values()
             .flat_map(|call| call.lanes.iter().flatten());
-        !calls
+        in_calls
             .chain(self.dead_letters.values())
-            .any(|lane| lane.0 == source)
+            .any(|lane| lane.source == source)
     }
 
-    /// Gives up a partition with its records. The results of its running calls are ignored.
+    /// Drops a partition and its records. The outcomes of its running calls are ignored, so that they cannot
+    /// finish the records of a later assignment of the same partition.
     pub fn remove(&mut self, source: SourcePartition) {
         self.lanes.remove(source);
         for lane in self.calls.values_mut().flat_map(|call| &mut call.lanes) {
-            lane.take_if(|lane| lane.0 == source);
+            lane.take_if(|lane| lane.source == source);
         }
-        self.dead_letters.retain(|_, lane| lane.0 != source);
+        self.dead_letters.retain(|_, lane| lane.source != source);
         self.divide_limits();
     }
 
-    /// Gives this process the part of concurrency and rate that it has of the partitions.
+    /// Scales concurrency and rate by the fraction of the topic's partitions that this process has.
     fn divide_limits(&mut self) {
         let own = self
             .lanes
             .sources()
-            .filter(|(source, ..)| !source.is_redrive)
+            .filter(|partition| !partition.source.is_redrive)
             .count()
             .max(1);
         let all = self.partitions.max(own);
@@ -171,16 +235,9 @@ impl<T: Clone> Dispatcher<T> {
             .set_limits(self.options.concurrency as usize * own / all, interval);
     }
 
-    /// Adds the next record of a partition. `key` is a hash of its key, and `bytes` its size in a call.
-    pub fn push(
-        &mut self,
-        now: Instant,
-        (source, offset): (SourcePartition, i64),
-        key: Option<u32>,
-        bytes: usize,
-        record: T,
-    ) {
-        self.lanes.push(now, (source, offset), key, bytes, record);
+    /// Adds the next record of a partition.
+    pub fn push(&mut self, now: Instant, record: IncomingRecord<T>) {
+        self.lanes.push(now, record);
     }
 
     /// Notes that a partition has nothing more to deliver below `position`.
@@ -188,8 +245,8 @@ impl<T: Clone> Dispatcher<T> {
         self.lanes.advance_to(source, position);
     }
 
-    /// Each partition, with its progress and the size of its unfinished records.
-    pub fn sources(&self) -> impl Iterator<Item = (SourcePartition, &Progress, usize)> {
+    /// The partitions of this process.
+    pub fn sources(&self) -> impl Iterator<Item = AssignedPartition<'_>> {
         self.lanes.sources()
     }
 
@@ -203,12 +260,13 @@ impl<T: Clone> Dispatcher<T> {
         self.calls.len()
     }
 
-    /// Whether the endpoint is only probed.
+    /// Whether a circuit breaker is open.
     pub fn is_failing(&self) -> bool {
         self.pacer.is_failing()
     }
 
-    /// Whether a record has used up its attempts, but may not be the one to blame.
+    /// Whether a record has failed often enough for a dead letter, but no success has proven that the endpoint
+    /// works. The caller then looks for [successes of other members](Self::note_success_elsewhere).
     pub fn is_awaiting_proof(&self) -> bool {
         self.is_awaiting_proof
     }
@@ -218,8 +276,8 @@ impl<T: Clone> Dispatcher<T> {
         self.success_elsewhere = self.success_elsewhere.max(at);
     }
 
-    /// The next call. If there is none yet, the error says when to ask again at the latest.
-    pub fn poll(&mut self, now: Instant) -> Result<Call<T>, Option<Instant>> {
+    /// Begins the next call, if one is due.
+    pub fn poll(&mut self, now: Instant) -> NextCall<T> {
         let mut wake_at = self.lanes.wake(now);
         if let Some(arrived) = self.lanes.oldest_arrival(Track::Ordinary) {
             self.pacer
@@ -229,44 +287,51 @@ impl<T: Clone> Dispatcher<T> {
         // Retries first, because their records are older.
         for track in [Track::Retry, Track::Ordinary] {
             match self.poll_track(now, track) {
-                Ok(call) => return Ok(call),
-                Err(due_at) => wake_at = wake_at.into_iter().chain(due_at).min(),
+                NextCall::Ready(call) => return NextCall::Ready(call),
+                NextCall::Wait { until } => wake_at = wake_at.into_iter().chain(until).min(),
             }
         }
-        Err(wake_at)
+        NextCall::Wait { until: wake_at }
     }
 
-    fn poll_track(&mut self, now: Instant, track: Track) -> Result<Call<T>, Option<Instant>> {
-        let begins_at = self.pacer.next_call(track).ok_or(None)?;
-        if now < begins_at {
-            return Err(Some(begins_at));
+    fn poll_track(&mut self, now: Instant, track: Track) -> NextCall<T> {
+        let allowed_at = self.pacer.next_call(track);
+        if allowed_at.is_none_or(|allowed_at| now < allowed_at) {
+            return NextCall::Wait { until: allowed_at };
         }
-        let limits = (self.options.batch.unwrap_or(1) as usize, CALL_BYTES_MAX);
-        let batch = self
-            .lanes
-            .choose(track, limits, self.pacer.breaker(track).prefers_newest())
-            .ok_or(None)?;
-        let full_at = batch.oldest + Duration::from_millis(self.options.wait_ms.into());
-        if !batch.is_full && now < full_at {
-            return Err(Some(full_at));
+        let records_max = self.options.batch.unwrap_or(1) as usize;
+        let order = if self.pacer.breaker(track).prefers_newest() {
+            LaneOrder::NewestFirst
+        } else {
+            LaneOrder::OldestFirst
+        };
+        let Some(batch) = self.lanes.choose(track, records_max, order) else {
+            return NextCall::Wait { until: None };
+        };
+        let due_at = batch.oldest + Duration::from_millis(self.options.wait_ms.into());
+        if !batch.is_full && now < due_at {
+            return NextCall::Wait {
+                until: Some(due_at),
+            };
         }
+
         let (lanes, records) = self
             .lanes
             .take(batch)
             .map(|(lane, record)| (Some(lane), record))
             .unzip();
-        let (id, preceding_success) = (self.new_id(), self.pacer.last_success);
-        self.calls.insert(
-            id,
-            RunningCall {
-                track,
-                lanes,
-                preceding_success,
-                success_elsewhere: self.success_elsewhere,
-            },
-        );
+        let id = self.new_id();
+        // Only successes from before this call count against its records. A later one could be the end of the
+        // outage that has made this call fail.
+        let running = RunningCall {
+            track,
+            lanes,
+            preceding_success: self.pacer.last_success,
+            success_elsewhere: self.success_elsewhere,
+        };
+        self.calls.insert(id, running);
         self.pacer.call_began(now, track, id);
-        Ok(Call { id, records })
+        NextCall::Ready(Call { id, records })
     }
 
     fn new_id(&mut self) -> CallId {
@@ -274,15 +339,20 @@ impl<T: Clone> Dispatcher<T> {
         std::mem::replace(&mut self.next_id, next)
     }
 
-    /// Takes the result of a burial. A record that was not written is sent to the endpoint again.
-    pub fn buried(&mut self, now: Instant, id: CallId, is_written: bool) {
+    /// Finishes a record whose dead letter is written, and lets the rest of its lane continue.
+    pub fn dead_letter_written(&mut self, id: CallId) {
+        if let Some(lane) = self.dead_letters.remove(&id) {
+            self.lanes.finish(lane);
+            self.lanes.release(lane, None);
+        }
+    }
+
+    /// Keeps a record whose dead letter could not be written, since finishing it would lose it. After a pause,
+    /// the record is sent to the endpoint again.
+    pub fn dead_letter_failed(&mut self, now: Instant, id: CallId) {
         const PAUSE: Duration = Duration::from_secs(5);
         if let Some(lane) = self.dead_letters.remove(&id) {
-            if is_written {
-                self.lanes.finish(lane);
-            }
-            self.lanes
-                .release(lane, (!is_written).then_some(now + PAUSE));
+            self.lanes.release(lane, Some(now + PAUSE));
         }
     }
 }

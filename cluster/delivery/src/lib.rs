@@ -24,7 +24,8 @@ pub use definition::{
 };
 pub use destination::Destination;
 pub use dispatcher::{
-    CALL_BYTES_MAX, Call, CallId, CallOutcome, DeadLetter, Dispatcher, SourcePartition,
+    AssignedPartition, CALL_BYTES_MAX, Call, CallEffects, CallId, CallOutcome, DeadLetter,
+    Dispatcher, IncomingRecord, NextCall, SourcePartition,
 };
 pub use masking::{MASK, masked, secrets_in};
 pub use progress::{Commit, Progress};

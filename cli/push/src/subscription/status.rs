@@ -109,7 +109,7 @@ impl Status {
         let progress = &mut self.progress;
         progress.partitions = dispatcher
             .sources()
-            .filter(|(source, ..)| !source.is_redrive)
+            .filter(|partition| !partition.source.is_redrive)
             .count() as u64;
         progress.in_flight = dispatcher.in_flight() as u64;
         progress.oldest_ms = dispatcher

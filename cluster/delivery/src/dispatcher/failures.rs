@@ -1,4 +1,17 @@
-//! What the result of a call means for its records, and for the endpoint.
+//! Handles the outcome of a call: finishes records, schedules their retries, or makes them dead letters.
+//!
+//! A failure is caused either by the endpoint or by a record, and the response often does not say which.
+//! Counting every failure as an attempt would turn the whole topic into dead letters during an outage. So a
+//! record is *at fault* only after this sequence: the record fails, another record succeeds, and the record
+//! fails again. A call in which only some records fail is such a proof by itself.
+//!
+//! | outcome | several records in the call | one record |
+//! |---|---|---|
+//! | `Unavailable` | postponed, in halves | postponed |
+//! | `Rejected`, `Unanswered` | postponed, in halves, to isolate the bad record | an attempt |
+//! | `Partial` | an attempt of the first failed record in each lane | an attempt |
+//!
+//! Three things delay a retry: the pause of its lane, the circuit breaker of its [`Track`], and `Retry-After`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +19,7 @@ use std::time::Duration;
 use klamm_model::Instant;
 
 use super::lanes::LaneId;
-use super::{CallId, CallOutcome, Consequences, DeadLetter, Dispatcher, RunningCall};
+use super::{CallEffects, CallId, CallOutcome, DeadLetter, Dispatcher, RunningCall};
 use crate::pacer::{Track, backoff, with_jitter};
 
 /// The longest `Retry-After` that is obeyed.
@@ -14,7 +27,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(10 * 60);
 /// How often a batch is throttled before it is halved. Halving makes more calls, so it is the last resort.
 const THROTTLED_MAX: u32 = 3;
 
-/// The circumstances of a call that has ended.
+/// A call that has ended, with the state of the endpoint as it was known before this outcome.
 #[derive(Clone, Copy)]
 struct EndedCall<'a> {
     id: CallId,
@@ -22,12 +35,13 @@ struct EndedCall<'a> {
     now: Instant,
     records: usize,
     has_one_lane: bool,
-    /// The success of this or a later call proves that the endpoint works.
+    /// The first call whose success would prove that the endpoint has worked since this failure.
     proof_from: CallId,
     /// The newest success that is known to have preceded the call's answer.
     preceding_success: Option<CallId>,
+    /// When the last known success of another member began, as of the start of this call.
     success_elsewhere: Instant,
-    /// Whether the endpoint has not taken the last call with ordinary records either.
+    /// Whether the last call on the ordinary track was unanswered or found the endpoint unavailable.
     are_others_failing: bool,
 }
 
@@ -42,7 +56,7 @@ impl EndedCall<'_> {
         )
     }
 
-    /// The end of `Retry-After`.
+    /// The end of `Retry-After`; the current time if the response has no such header.
     fn retry_at(&self) -> Instant {
         match *self.outcome {
             CallOutcome::Unavailable {
@@ -55,23 +69,26 @@ impl EndedCall<'_> {
 }
 
 impl<T: Clone> Dispatcher<T> {
-    /// Takes the result of a call.
+    /// Applies the outcome of a call. The caller reports each call exactly once.
     pub fn call_ended(
         &mut self,
         now: Instant,
         id: CallId,
         outcome: &CallOutcome,
-    ) -> Consequences<T> {
+    ) -> CallEffects<T> {
         let running = self.calls.remove(&id).expect("each call has one result");
         let indexes = running.indexes_by_lane();
-        let is_taken = |index: usize| match outcome {
+        let is_accepted = |index: usize| match outcome {
             CallOutcome::Delivered => true,
             CallOutcome::Partial(failed) => !failed.contains(&index),
             CallOutcome::Rejected | CallOutcome::Unanswered | CallOutcome::Unavailable { .. } => {
                 false
             }
         };
-        let has_success = (0..running.lanes.len()).any(is_taken);
+
+        // 1. Collect the evidence first, because step 2 changes the breakers. A call's own failure must not
+        //    count as a sign that other calls are failing.
+        let has_success = (0..running.lanes.len()).any(is_accepted);
         let call = EndedCall {
             id,
             outcome,
@@ -91,6 +108,8 @@ impl<T: Clone> Dispatcher<T> {
                 .breaker(Track::Ordinary)
                 .was_last_call_unavailable(),
         };
+
+        // 2. Decide what the outcome means for the endpoint.
         self.pacer.call_ended(running.track);
         if has_success {
             self.is_awaiting_proof = false;
@@ -100,17 +119,26 @@ impl<T: Clone> Dispatcher<T> {
                 .keys()
                 .all(|lane| self.is_record_at_fault(*lane, call))
         {
+            // The records are known to be bad. They wait in their lanes, and must not slow down other calls.
             self.pacer.breaker(Track::Retry).ignore_failure(id);
         } else {
             self.slow_down(running.track, call);
         }
-        let mut finished = Vec::new();
+
+        // 3. Decide what the outcome means for each lane.
+        let mut delivered = Vec::new();
         let mut dead_letters = Vec::new();
         for (lane, indexes) in indexes {
-            let taken = indexes.iter().take_while(|index| is_taken(**index)).count();
-            finished.extend((0..taken).map(|_| self.lanes.finish(lane)));
+            // Only the records before the lane's first failure are finished. Later ones are sent again even if
+            // the endpoint has accepted them, so that a key's newest record also arrives last.
+            let accepted = indexes
+                .iter()
+                .take_while(|index| is_accepted(**index))
+                .count();
+            delivered.extend((0..accepted).map(|_| self.lanes.finish(lane)));
+            // The lane is released only after that, because its new first record decides its place and track.
             match outcome {
-                _ if taken == indexes.len() => self.lanes.release(lane, None),
+                _ if accepted == indexes.len() => self.lanes.release(lane, None),
                 CallOutcome::Unavailable { .. } => self.postpone(lane, indexes.len(), call),
                 CallOutcome::Rejected | CallOutcome::Unanswered if call.records > 1 => {
                     self.postpone(lane, indexes.len(), call)
@@ -118,7 +146,10 @@ impl<T: Clone> Dispatcher<T> {
                 _ => dead_letters.extend(self.count_attempt(lane, call)),
             }
         }
-        (finished, dead_letters)
+        CallEffects {
+            delivered,
+            dead_letters,
+        }
     }
 
     /// Whether the endpoint is known to work, so that the first record of a lane has caused the failure.
@@ -129,12 +160,13 @@ impl<T: Clone> Dispatcher<T> {
             CallOutcome::Rejected | CallOutcome::Partial(_)
         );
         // Without an answer, an earlier success proves nothing: an outage may have begun since.
-        let is_proven_here =
-            history.is_proven(call.preceding_success) && (has_answer || !call.are_others_failing);
-        is_proven_here
-            || history
-                .first_own_failure_at
-                .is_some_and(|at| call.success_elsewhere > at)
+        let is_proven_here = history.has_endpoint_worked_since(call.preceding_success)
+            && (has_answer || !call.are_others_failing);
+        // On a quiet partition, this member may have no other record that could succeed.
+        let is_proven_elsewhere = history
+            .first_own_failure_at
+            .is_some_and(|failed_at| call.success_elsewhere > failed_at);
+        is_proven_here || is_proven_elsewhere
     }
 
     /// Reacts to a failure that may be the endpoint's.
@@ -149,22 +181,25 @@ impl<T: Clone> Dispatcher<T> {
             }
         }
         self.pacer.pause(call.retry_at());
+        // A throttled retry may be caused by its record, so it does not lower the limits for other keys.
         if call.is_throttled() && track == Track::Ordinary {
             self.pacer.throttled(call.id, self.next_id);
         }
     }
 
-    /// Keeps the first records of a lane without counting an attempt, and halves their batch.
+    /// Schedules a retry of the `own_records` that a lane had in the call, without counting an attempt.
     fn postpone(&mut self, lane: LaneId, own_records: usize, call: EndedCall<'_>) {
         let is_record_at_fault = self.is_record_at_fault(lane, call);
         for history in self.lanes.histories(lane, own_records) {
-            history.note(call.proof_from);
+            history.note_failure(call.proof_from);
             history.postponements = history.postponements.saturating_add(1);
+            // Halving isolates a bad record in few calls, and lets the other records of its batch through.
             let is_halved = call.records > 1
                 && (!call.is_throttled() || history.postponements >= THROTTLED_MAX);
             if is_halved || call.records == 1 && is_record_at_fault {
                 history.batch_max = (call.records / 2).max(1);
             }
+            // With several lanes, most are probably healthy, and should not wait behind other retries.
             if call.has_one_lane {
                 history.track = Track::Retry;
             }
@@ -182,41 +217,56 @@ impl<T: Clone> Dispatcher<T> {
             .release(lane, Some(call.retry_at().max(call.now + pause)));
     }
 
-    /// Counts an attempt of the first record of a lane. Returns it if it is given up.
+    /// Handles a failure of the lane's first record by itself: schedules its retry, or returns its dead letter.
     fn count_attempt(&mut self, lane: LaneId, call: EndedCall<'_>) -> Option<DeadLetter<T>> {
-        self.lanes.first_history(lane).note(call.proof_from);
-        let is_record_at_fault = self.is_record_at_fault(lane, call) || lane.0.is_redrive;
+        // 1. Note the failure before asking who is at fault, so that a partial success counts as proof at once.
+        self.lanes.first_history(lane).note_failure(call.proof_from);
+        let is_record_at_fault = self.is_record_at_fault(lane, call) || lane.source.is_redrive;
+
+        // 2. Isolate the record, so that its retries neither fail other records nor open their breaker.
         let history = self.lanes.first_history(lane);
         history.batch_max = 1;
         history.track = Track::Retry;
+
+        // 3. Count the failure. Without proof, `attempts` does not rise above 1, so the record still has its
+        //    other attempts after an outage. Until then, all own failures count, but only for pauses and the
+        //    patience.
         history.own_failures = history.own_failures.saturating_add(1);
         history.attempts = history
             .attempts
             .saturating_add(is_record_at_fault.into())
             .max(1);
-        let first_own_failure_at = *history.first_own_failure_at.get_or_insert(call.now);
+        let first_failure_at = *history.first_own_failure_at.get_or_insert(call.now);
         let failures = if is_record_at_fault {
             history.attempts
         } else {
             history.own_failures
         };
-        let waited = call
-            .now
-            .since(self.patience_ended_at.max(first_own_failure_at));
-        let is_hopeless =
+
+        // 4. Retry, unless the record is out of attempts and may be given up. The proof never comes if all
+        //    other records wait behind this one, so `patience_ms` limits the wait for it. Without a dead-letter
+        //    topic, the record is retried forever.
+        let waited = call.now.since(self.patience_ended_at.max(first_failure_at));
+        let may_give_up =
             is_record_at_fault || waited >= Duration::from_millis(self.options.patience_ms);
-        let is_due = self.options.dead_letters.is_some() && failures >= self.options.attempts;
-        self.is_awaiting_proof = !is_hopeless && (is_due || self.is_awaiting_proof);
-        if !is_due || !is_hopeless {
+        let is_out_of_attempts =
+            self.options.dead_letters.is_some() && failures >= self.options.attempts;
+        self.is_awaiting_proof = !may_give_up && (is_out_of_attempts || self.is_awaiting_proof);
+        if !is_out_of_attempts || !may_give_up {
             let pause = match call.outcome {
+                // This may be an outage. The breaker adds longer pauses, which end with the first success.
                 CallOutcome::Unanswered if !is_record_at_fault => backoff(1, call.id),
                 _ => with_jitter(self.options.retry_pause(failures), call.id),
             };
             self.lanes.release(lane, Some(call.now + pause));
             return None;
         }
+
+        // 5. Give the record up. It stays in its busy lane until its dead letter is written. If it were
+        //    finished here, a commit followed by a crash would lose it.
         let attempts = history.own_failures;
         if !is_record_at_fault {
+            // The patience starts again for all records, so a broken endpoint costs one record in each period.
             self.patience_ended_at = call.now;
         }
         let id = self.new_id();
@@ -230,6 +280,7 @@ impl<T: Clone> Dispatcher<T> {
 }
 
 impl RunningCall {
+    /// The indexes of each lane's records in the call. Lanes of lost partitions are left out.
     fn indexes_by_lane(&self) -> BTreeMap<LaneId, Vec<usize>> {
         let mut indexes: BTreeMap<LaneId, Vec<usize>> = BTreeMap::new();
         for (index, lane) in self.lanes.iter().enumerate() {

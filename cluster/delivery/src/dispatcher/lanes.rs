@@ -1,4 +1,8 @@
-//! The unfinished records, in their lanes. A lane is ready, resting, or busy with a call.
+//! The unfinished records, in their lanes. A lane is in one of three states:
+//!
+//! - *Ready* for a call, and listed in `ready`.
+//! - *Delayed* until its next retry, and listed in `delayed`.
+//! - *Busy* with a call or a dead letter. It is in neither list, so no second call can take its records.
 //!
 //! The ready lane with the oldest record comes first. That keeps the finished records close to the
 //! committed offset, so a crash repeats few.
@@ -7,23 +11,34 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use klamm_model::Instant;
 
-use super::{CallId, SourcePartition};
+use super::{AssignedPartition, CALL_BYTES_MAX, CallId, IncomingRecord, SourcePartition};
 use crate::Progress;
 use crate::pacer::Track;
 
-/// The lanes of a partition for records with keys. Each record without one has its own.
+/// The number of lanes for a partition's keys. A record without a key needs no order, and gets a lane of its own.
 const LANES: u32 = 4_096;
 
-pub(super) type LaneId = (SourcePartition, u64);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LaneId {
+    pub(super) source: SourcePartition,
+    number: u64,
+}
+
+/// The order in which ready lanes fill a batch, by the age of their first records.
+#[derive(Clone, Copy)]
+pub(super) enum LaneOrder {
+    OldestFirst,
+    NewestFirst,
+}
 
 pub(super) struct Lanes<T> {
     partitions: BTreeMap<SourcePartition, Partition>,
-    /// None is empty, unless it is busy.
+    /// Only a busy lane can be empty.
     lanes: BTreeMap<LaneId, VecDeque<QueuedRecord<T>>>,
-    /// By the track and the number of their first record.
+    /// For each [`Track`]: the ready lanes, by the sequence of their first record.
     ready: [BTreeMap<u64, LaneId>; 2],
     delayed: BTreeSet<(Instant, LaneId)>,
-    records: u64,
+    last_sequence: u64,
 }
 
 struct Partition {
@@ -34,27 +49,29 @@ struct Partition {
 
 struct QueuedRecord<T> {
     record: T,
-    number: u64,
+    /// Numbers the records of all partitions in the order in which they were read.
+    sequence: u64,
     offset: i64,
     bytes: usize,
     arrived: Instant,
     history: FailureHistory,
 }
 
-/// What the failed calls with a record say about it.
+/// The failed calls of one record. The history is not committed, so it starts again after a handover.
 #[derive(Clone, Copy)]
 pub(super) struct FailureHistory {
-    /// The most records in its next call. Only records with the same limit share a call, so each
-    /// rejection halves the suspects.
+    /// The limit for the number of records in the next call with this record. Only records with the same limit
+    /// share a call, so new records do not get mixed into a batch that is being halved.
     pub(super) batch_max: usize,
+    /// The first call whose success proves that the endpoint has worked since the record's first failure.
     proof_from: Option<CallId>,
     pub(super) track: Track,
-    /// The failures that count as no attempt.
+    /// The failures that are no attempts: the endpoint was unavailable, or a whole batch has failed.
     pub(super) postponements: u32,
-    /// How often it was refused or left unanswered by itself, and when first.
+    /// How often the record was rejected or unanswered in a call of its own, or was named in a partial failure.
     pub(super) own_failures: u32,
     pub(super) first_own_failure_at: Option<Instant>,
-    /// The refusals that count: the first, and those while the endpoint was known to work.
+    /// The own failures that count: the first, and those while the endpoint was known to work.
     pub(super) attempts: u32,
 }
 
@@ -62,8 +79,9 @@ pub(super) struct FailureHistory {
 pub(super) struct Batch {
     /// Each lane, with the number of its records.
     parts: Vec<(LaneId, usize)>,
+    /// When the first record of the first lane arrived.
     pub(super) oldest: Instant,
-    /// Whether waiting would not make it larger.
+    /// Whether waiting would not make the batch larger.
     pub(super) is_full: bool,
 }
 
@@ -78,13 +96,13 @@ impl FailureHistory {
         attempts: 0,
     };
 
-    /// Notes a failure. Only the first one counts for [`is_proven`](Self::is_proven).
-    pub(super) fn note(&mut self, proof_from: CallId) {
+    /// Notes a failure. Only the first one counts for [`has_endpoint_worked_since`](Self::has_endpoint_worked_since).
+    pub(super) fn note_failure(&mut self, proof_from: CallId) {
         self.proof_from.get_or_insert(proof_from);
     }
 
     /// Whether a call that began after the record's first failure has succeeded.
-    pub(super) fn is_proven(&self, last_success: Option<CallId>) -> bool {
+    pub(super) fn has_endpoint_worked_since(&self, last_success: Option<CallId>) -> bool {
         self.proof_from.is_some() && last_success >= self.proof_from
     }
 }
@@ -96,7 +114,7 @@ impl<T> Default for Lanes<T> {
             lanes: BTreeMap::new(),
             ready: Default::default(),
             delayed: BTreeSet::new(),
-            records: 0,
+            last_sequence: 0,
         }
     }
 }
@@ -113,62 +131,66 @@ impl<T: Clone> Lanes<T> {
         );
     }
 
-    /// No lane of the partition becomes ready any more.
+    /// Keeps all lanes of a partition from becoming ready, and ignores its further records.
     pub(super) fn stop(&mut self, source: SourcePartition) {
         if let Some(partition) = self
             .partitions
             .get_mut(&source)
-            .filter(|one| !one.is_stopped)
+            .filter(|partition| !partition.is_stopped)
         {
             partition.is_stopped = true;
             for ready in &mut self.ready {
-                ready.retain(|_, lane| lane.0 != source);
+                ready.retain(|_, lane| lane.source != source);
             }
-            self.delayed.retain(|(_, lane)| lane.0 != source);
+            self.delayed.retain(|(_, lane)| lane.source != source);
         }
     }
 
     pub(super) fn remove(&mut self, source: SourcePartition) {
         self.stop(source);
         if self.partitions.remove(&source).is_some() {
-            self.lanes.retain(|lane, _| lane.0 != source);
+            self.lanes.retain(|lane, _| lane.source != source);
         }
     }
 
-    pub(super) fn sources(&self) -> impl Iterator<Item = (SourcePartition, &Progress, usize)> {
+    pub(super) fn sources(&self) -> impl Iterator<Item = AssignedPartition<'_>> {
         self.partitions
             .iter()
-            .map(|(source, one)| (*source, &one.progress, one.bytes))
+            .map(|(source, partition)| AssignedPartition {
+                source: *source,
+                progress: &partition.progress,
+                unfinished_bytes: partition.bytes,
+            })
     }
 
     pub(super) fn first_records(&self) -> impl Iterator<Item = &T> {
         self.lanes
             .values()
-            .filter_map(|items| Some(&items.front()?.record))
+            .filter_map(|queue| Some(&queue.front()?.record))
     }
 
     pub(super) fn advance_to(&mut self, source: SourcePartition, position: i64) {
         if let Some(partition) = self
             .partitions
             .get_mut(&source)
-            .filter(|one| !one.is_stopped)
+            .filter(|partition| !partition.is_stopped)
         {
             partition.progress.advance_to(position);
         }
     }
 
-    pub(super) fn push(
-        &mut self,
-        arrived: Instant,
-        (source, offset): (SourcePartition, i64),
-        key: Option<u32>,
-        bytes: usize,
-        record: T,
-    ) {
+    pub(super) fn push(&mut self, arrived: Instant, incoming: IncomingRecord<T>) {
+        let IncomingRecord {
+            source,
+            offset,
+            key_hash,
+            bytes,
+            record,
+        } = incoming;
         let Some(partition) = self
             .partitions
             .get_mut(&source)
-            .filter(|one| !one.is_stopped)
+            .filter(|partition| !partition.is_stopped)
         else {
             return;
         };
@@ -176,19 +198,18 @@ impl<T: Clone> Lanes<T> {
             return;
         }
         partition.bytes += bytes;
-        self.records += 1;
-        let number = self.records;
-        let lane = (
-            source,
-            key.map_or(u64::from(LANES) + number, |hash| (hash % LANES).into()),
-        );
-        let items = self.lanes.entry(lane).or_insert_with(|| {
-            self.ready[Track::Ordinary as usize].insert(number, lane);
+        self.last_sequence += 1;
+        let sequence = self.last_sequence;
+        let number = key_hash.map_or(u64::from(LANES) + sequence, |hash| (hash % LANES).into());
+        let lane = LaneId { source, number };
+        // An existing lane keeps its state, so the record waits behind a running call or a retry of its key.
+        let queue = self.lanes.entry(lane).or_insert_with(|| {
+            self.ready[Track::Ordinary as usize].insert(sequence, lane);
             VecDeque::with_capacity(1)
         });
-        items.push_back(QueuedRecord {
+        queue.push_back(QueuedRecord {
             record,
-            number,
+            sequence,
             offset,
             bytes,
             arrived,
@@ -196,7 +217,7 @@ impl<T: Clone> Lanes<T> {
         });
     }
 
-    /// Makes the lanes ready whose rest is over. Returns when that of the next one is.
+    /// Makes the lanes ready whose delay is over. Returns when the next delay ends.
     pub(super) fn wake(&mut self, now: Instant) -> Option<Instant> {
         loop {
             let &(until, lane) = self.delayed.first()?;
@@ -208,26 +229,23 @@ impl<T: Clone> Lanes<T> {
         }
     }
 
-    /// When the record arrived that has been ready longest.
+    /// When the oldest record of the track's ready lanes arrived.
     pub(super) fn oldest_arrival(&self, track: Track) -> Option<Instant> {
         let (_, lane) = self.ready[track as usize].first_key_value()?;
         Some(self.lanes[lane][0].arrived)
     }
 
-    /// The next batch, within a number of records and of bytes. Nothing changes until it is taken.
+    /// Chooses the next batch. Nothing changes until the batch is [taken](Self::take).
     pub(super) fn choose(
         &self,
         track: Track,
-        (records_max, bytes_max): (usize, usize),
-        newest_first: bool,
+        records_max: usize,
+        order: LaneOrder,
     ) -> Option<Batch> {
         let mut ready = self.ready[track as usize].values();
-        let mut ready = std::iter::from_fn(|| {
-            if newest_first {
-                ready.next_back()
-            } else {
-                ready.next()
-            }
+        let mut ready = std::iter::from_fn(|| match order {
+            LaneOrder::OldestFirst => ready.next(),
+            LaneOrder::NewestFirst => ready.next_back(),
         })
         .peekable();
         let first = &self.lanes[ready.peek()?][0];
@@ -239,18 +257,19 @@ impl<T: Clone> Lanes<T> {
             is_full: batch_max != usize::MAX,
         };
         for lane in ready {
-            let fitting = self.lanes[lane].iter().take_while(|item| {
+            let mut count = 0;
+            for queued in &self.lanes[lane] {
                 let has_room =
-                    records < records_max.min(batch_max) && bytes + item.bytes <= bytes_max;
-                let fits = records == 0 || has_room && item.history.batch_max == batch_max;
-                (records, bytes) = if fits {
-                    (records + 1, bytes + item.bytes)
-                } else {
-                    (records, bytes)
-                };
-                fits
-            });
-            let count = fitting.count();
+                    records < records_max.min(batch_max) && bytes + queued.bytes <= CALL_BYTES_MAX;
+                // The first record always fits, or an oversized one would never be sent.
+                let fits = records == 0 || has_room && queued.history.batch_max == batch_max;
+                if !fits {
+                    break;
+                }
+                count += 1;
+                records += 1;
+                bytes += queued.bytes;
+            }
             batch.parts.extend((count > 0).then_some((*lane, count)));
             batch.is_full |= count < self.lanes[lane].len() || records == records_max;
             if count == 0 || records == records_max {
@@ -264,16 +283,17 @@ impl<T: Clone> Lanes<T> {
     pub(super) fn take(&mut self, batch: Batch) -> impl Iterator<Item = (LaneId, T)> + use<T> {
         let mut records = Vec::new();
         for (lane, count) in batch.parts {
-            let items = &self.lanes[&lane];
-            self.ready[items[0].history.track as usize].remove(&items[0].number);
+            let queue = &self.lanes[&lane];
+            let was_ready = self.ready[queue[0].history.track as usize].remove(&queue[0].sequence);
+            assert_eq!(was_ready, Some(lane), "a call takes only ready lanes");
             records.extend(
-                items
+                queue
                     .iter()
                     .take(count)
-                    .map(|item| (item.number, lane, item.record.clone())),
+                    .map(|queued| (queued.sequence, lane, queued.record.clone())),
             );
         }
-        records.sort_unstable_by_key(|(number, ..)| *number);
+        records.sort_unstable_by_key(|(sequence, ..)| *sequence);
         records.into_iter().map(|(_, lane, record)| (lane, record))
     }
 
@@ -281,14 +301,17 @@ impl<T: Clone> Lanes<T> {
         &self.lanes[&lane][0].record
     }
 
-    /// Those of the first `count` records of a busy lane.
+    /// The histories of the first `count` records of a busy lane.
     pub(super) fn histories(
         &mut self,
         lane: LaneId,
         count: usize,
     ) -> impl Iterator<Item = &mut FailureHistory> {
-        let items = self.lanes.get_mut(&lane).expect("a busy lane stays");
-        items.iter_mut().take(count).map(|item| &mut item.history)
+        let queue = self.lanes.get_mut(&lane).expect("a busy lane stays");
+        queue
+            .iter_mut()
+            .take(count)
+            .map(|queued| &mut queued.history)
     }
 
     pub(super) fn first_history(&mut self, lane: LaneId) -> &mut FailureHistory {
@@ -297,24 +320,24 @@ impl<T: Clone> Lanes<T> {
             .expect("the record was in a call")
     }
 
-    /// Removes the first record of a busy lane.
+    /// Removes the first record of a busy lane, and adds it to the progress that is committed.
     pub(super) fn finish(&mut self, lane: LaneId) -> T {
-        let item = self.lanes.get_mut(&lane).and_then(VecDeque::pop_front);
-        let item = item.expect("the record was in a call");
-        let partition = self.partitions.get_mut(&lane.0).expect("it has lanes");
-        partition.progress.finish(item.offset);
-        partition.bytes -= item.bytes;
-        item.record
+        let queued = self.lanes.get_mut(&lane).and_then(VecDeque::pop_front);
+        let queued = queued.expect("the record was in a call");
+        let partition = self.partitions.get_mut(&lane.source).expect("it has lanes");
+        partition.progress.finish(queued.offset);
+        partition.bytes -= queued.bytes;
+        queued.record
     }
 
-    /// Makes a busy lane ready, at once or at `until`.
+    /// Makes a busy lane ready, or delays it if there is an `until`. The lane's first record decides its track.
     pub(super) fn release(&mut self, lane: LaneId, until: Option<Instant>) {
         match (self.lanes[&lane].front(), until) {
             (None, _) => drop(self.lanes.remove(&lane)),
-            _ if self.partitions[&lane.0].is_stopped => {}
+            _ if self.partitions[&lane.source].is_stopped => {}
             (Some(_), Some(until)) => drop(self.delayed.insert((until, lane))),
             (Some(first), None) => {
-                self.ready[first.history.track as usize].insert(first.number, lane);
+                self.ready[first.history.track as usize].insert(first.sequence, lane);
             }
         }
     }

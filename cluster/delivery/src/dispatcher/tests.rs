@@ -32,7 +32,7 @@ struct World {
     logs: Vec<Vec<Record>>,
     commits: Vec<Commit>,
     running: BTreeMap<(Instant, CallId), Completion>,
-    /// The records that were delivered or buried, in that order.
+    /// The records that were delivered or written as dead letters, in that order.
     finished: Vec<Record>,
     dead: Vec<Record>,
     calls: usize,
@@ -44,6 +44,16 @@ fn source(partition: usize) -> SourcePartition {
     SourcePartition {
         is_redrive: false,
         partition: partition as i32,
+    }
+}
+
+fn incoming(record: Record) -> IncomingRecord<Record> {
+    IncomingRecord {
+        source: source(record.partition as usize),
+        offset: record.offset,
+        key_hash: Some(record.key),
+        bytes: 100,
+        record,
     }
 }
 
@@ -81,13 +91,7 @@ impl World {
         self.dispatcher
             .assign(source(partition), Progress::resume(commit));
         for record in &self.logs[partition][commit.offset as usize..] {
-            self.dispatcher.push(
-                self.now,
-                (source(partition), record.offset),
-                Some(record.key),
-                100,
-                *record,
-            );
+            self.dispatcher.push(self.now, incoming(*record));
         }
     }
 
@@ -101,18 +105,15 @@ impl World {
                 offset: self.logs[partition].len() as i64,
             };
             self.logs[partition].push(record);
-            self.dispatcher.push(
-                self.now,
-                (source(partition), record.offset),
-                Some(key),
-                100,
-                record,
-            );
+            self.dispatcher.push(self.now, incoming(record));
         }
     }
 
     fn commit(&mut self) {
-        for (source, progress, _) in self.dispatcher.sources() {
+        for AssignedPartition {
+            source, progress, ..
+        } in self.dispatcher.sources()
+        {
             self.commits[source.partition as usize] = progress.commit(1, 0);
         }
     }
@@ -146,8 +147,8 @@ impl World {
     fn begin_calls(&mut self) -> Option<Instant> {
         loop {
             let call = match self.dispatcher.poll(self.now) {
-                Ok(call) => call,
-                Err(wake_at) => return wake_at.inspect(|at| assert!(*at > self.now)),
+                NextCall::Ready(call) => call,
+                NextCall::Wait { until } => return until.inspect(|at| assert!(*at > self.now)),
             };
             assert!(call.records.len() <= self.options.batch.unwrap() as usize);
             let time = CALL_TIME + Duration::from_micros((self.random.next_u32() % 1_000).into());
@@ -165,9 +166,12 @@ impl World {
     ) {
         match completion {
             Completion::Call(call) => {
-                let (finished, dead_letters) =
-                    self.dispatcher
-                        .call_ended(self.now, call.id, &endpoint(&call.records));
+                let CallEffects {
+                    delivered: finished,
+                    dead_letters,
+                } = self
+                    .dispatcher
+                    .call_ended(self.now, call.id, &endpoint(&call.records));
                 assert!(finished.iter().all(|record| call.records.contains(record)));
                 self.finished.extend(finished);
                 for dead_letter in dead_letters {
@@ -179,7 +183,11 @@ impl World {
             }
             Completion::DeadLetter(dead_letter) => {
                 let is_written = !self.random.next_u32().is_multiple_of(20);
-                self.dispatcher.buried(self.now, dead_letter.id, is_written);
+                if is_written {
+                    self.dispatcher.dead_letter_written(dead_letter.id);
+                } else {
+                    self.dispatcher.dead_letter_failed(self.now, dead_letter.id);
+                }
                 self.finished
                     .extend(is_written.then_some(dead_letter.record));
                 self.dead.extend(is_written.then_some(dead_letter.record));
@@ -297,9 +305,9 @@ fn a_partial_failure_repeats_only_the_named_record_and_the_rest_of_its_key() {
     assert!(
         sent[100..]
             .iter()
-            .all(|one| one.key == bad.key && one.offset >= 50)
+            .all(|record| record.key == bad.key && record.offset >= 50)
     );
-    assert_eq!(sent.iter().filter(|one| **one == bad).count(), 5);
+    assert_eq!(sent.iter().filter(|record| **record == bad).count(), 5);
 }
 
 #[test]
@@ -440,7 +448,8 @@ fn keys_stay_in_order_through_failures_handovers_and_crashes() {
             match dice.next_u32() % 12 {
                 0..3 => world.commit(),
                 3 => {
-                    while !world.dispatcher.drain(source(partition)) {
+                    world.dispatcher.stop(source(partition));
+                    while world.dispatcher.is_busy(source(partition)) {
                         world.run(Duration::from_millis(5), &mut endpoint);
                     }
                     world.commit();

@@ -1,4 +1,4 @@
-//! The member of a subscription's group. A thread polls it, and passes on what happens, in order.
+//! The member of a subscription's group. A thread polls it, and sends events to the subscription's task in order.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const LOOKUP_TIME: Duration = Duration::from_secs(10);
 /// How often positions are passed on.
 const POSITION_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What the consumer has to tell.
+/// An event of the polling thread.
 pub(crate) enum Event {
     Assigned(SourcePartition, Progress),
     /// The record at an offset of the source.
@@ -35,8 +35,9 @@ pub(crate) enum Event {
     Position(SourcePartition, i64),
     /// The partitions go to another member when the sender is dropped.
     Revoked(Vec<SourcePartition>, oneshot::Sender<()>),
-    /// They may belong to another member already.
+    /// The partitions may belong to another member already.
     Lost(Vec<SourcePartition>),
+    /// An error for the status. The consumer continues.
     Problem(String),
     /// The consumer has to be replaced.
     Failed(String),
@@ -45,6 +46,14 @@ pub(crate) enum Event {
 /// The side of the consumer that the subscription's task uses.
 #[derive(Clone)]
 pub(crate) struct Consumer(Arc<BaseConsumer<Member>>);
+
+/// A consumer with its polling thread. To leave the group, drop all clones of `consumer`, and then `events`.
+pub(crate) struct StartedConsumer {
+    pub(crate) consumer: Consumer,
+    pub(crate) events: mpsc::Receiver<Event>,
+    /// Completes when the member has left its group.
+    pub(crate) has_left: oneshot::Receiver<()>,
+}
 
 struct Member {
     name: String,
@@ -57,29 +66,13 @@ struct Member {
 }
 
 impl Consumer {
-    /// Joins the group. To leave it, drop all clones and then the events. The last result completes when
-    /// the member has left.
+    /// Joins the group.
     pub(crate) fn start(
         name: &str,
         subscription: &Subscription,
-    ) -> Result<(Self, mpsc::Receiver<Event>, oneshot::Receiver<()>), String> {
+    ) -> Result<StartedConsumer, String> {
         let (definition, options) = (&subscription.definition, &subscription.definition.options);
-        let mut config: ClientConfig = subscription.properties.clone().into_iter().collect();
-        // A handover waits for running calls.
-        let pause_max = options.timeout() + Duration::from_secs(300);
-        config
-            .set("group.id", format!("{GROUP_PREFIX}{name}"))
-            .set("group.protocol", "consumer")
-            .set("max.poll.interval.ms", pause_max.as_millis().to_string())
-            .set("enable.auto.commit", "false")
-            .set("auto.offset.reset", "earliest")
-            .set("isolation.level", "read_committed")
-            // Pausing a partition discards what was fetched ahead, and resuming waits for the next fetch.
-            .set("queued.max.messages.kbytes", "4096")
-            .set("max.partition.fetch.bytes", "262144")
-            .set("fetch.queue.backoff.ms", "10")
-            .set("fetch.wait.max.ms", "100")
-            .set("reconnect.backoff.max.ms", "1000");
+
         let (events, received) = mpsc::channel(EVENTS_MAX);
         let member = Member {
             name: name.to_owned(),
@@ -88,7 +81,7 @@ impl Consumer {
             events,
             started: Mutex::default(),
         };
-        let consumer: BaseConsumer<_> = config
+        let consumer: BaseConsumer<_> = client_config(name, subscription)
             .create_with_context(member)
             .map_err(|error| error.to_string())?;
         let redriven = options
@@ -102,7 +95,8 @@ impl Consumer {
         consumer
             .subscribe(&topics)
             .map_err(|error| error.to_string())?;
-        let (consumer, (left, has_left)) = (Arc::new(consumer), oneshot::channel());
+        let consumer = Arc::new(consumer);
+        let (left, has_left) = oneshot::channel();
         let polled = consumer.clone();
         let thread = std::thread::Builder::new().name("klamm-consumer".to_owned());
         let spawned = thread.spawn(move || {
@@ -111,7 +105,11 @@ impl Consumer {
             left.send(()).ok();
         });
         spawned.map_err(|error| error.to_string())?;
-        Ok((Self(consumer), received, has_left))
+        Ok(StartedConsumer {
+            consumer: Self(consumer),
+            events: received,
+            has_left,
+        })
     }
 
     /// Commits offsets, and waits for the coordinator.
@@ -143,6 +141,26 @@ impl Consumer {
     pub(crate) fn set_paused(&self, source: SourcePartition, is_paused: bool) -> KafkaResult<()> {
         set_paused(&self.0, source, is_paused)
     }
+}
+
+fn client_config(name: &str, subscription: &Subscription) -> ClientConfig {
+    let mut config: ClientConfig = subscription.properties.clone().into_iter().collect();
+    // The thread does not poll while a handover waits for running calls.
+    let pause_max = subscription.definition.options.timeout() + Duration::from_secs(300);
+    config
+        .set("group.id", format!("{GROUP_PREFIX}{name}"))
+        .set("group.protocol", "consumer")
+        .set("max.poll.interval.ms", pause_max.as_millis().to_string())
+        .set("enable.auto.commit", "false")
+        .set("auto.offset.reset", "earliest")
+        .set("isolation.level", "read_committed")
+        // Pausing a partition discards prefetched records, and resuming waits for the next fetch.
+        .set("queued.max.messages.kbytes", "4096")
+        .set("max.partition.fetch.bytes", "262144")
+        .set("fetch.queue.backoff.ms", "10")
+        .set("fetch.wait.max.ms", "100")
+        .set("reconnect.backoff.max.ms", "1000");
+    config
 }
 
 fn set_paused(
@@ -185,23 +203,28 @@ fn poll(consumer: &BaseConsumer<Member>) {
         }
         if positions_sent_at.elapsed() >= POSITION_INTERVAL {
             positions_sent_at = Instant::now();
-            for entry in consumer
-                .position()
-                .iter()
-                .flat_map(TopicPartitionList::elements)
-            {
-                let source = member.source(entry.topic(), entry.partition());
-                if let (Offset::Offset(position), true) =
-                    (entry.offset(), member.has_started(source))
-                {
-                    member.send_event(Event::Position(source, position.min(member.end_of(source))));
-                }
-            }
+            member.send_positions(consumer);
         }
     }
 }
 
 impl Member {
+    /// Lets commits advance over offsets without a record to deliver, such as transaction markers.
+    fn send_positions(&self, consumer: &BaseConsumer<Self>) {
+        for entry in consumer
+            .position()
+            .iter()
+            .flat_map(TopicPartitionList::elements)
+        {
+            let source = self.source(entry.topic(), entry.partition());
+            if let Offset::Offset(position) = entry.offset()
+                && self.has_started(source)
+            {
+                self.send_event(Event::Position(source, position.min(self.end_of(source))));
+            }
+        }
+    }
+
     fn send_event(&self, event: Event) {
         self.events.blocking_send(event).ok();
     }
@@ -232,8 +255,10 @@ impl Member {
         }
     }
 
-    /// A commit names its topic, so the last one for a deleted topic can arrive late, and would skip
-    /// records of a new topic with that name. The id at the end of its metadata tells them apart.
+    /// The commit of a partition, unless it belongs to an earlier topic with the same name.
+    ///
+    /// The last commit for a deleted topic can arrive late, and would skip the first records of the new topic.
+    /// The topic id at the end of the metadata tells the two apart.
     fn commit_of(&self, entry: &TopicPartitionListElem<'_>) -> Option<Commit> {
         let Offset::Offset(offset) = entry.offset() else {
             return None;
@@ -247,7 +272,7 @@ impl Member {
             offset,
             metadata: metadata.to_owned(),
         };
-        // An operator's reset has any metadata.
+        // An operator's reset always applies, whatever its metadata is.
         (topic_id == own || commit.subscription().is_none()).then_some(commit)
     }
 
@@ -271,7 +296,7 @@ impl Member {
             set_paused(consumer, source, true).ok();
             return;
         }
-        let record = Record::of(message, self.topic.clone());
+        let record = Record::from_message(message, self.topic.clone());
         let record = if source.is_redrive {
             dead_letters::original(record, &self.name)
         } else {
@@ -285,11 +310,12 @@ impl Member {
     /// Where delivery continues in a partition.
     fn progress(&self, source: SourcePartition, commit: Option<Commit>) -> Progress {
         let definition = &self.definition;
-        let is_earlier =
-            |commit: &Commit| commit.subscription().is_some_and(|id| id != definition.id);
-        match commit
-            .filter(|commit| source.is_redrive || !(definition.resets && is_earlier(commit)))
-        {
+        // A subscription that was given a start ignores the commits of its predecessors with the same name.
+        let ignores_predecessors = definition.resets && !source.is_redrive;
+        let is_ignored = |commit: &Commit| {
+            ignores_predecessors && commit.subscription().is_some_and(|id| id != definition.id)
+        };
+        match commit.filter(|commit| !is_ignored(commit)) {
             Some(commit) => Progress::resume(&commit),
             None if source.is_redrive => Progress::at(0),
             None => Progress::at(
@@ -344,6 +370,7 @@ impl Member {
         if consumer.assignment_lost() {
             self.send_event(Event::Lost(sources));
         } else {
+            // Unassigning lets the next owner begin, so wait until the task has ended its calls and committed.
             let (handed_over, is_handed_over) = oneshot::channel();
             self.send_event(Event::Revoked(sources, handed_over));
             is_handed_over.blocking_recv().ok();

@@ -1,4 +1,4 @@
-//! Writes the records that an endpoint does not take to the dead-letter topic, and reads them again.
+//! Writes dead letters, and turns them back into their records for a redrive.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +94,8 @@ impl DeadLetterProducer {
         });
         let (sender, acknowledged) = oneshot::channel();
         let mut letter = BaseRecord::with_opaque_to(&self.topic, Box::new(sender)).headers(headers);
-        (letter.key, letter.payload) = (record.key.as_deref(), record.value.as_deref());
+        letter.key = record.key.as_deref();
+        letter.payload = record.value.as_deref();
         let sent = self
             .producer
             .send(letter)
@@ -134,15 +135,16 @@ pub(crate) fn original(mut letter: Record, subscription: &str) -> Option<Record>
         return None;
     }
     let mut source = letter.header(SOURCE)?.split(':');
-    let place = (
-        source.next()?.into(),
-        source.next()?.parse().ok()?,
-        source.next()?.parse().ok()?,
-    );
+    let topic = source.next()?.into();
+    let partition = source.next()?.parse().ok()?;
+    let offset = source.next()?.parse().ok()?;
     letter.timestamp = Some(letter.header(TIMESTAMP)?.parse().ok()?).filter(|millis| *millis >= 0);
-    (letter.topic, letter.partition, letter.offset) = place;
+
     letter.headers.truncate(own_headers);
     Some(Record {
+        topic,
+        partition,
+        offset,
         is_redriven: true,
         ..letter
     })

@@ -25,16 +25,17 @@ use klamm_s3::Signer;
 use parking_lot::Mutex;
 use rustls::{ClientConfig, RootCertStore};
 
-use self::client::HttpClient;
+use self::client::{HttpClient, RequestError};
 use self::connector::{Connector, Policy, SystemNetwork};
 use self::login::Login;
 use self::payload::Labels;
 pub(crate) use self::result::CallResult;
+use self::result::EndpointKind;
 use crate::clock;
 use crate::record::Record;
 use crate::subscription::Context;
 
-/// What all subscriptions share.
+/// The allow list, TLS settings and AWS signers that all subscriptions share.
 #[derive(Default)]
 pub(crate) struct Clients {
     policy: Arc<Mutex<Arc<Policy>>>,
@@ -67,7 +68,7 @@ impl Clients {
 
     pub(crate) fn configure(&self, config: &WorkerConfig) {
         *self.policy.lock() = Arc::new(Policy {
-            // The broker has checked it. An empty list allows nothing.
+            // The broker has checked the entries. If parsing fails anyway, the empty list allows nothing.
             allow: AllowList::parse(&config.allow).unwrap_or_default(),
             broker_hosts: config.broker_hosts.clone(),
             broker_ports: config.broker_ports.clone(),
@@ -131,25 +132,29 @@ impl Endpoint {
         })
     }
 
-    /// An upper bound of what a record adds to the body of a call. It also stands for the record's memory.
+    /// An upper bound of a record's size in the body of a call. It also serves as an estimate of its memory.
     pub(crate) fn size_in_call(&self, record: &Record) -> usize {
         sizes::in_call(self.definition.options.format, record)
     }
 
     pub(crate) async fn call(&self, records: &[Rc<Record>]) -> CallResult {
-        self.send(records).await.unwrap_or_else(|failure| failure)
+        self.send(records).await.unwrap_or_else(CallResult::from)
     }
 
-    async fn send(&self, records: &[Rc<Record>]) -> Result<CallResult, CallResult> {
+    async fn send(&self, records: &[Rc<Record>]) -> Result<CallResult, RequestError> {
         let request = self
             .signed_request(records)
             .await
-            .map_err(CallResult::unavailable)?;
+            .map_err(RequestError::NotSent)?;
         let exchange = self.login.post(&self.client, request).await?;
-        Ok(CallResult::of(
+        let kind = match self.signer {
+            Some(_) => EndpointKind::Lambda,
+            None => EndpointKind::WebService,
+        };
+        Ok(CallResult::from_response(
             &exchange.response,
             records,
-            self.signer.is_some(),
+            kind,
             || self.login.masked_body(&exchange),
         ))
     }
@@ -170,7 +175,7 @@ impl Endpoint {
             }
             None => webhook::sign(
                 &mut request,
-                &self.labels.id_of_all(records),
+                &self.labels.call_id(records),
                 &self.definition,
                 clock::wall(),
             ),

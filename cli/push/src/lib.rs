@@ -41,18 +41,24 @@ const STOP_TIME: Duration = Duration::from_secs(5);
 #[derive(Default)]
 struct Reports {
     by_name: RefCell<BTreeMap<String, PushProgress>>,
-    /// Something has changed that the broker should know at once.
+    /// Notified after a change that the broker should know at once.
     urgent: Notify,
 }
 
 /// The task of a subscription.
 struct SubscriptionTask {
-    /// With the sender that stops the task when it is dropped; `None` once it is stopping.
-    running: Option<(Subscription, oneshot::Sender<()>)>,
+    /// `None` once the task is stopping.
+    running: Option<RunningSubscription>,
     task: JoinHandle<()>,
 }
 
-/// Carries out the orders on standard input until it ends.
+struct RunningSubscription {
+    subscription: Subscription,
+    /// Stops the task when it is dropped.
+    _stop: oneshot::Sender<()>,
+}
+
+/// Runs the subscriptions that the broker lists on standard input, until the input ends.
 pub fn run() -> io::Result<()> {
     // Each call has a connection.
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
@@ -96,6 +102,7 @@ async fn follow_configs() -> io::Result<()> {
         clients.configure(&config);
         reconcile(&mut subscriptions, config, &clients, &reports);
     }
+    // This drops each `RunningSubscription`, which stops its task.
     let tasks: Vec<_> = subscriptions
         .into_values()
         .map(|subscription| subscription.task)
@@ -106,6 +113,7 @@ async fn follow_configs() -> io::Result<()> {
     Ok(())
 }
 
+/// Stops the subscriptions that were removed or changed, and starts those that are new or changed.
 fn reconcile(
     subscriptions: &mut BTreeMap<String, SubscriptionTask>,
     config: WorkerConfig,
@@ -115,7 +123,7 @@ fn reconcile(
     subscriptions.retain(|name, subscription| {
         subscription
             .running
-            .take_if(|(running, _)| config.subscriptions.get(name) != Some(running));
+            .take_if(|running| config.subscriptions.get(name) != Some(&running.subscription));
         !subscription.task.is_finished()
     });
     for (name, subscription) in config.subscriptions {
@@ -138,6 +146,7 @@ fn reconcile(
             reports: reports.clone(),
         };
         let task = spawn_local(async move {
+            // The old task first ends its calls, commits, and removes its report, which has the same name.
             if let Some(predecessor) = predecessor {
                 predecessor.await.ok();
             }
@@ -152,7 +161,10 @@ fn reconcile(
         subscriptions.insert(
             name,
             SubscriptionTask {
-                running: Some((subscription, stop)),
+                running: Some(RunningSubscription {
+                    subscription,
+                    _stop: stop,
+                }),
                 task,
             },
         );

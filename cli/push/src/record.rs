@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rdkafka::message::{Headers, Message};
 
-/// A record, with the place that it had before it became a dead letter.
+/// A record. A redriven one has its original topic, partition and offset, not those of its dead letter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) topic: Arc<str>,
@@ -18,28 +18,28 @@ pub(crate) struct Record {
     pub(crate) key: Option<Bytes>,
     pub(crate) value: Option<Bytes>,
     pub(crate) headers: Vec<(String, Option<Bytes>)>,
-    /// Whether it was read from the dead-letter topic.
+    /// Whether the record was read from the dead-letter topic.
     pub(crate) is_redriven: bool,
 }
 
 impl Record {
-    pub(crate) fn of(message: &impl Message, topic: Arc<str>) -> Self {
+    pub(crate) fn from_message(message: &impl Message, topic: Arc<str>) -> Self {
         let headers = message.headers().into_iter().flat_map(|headers| {
-            // The crate panics for a name that is not UTF-8, which must not stop the partition.
+            // rdkafka panics for a name that is not UTF-8, which must not stop the partition.
             let header = |index| catch_unwind(AssertUnwindSafe(|| headers.try_get(index))).ok()?;
             (0..headers.count()).filter_map(header)
         });
-        let own = |bytes: Option<&[u8]>| bytes.map(Bytes::copy_from_slice);
+        let copy = |bytes: Option<&[u8]>| bytes.map(Bytes::copy_from_slice);
         Self {
             topic,
             partition: message.partition(),
             offset: message.offset(),
             timestamp: message.timestamp().to_millis(),
             is_append_time: matches!(message.timestamp(), rdkafka::Timestamp::LogAppendTime(_)),
-            key: own(message.key()),
-            value: own(message.payload()),
+            key: copy(message.key()),
+            value: copy(message.payload()),
             headers: headers
-                .map(|one| (one.key.to_owned(), own(one.value)))
+                .map(|header| (header.key.to_owned(), copy(header.value)))
                 .collect(),
             is_redriven: false,
         }

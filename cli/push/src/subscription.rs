@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use self::status::Status;
-use crate::consumer::{Consumer, Event};
+use crate::consumer::{Consumer, Event, StartedConsumer};
 use crate::dead_letters::DeadLetterProducer;
 use crate::endpoint::{CallResult, Clients, Endpoint};
 use crate::record::Record;
@@ -29,7 +29,7 @@ use crate::{Reports, clock};
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before a consumer that has failed is replaced.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
-/// The unfinished records of all partitions. One is no longer read when it has more than its share.
+/// The limit for the unfinished records of all partitions. A partition that exceeds its share is paused.
 const BUFFER_BYTES: usize = 32 << 20;
 const SHARE_BYTES_MIN: usize = 256 << 10;
 /// Minimum limit per partition while the buffer is at most half full, so that a large failing record cannot pause it.
@@ -38,9 +38,9 @@ const BORROWED_BYTES_MAX: usize = 4 << 20;
 /// When a paused partition is read again.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Resume {
-    /// After any event. Each pause discards what the consumer has fetched ahead, so pauses have to be rare.
+    /// At half of its limit; checked after each event. A pause discards prefetched records, so pauses must be rare.
     AtHalf,
-    /// Once a second, because records that keep failing can take more than half.
+    /// Anywhere below its limit; checked once a second, because failing records can keep it above half.
     BelowLimit,
 }
 
@@ -79,7 +79,7 @@ struct Membership<'a> {
     running: FuturesUnordered<LocalBoxFuture<'static, Completion>>,
     committed: BTreeMap<SourcePartition, Commit>,
     is_committing: bool,
-    /// By partition: when its last successful call began.
+    /// By partition: when its last successful call began. Other members read this from the commits.
     successes: BTreeMap<i32, i64>,
     is_looking_up_success: bool,
     paused: BTreeSet<SourcePartition>,
@@ -97,13 +97,18 @@ pub(crate) async fn run(context: Context, mut stopped: oneshot::Receiver<()>) {
     }
 }
 
+/// Joins the group, delivers until the subscription is stopped or fails, and leaves the group.
 async fn join(
     context: &Context,
     status: &mut Status,
     stopped: &mut oneshot::Receiver<()>,
 ) -> Result<(), String> {
     let endpoint = Rc::new(Endpoint::new(context)?);
-    let (consumer, mut events, has_left) = Consumer::start(&context.name, &context.subscription)?;
+    let StartedConsumer {
+        consumer,
+        mut events,
+        has_left,
+    } = Consumer::start(&context.name, &context.subscription)?;
     let options = context.subscription.definition.options.clone();
     let mut membership = Membership {
         context,
@@ -127,7 +132,8 @@ async fn join(
         .map(|partition| partition.source)
         .collect();
     membership.hand_over(&all).await;
-    // The consumer's own thread has to drop it last: that waits for the coordinator.
+    // Dropping the consumer's last handle blocks until the coordinator answers, so the polling thread has to do
+    // it. That thread ends when `events` is dropped, so this task's handle goes first.
     drop(membership);
     drop(events);
     has_left.await.ok();
@@ -181,7 +187,7 @@ impl Membership<'_> {
         klamm_model::Instant::after_start(self.started.elapsed())
     }
 
-    /// Begins the calls that are due. Returns when the next one may be.
+    /// Begins the calls that are due, including retries. Returns when the next one may be due.
     fn begin_calls(&mut self) -> Option<Instant> {
         while !self.status.is_gone() {
             match self.dispatcher.poll(self.now()) {
@@ -220,7 +226,9 @@ impl Membership<'_> {
                 self.dispatcher.assign(source, progress);
                 self.status.publish(&self.dispatcher);
             }
+            // The consumer keeps the partitions until `_handed_over` is dropped, after the handover.
             Event::Revoked(sources, _handed_over) => self.hand_over(&sources).await,
+            // Another member may be delivering these partitions already, so it is too late for a handover.
             Event::Lost(sources) => self.forget(&sources),
             Event::Problem(problem) => self.status.note_client_problem(problem),
             Event::Failed(problem) => return Err(problem),
@@ -347,19 +355,18 @@ impl Membership<'_> {
         );
     }
 
-    /// Looks up whether the endpoint takes the records of other members, while it takes none of ours.
+    /// Reads the commits of other members, if a failing record needs proof that the endpoint works.
     fn look_up_success_elsewhere(&mut self) {
-        if !self.dispatcher.is_awaiting_proof()
-            || std::mem::replace(&mut self.is_looking_up_success, true)
-        {
+        if !self.dispatcher.is_awaiting_proof() || self.is_looking_up_success {
             return;
         }
+        self.is_looking_up_success = true;
         let (consumer, partitions) = (self.consumer.clone(), self.context.subscription.partitions);
-        let asking = spawn_blocking(move || consumer.last_success(partitions));
-        let asking = asking.map(|done| Completion::SuccessLookup {
+        let lookup = spawn_blocking(move || consumer.last_success(partitions));
+        let lookup = lookup.map(|done| Completion::SuccessLookup {
             began_at_ms: done.ok().flatten(),
         });
-        self.running.push(asking.boxed_local());
+        self.running.push(lookup.boxed_local());
     }
 
     /// Pauses the partitions that have too many unfinished records, and resumes others.

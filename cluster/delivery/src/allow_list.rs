@@ -26,9 +26,9 @@ enum Entry {
     Name(String, Option<u16>),
 }
 
-/// Which entries can allow an address. Each level includes those before it.
+/// The class of an address. Each class needs a more specific entry than the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Reach {
+enum AddressClass {
     Public,
     /// A name is enough.
     Private,
@@ -36,6 +36,19 @@ enum Reach {
     Local,
     /// Metadata services and the ports of brokers need their exact address and port.
     Sensitive,
+}
+
+/// The server to which a connection is about to be opened.
+#[derive(Clone, Copy, Debug)]
+pub struct RequestTarget<'a> {
+    /// Whether the scheme is `https`.
+    pub has_tls: bool,
+    /// The host in the URL.
+    pub host: &'a str,
+    /// One of the host's addresses.
+    pub address: SocketAddr,
+    /// Whether a broker listens at that address.
+    pub is_broker: bool,
 }
 
 /// A destination is not allowed. The text names the entry that would allow it.
@@ -61,7 +74,7 @@ const PRIVATE: &[&str] = &[
     "198.18.0.0/15",
     "fc00::/7",
 ];
-/// With Teredo and 6to4, which contain IPv4 addresses.
+/// Includes Teredo and 6to4, whose addresses contain IPv4 addresses.
 const LOCAL: &[&str] = &[
     "0.0.0.0/8",
     "127.0.0.0/8",
@@ -81,14 +94,12 @@ impl AllowList {
         entries.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Checks what can be known without DNS.
+    /// Checks a destination as far as possible without DNS.
     pub fn check(&self, destination: &Destination) -> Result<(), Denial> {
         match destination {
             Destination::Lambda { region, function } => {
                 let name = format!("{region}:{function}");
-                let is_allowed = self.0.iter().any(|entry| {
-                    matches!(entry, Entry::Lambda(pattern) if pattern.strip_suffix('*').map_or(*pattern == name, |start| name.starts_with(start)))
-                });
+                let is_allowed = self.0.iter().any(|entry| entry.matches_function(&name));
                 is_allowed
                     .then_some(())
                     .ok_or_else(|| Denial(format!("lambda:{name}")))
@@ -99,16 +110,17 @@ impl AllowList {
                 port,
             } => {
                 if let Ok(address) = host.parse() {
-                    return self.check_address(
-                        (*has_tls, host),
-                        SocketAddr::new(address, *port),
-                        false,
-                    );
+                    return self.check_address(RequestTarget {
+                        has_tls: *has_tls,
+                        host,
+                        address: SocketAddr::new(address, *port),
+                        is_broker: false,
+                    });
                 }
                 let may_match = |entry: &Entry| match entry {
                     Entry::Public => *has_tls,
                     Entry::Range(_) | Entry::Socket(_) => true,
-                    Entry::Name(..) => entry.names(host, *port),
+                    Entry::Name(..) => entry.matches_host(host, *port),
                     Entry::Lambda(_) => false,
                 };
                 self.0
@@ -120,33 +132,34 @@ impl AllowList {
         }
     }
 
-    /// Checks an address that `host` has resolved to. `is_broker` says whether a broker listens there.
-    pub fn check_address(
-        &self,
-        (has_tls, host): (bool, &str),
-        address: SocketAddr,
-        is_broker: bool,
-    ) -> Result<(), Denial> {
+    /// Checks an address that a host has resolved to.
+    pub fn check_address(&self, target: RequestTarget<'_>) -> Result<(), Denial> {
+        let RequestTarget {
+            has_tls,
+            host,
+            address,
+            is_broker,
+        } = target;
         let (ip, port) = (canonical(address.ip()), address.port());
-        let reach = if is_broker {
-            Reach::Sensitive
+        let class = if is_broker {
+            AddressClass::Sensitive
         } else {
-            Reach::of(ip)
+            AddressClass::of(ip)
         };
         let allows = |entry: &Entry| match entry {
-            Entry::Public => has_tls && reach == Reach::Public,
-            Entry::Name(..) => reach <= Reach::Private && entry.names(host, port),
-            Entry::Range(range) => reach <= Reach::Local && range.contains(&ip),
+            Entry::Public => has_tls && class == AddressClass::Public,
+            Entry::Name(..) => class <= AddressClass::Private && entry.matches_host(host, port),
+            Entry::Range(range) => class <= AddressClass::Local && range.contains(&ip),
             Entry::Socket(socket) => *socket == SocketAddr::new(ip, port),
             Entry::Lambda(_) => false,
         };
         if self.0.iter().any(allows) {
             return Ok(());
         }
-        Err(Denial(match reach {
-            Reach::Public | Reach::Private => host.to_owned(),
-            Reach::Local => ip.to_string(),
-            Reach::Sensitive => SocketAddr::new(ip, port).to_string(),
+        Err(Denial(match class {
+            AddressClass::Public | AddressClass::Private => host.to_owned(),
+            AddressClass::Local => ip.to_string(),
+            AddressClass::Sensitive => SocketAddr::new(ip, port).to_string(),
         }))
     }
 }
@@ -177,7 +190,17 @@ impl Entry {
             .or_else(name)
     }
 
-    fn names(&self, host: &str, port: u16) -> bool {
+    fn matches_function(&self, name: &str) -> bool {
+        let Self::Lambda(pattern) = self else {
+            return false;
+        };
+        match pattern.strip_suffix('*') {
+            Some(prefix) => name.starts_with(prefix),
+            None => pattern == name,
+        }
+    }
+
+    fn matches_host(&self, host: &str, port: u16) -> bool {
         let Self::Name(name, only_port) = self else {
             return false;
         };
@@ -190,7 +213,7 @@ impl Entry {
     }
 }
 
-impl Reach {
+impl AddressClass {
     fn of(ip: IpAddr) -> Self {
         let is_in = |ranges: &[&str]| {
             let mut ranges = ranges.iter().map(|range| range.parse::<IpNet>());
@@ -227,7 +250,12 @@ mod tests {
     /// Whether `https://a.example` may be called at an address.
     fn allows(entries: &str, address: &str) -> bool {
         list(entries)
-            .check_address((true, "a.example"), address.parse().unwrap(), false)
+            .check_address(RequestTarget {
+                has_tls: true,
+                host: "a.example",
+                address: address.parse().unwrap(),
+                is_broker: false,
+            })
             .is_ok()
     }
 
@@ -292,7 +320,14 @@ mod tests {
     #[test]
     fn the_port_of_a_broker_needs_its_exact_address() {
         let address = "10.0.0.1:9644".parse().unwrap();
-        let check = |entries| list(entries).check_address((false, "a"), address, true);
+        let check = |entries| {
+            list(entries).check_address(RequestTarget {
+                has_tls: false,
+                host: "a",
+                address,
+                is_broker: true,
+            })
+        };
         assert_eq!(
             check("a,10.0.0.0/8,10.0.0.1"),
             Err(Denial("10.0.0.1:9644".to_owned()))

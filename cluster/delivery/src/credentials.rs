@@ -1,4 +1,4 @@
-//! What a subscription shows a web service to be let in. All values are secrets, so no error quotes one.
+//! The credentials with which a subscription calls a web service. All values are secrets, so no error quotes one.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Destination;
 
-/// Headers that belong to HTTP or to the call, and the beginnings of further such names.
+/// Names and prefixes of the headers that HTTP or Klamm sets.
 const RESERVED_HEADERS: [&str; 8] = [
     "connection",
     "content-encoding",
@@ -25,7 +25,7 @@ const VALUE_BYTES_MAX: usize = 8 << 10;
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Credentials {
-    /// Each call has these.
+    /// Headers that are added to each call.
     pub headers: BTreeMap<String, String>,
     /// Gives each call a bearer token.
     pub oauth: Option<OAuthClient>,
@@ -49,19 +49,19 @@ pub struct OAuthClient {
 pub enum StoredCredentials {
     /// In a cluster without `klamm.cluster.secret`.
     Plain(Credentials),
-    /// Their JSON, encrypted with that secret.
+    /// The credentials as JSON, encrypted with `klamm.cluster.secret`.
     Sealed(String),
-    /// A recovery could not restore them.
+    /// A recovery could not restore the credentials.
     Lost,
 }
 
 impl Credentials {
-    /// Whether there are none.
+    /// Whether there are neither headers nor an OAuth client.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// What a status may show: the names of the headers, and `oauth`.
+    /// The names of the headers, and `oauth`. A status may show these.
     pub fn names(&self) -> Vec<String> {
         self.headers
             .keys()
@@ -70,7 +70,7 @@ impl Credentials {
             .collect()
     }
 
-    /// Checks that they can be sent to this destination. The error says what to change.
+    /// Checks that the credentials can be sent to this destination. The error says what to change.
     pub fn check(&self, destination: &Destination) -> Result<(), String> {
         if !self.is_empty() && matches!(destination, Destination::Lambda { .. }) {
             return Err("a function is called with the brokers' credentials for AWS: leave out headers and OAuth".to_owned());
@@ -99,7 +99,7 @@ impl Credentials {
 }
 
 impl OAuthClient {
-    /// Where tokens come from.
+    /// The parsed token URL.
     pub fn destination(&self) -> Result<Destination, String> {
         let url = self
             .token_url

@@ -13,13 +13,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Credentials, Destination, StoredCredentials};
 
-/// The beginning of the group of each subscription. Its name follows.
+/// The id of a subscription's group is this prefix and the subscription's name.
 pub const GROUP_PREFIX: &str = "klamm.push.";
 /// Five attempts span three minutes, which outlasts a deployment or the failover of a database.
 const RETRY_PAUSES_MS: [u32; 4] = [1_000, 10_000, 60_000, 120_000];
 const DAY_MS: u32 = 24 * 60 * 60 * 1_000;
 
-/// What a user chooses. `klamm push create --help` explains the fields.
+/// The options of a subscription. `klamm push create --help` explains the fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[expect(missing_docs, reason = "they are the options of the command")]
@@ -57,7 +57,7 @@ pub enum Format {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Definition {
-    /// What its user has chosen.
+    /// The options that the user has chosen.
     pub options: Options,
     /// Marks the offsets that this subscription commits.
     pub id: u64,
@@ -73,14 +73,14 @@ pub struct Definition {
     pub redrive_topic_id: String,
     /// Signs the calls.
     pub secret: String,
-    /// The secret before it, and until when it signs too.
+    /// The secret from before the last rotation, and until when it also signs, in milliseconds since 1970.
     pub previous_secret: Option<(String, i64)>,
     /// `None` if calls have only their signature.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<StoredCredentials>,
 }
 
-/// Everything that a broker wants its process to do. Each order replaces the one before.
+/// The complete configuration of a broker's delivering process. Each one replaces the one before.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerConfig {
     /// The id of the cluster.
@@ -102,9 +102,9 @@ pub struct WorkerConfig {
 /// A subscription that runs. If anything in it changes, it is stopped and started again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
-    /// Without `starts` or `redrive_ends` if their topic has been created again.
+    /// The definition, without `starts` or `redrive_ends` if their topic has been created again.
     pub definition: Definition,
-    /// Those of the definition, decrypted.
+    /// The decrypted credentials.
     #[serde(default)]
     pub credentials: Credentials,
     /// The number of the topic's partitions.
@@ -135,7 +135,14 @@ impl Default for Options {
 impl Options {
     /// Checks the options, and fills in `format` and `batch`. The error says what to change.
     pub fn completed(mut self) -> Result<Self, String> {
-        let is_lambda = matches!(self.to.parse()?, Destination::Lambda { .. });
+        let destination = self.to.parse()?;
+        self.check_topics()?;
+        self.complete_format(&destination)?;
+        self.check_ranges()?;
+        Ok(self)
+    }
+
+    fn check_topics(&self) -> Result<(), String> {
         for name in [Some(&self.topic), self.dead_letters.as_ref()]
             .into_iter()
             .flatten()
@@ -151,23 +158,32 @@ impl Options {
         if self.dead_letters.as_ref() == Some(&self.topic) {
             return Err("dead letters need a topic of their own".to_owned());
         }
+        Ok(())
+    }
+
+    fn complete_format(&mut self, destination: &Destination) -> Result<(), String> {
+        let is_lambda = matches!(destination, Destination::Lambda { .. });
         let batch = *self.batch.get_or_insert(if is_lambda { 100 } else { 1 });
-        let usual = match batch {
+        let default_format = match batch {
             _ if is_lambda => Format::Lambda,
             1 => Format::Value,
             _ => Format::Json,
         };
-        match *self.format.get_or_insert(usual) {
+        match *self.format.get_or_insert(default_format) {
             Format::Value if batch > 1 => {
                 return Err("the format value has one record in each call".to_owned());
             }
-            format if is_lambda && format != usual => {
+            format if is_lambda && format != default_format => {
                 return Err("a function gets the format lambda".to_owned());
             }
             _ => {}
         }
+        Ok(())
+    }
+
+    fn check_ranges(&self) -> Result<(), String> {
         for (name, value, range) in [
-            ("batch", batch, 1..=10_000),
+            ("batch", self.batch.unwrap_or(1), 1..=10_000),
             ("wait_ms", self.wait_ms, 0..=300_000),
             ("concurrency", self.concurrency, 1..=2_000),
             ("rate", self.rate.unwrap_or(1), 1..=1_000_000),
@@ -193,7 +209,7 @@ impl Options {
         if self.patience_ms > 365 * 24 * 60 * 60 * 1_000 {
             return Err("patience_ms must be at most a year".to_owned());
         }
-        Ok(self)
+        Ok(())
     }
 
     /// The pause after a record has failed this often. The last one of the schedule is repeated.

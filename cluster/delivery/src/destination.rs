@@ -49,7 +49,7 @@ impl FromStr for Destination {
     }
 }
 
-fn has_only(text: &str, others: &[u8]) -> bool {
+fn is_alphanumeric_or(text: &str, others: &[u8]) -> bool {
     !text.is_empty()
         && text
             .bytes()
@@ -58,12 +58,13 @@ fn has_only(text: &str, others: &[u8]) -> bool {
 
 fn lambda(region: &str, function: &str) -> Option<Destination> {
     // The region becomes a part of a host name, and the function a segment of a path.
-    (has_only(region, b"-") && has_only(function, b"-_:$.") && !function.starts_with('.')).then(
-        || Destination::Lambda {
-            region: region.to_owned(),
-            function: function.to_owned(),
-        },
-    )
+    (is_alphanumeric_or(region, b"-")
+        && is_alphanumeric_or(function, b"-_:$.")
+        && !function.starts_with('.'))
+    .then(|| Destination::Lambda {
+        region: region.to_owned(),
+        function: function.to_owned(),
+    })
 }
 
 fn http(url: &str) -> Option<Destination> {
@@ -88,13 +89,13 @@ pub(crate) fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
             .split_once(']')
             .filter(|(host, _)| host.parse::<Ipv6Addr>().is_ok())?,
         None => Some(text.split_at(text.find(':').unwrap_or(text.len())))
-            .filter(|(host, _)| has_only(host, b"-._"))?,
+            .filter(|(host, _)| is_alphanumeric_or(host, b"-._"))?,
     };
     let port = match port {
         "" => None,
         _ => Some(
             port.strip_prefix(':')
-                .filter(|digits| has_only(digits, b""))?
+                .filter(|digits| is_alphanumeric_or(digits, b""))?
                 .parse()
                 .ok()?,
         ),

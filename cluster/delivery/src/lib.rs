@@ -17,7 +17,7 @@ mod definition;
 mod destination;
 mod masking;
 
-pub use allow_list::{AllowList, Denial};
+pub use allow_list::{AllowList, Denial, RequestTarget};
 pub use credentials::{Credentials, OAuthClient, StoredCredentials};
 pub use definition::{
     Definition, Format, GROUP_PREFIX, Options, Subscription, WorkerConfig, check_name, new_secret,

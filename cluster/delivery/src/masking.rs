@@ -10,29 +10,29 @@ const TOKEN_BYTES_MIN: usize = 16;
 /// The destination as a status shows it.
 pub fn masked(destination: &str) -> String {
     let mut text = destination.to_owned();
-    for place in secret_places(destination).into_iter().rev() {
-        text.replace_range(place, MASK);
+    for range in secret_ranges(destination).into_iter().rev() {
+        text.replace_range(range, MASK);
     }
     text
 }
 
 /// The parts that [`masked`] hides.
 pub fn secrets_in(destination: &str) -> impl Iterator<Item = &str> {
-    secret_places(destination)
+    secret_ranges(destination)
         .into_iter()
-        .map(|place| &destination[place])
+        .map(|range| &destination[range])
 }
 
 /// All values in the query, and the segments of the path that look random.
-fn secret_places(url: &str) -> Vec<Range<usize>> {
-    /// The scheme, nothing, and the host.
+fn secret_ranges(url: &str) -> Vec<Range<usize>> {
+    /// The scheme, the empty part between its two slashes, and the host.
     const PARTS_BEFORE_PATH: usize = 3;
     let (before_query, query) = url.split_once('?').unwrap_or((url, ""));
-    let mut places = Vec::new();
+    let mut ranges = Vec::new();
     let mut start = 0;
     for (number, segment) in before_query.split('/').enumerate() {
         if number >= PARTS_BEFORE_PATH && looks_random(segment) {
-            places.push(start..start + segment.len());
+            ranges.push(start..start + segment.len());
         }
         start += segment.len() + 1;
     }
@@ -41,11 +41,11 @@ fn secret_places(url: &str) -> Vec<Range<usize>> {
             .trim_end_matches('=')
             .find('=')
             .map_or(0, |at| at + 1);
-        places.push(start + name_bytes..start + parameter.len());
+        ranges.push(start + name_bytes..start + parameter.len());
         start += parameter.len() + 1;
     }
-    places.retain(|place| !place.is_empty());
-    places
+    ranges.retain(|range| !range.is_empty());
+    ranges
 }
 
 fn looks_random(segment: &str) -> bool {

@@ -1,4 +1,4 @@
-//! When the next call may begin: within concurrency and rate, and slowly while the endpoint fails.
+//! Decides when the next call may begin: within concurrency and rate, and rarely while the endpoint fails.
 
 mod breaker;
 
@@ -14,12 +14,13 @@ const BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// How far calls may catch up with the rate, because timers are late.
 const RATE_SLACK: Duration = Duration::from_millis(10);
 
-/// Records that have failed are called apart from the others, and with a breaker of their own. So however a record
-/// fails, and however often, it does not make the endpoint seem down for other keys.
+/// A class of calls with its own circuit breaker. Records that have failed are sent apart from the others, so
+/// the retries of one record never look like an outage for other keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Track {
+    /// New records, and those that have failed only in batches with other lanes.
     Ordinary,
-    /// The record has failed in a call without other lanes.
+    /// Records that have failed in a call without other lanes, or were named in a partial failure.
     Retry,
 }
 
@@ -27,12 +28,13 @@ pub(crate) struct Pacer {
     concurrency: usize,
     /// The time between two calls; zero without a rate.
     interval: Duration,
-    /// The part of concurrency and rate that is used, from 0 to 1. Throttling halves it.
+    /// The fraction of concurrency and rate in use, from 0 to 1. Throttling halves it, and each success raises
+    /// it a little.
     throttle_factor: f64,
     /// Calls before this one were made with a higher factor, so their throttling says nothing new.
     throttled_from: CallId,
     next_call_at: Instant,
-    /// From `Retry-After`.
+    /// The end of `Retry-After`, for both tracks.
     paused_until: Instant,
     /// By [`Track`].
     breakers: [Breaker; 2],
@@ -71,7 +73,8 @@ impl Pacer {
     }
 
     pub(crate) fn set_limits(&mut self, concurrency: usize, interval: Duration) {
-        (self.concurrency, self.interval) = (concurrency.max(1), interval);
+        self.concurrency = concurrency.max(1);
+        self.interval = interval;
     }
 
     pub(crate) fn is_failing(&self) -> bool {
@@ -82,7 +85,7 @@ impl Pacer {
         &mut self.breakers[track as usize]
     }
 
-    /// When a call may begin; `None` if one has to end first.
+    /// When a call may begin; `None` if a running call has to end first.
     pub(crate) fn next_call(&self, track: Track) -> Option<Instant> {
         let calls_max = (self.concurrency as f64 * self.throttle_factor).ceil() as usize;
         // Retries that run into their timeouts must leave room for other records.
@@ -111,7 +114,7 @@ impl Pacer {
         self.in_flight[track as usize] -= 1;
     }
 
-    /// Any success ends an outage, so single errors among many calls cost little.
+    /// Closes both breakers. Any success ends an outage, so single errors among many calls cost little.
     pub(crate) fn succeeded(&mut self, call: CallId) {
         self.breakers = Default::default();
         self.last_success = self.last_success.max(Some(call));
@@ -123,7 +126,7 @@ impl Pacer {
         self.paused_until = self.paused_until.max(until);
     }
 
-    /// The endpoint has asked for fewer calls. `next` is the id of the next one.
+    /// Halves concurrency and rate, once for all calls that were running together. `next` is the next call's id.
     pub(crate) fn throttled(&mut self, call: CallId, next: CallId) {
         if call >= self.throttled_from {
             self.throttled_from = next;

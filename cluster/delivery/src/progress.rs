@@ -1,4 +1,4 @@
-//! Which records of a partition are finished, although they finish in any order.
+//! Tracks the finished records of a partition, which finish in any order.
 //!
 //! A commit has the first unfinished offset. Its metadata lists the finished ones after it:
 //!
@@ -13,8 +13,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-const MARK: &str = "klamm.push/";
-/// Below the default of `offset.metadata.max.bytes`, with room for one more run and the time.
+const METADATA_PREFIX: &str = "klamm.push/";
+/// The size after which no run is added. The default of `offset.metadata.max.bytes` leaves room for the rest.
 const METADATA_BYTES_MAX: usize = 4_000;
 
 /// A committed offset with its metadata.
@@ -31,48 +31,66 @@ pub struct Commit {
 pub struct Progress {
     /// The first offset that has not been read.
     next: i64,
-    /// With the number of records at each offset: a truncated log gives an offset to a second record.
+    /// The number of unfinished records at each offset. After a truncation of the log, an offset can have two.
     unfinished: BTreeMap<i64, u32>,
     /// Offsets from `next` on that an earlier owner of the partition has finished.
     finished_ahead: VecDeque<Range<i64>>,
 }
 
+/// The unparsed fields of a commit's metadata.
+struct MetadataFields<'a> {
+    subscription: &'a str,
+    finished_runs: &'a str,
+    success: &'a str,
+}
+
 impl Commit {
     /// The id of the subscription that has committed; `None` after a reset by an operator.
     pub fn subscription(&self) -> Option<u64> {
-        self.fields()?[0].parse().ok()
+        self.fields()?.subscription.parse().ok()
     }
 
     /// When the last successful call began, in milliseconds since 1970.
     pub fn success(&self) -> Option<i64> {
-        self.fields()?[3].parse().ok()
+        self.fields()?.success.parse().ok()
     }
 
-    fn fields(&self) -> Option<[&str; 4]> {
-        let fields: Vec<_> = self.metadata.strip_prefix(MARK)?.split('/').collect();
+    fn fields(&self) -> Option<MetadataFields<'_>> {
+        let fields: Vec<_> = self
+            .metadata
+            .strip_prefix(METADATA_PREFIX)?
+            .split('/')
+            .collect();
+        let [subscription, offset, finished_runs, success] = fields[..] else {
+            return None;
+        };
         // A tool may change the offset and keep the metadata.
-        <[&str; 4]>::try_from(fields)
-            .ok()
-            .filter(|fields| fields[1].parse() == Ok(self.offset))
+        (offset.parse() == Ok(self.offset)).then_some(MetadataFields {
+            subscription,
+            finished_runs,
+            success,
+        })
     }
 
-    fn runs(&self) -> Option<VecDeque<Range<i64>>> {
-        let numbers = self.fields()?[2]
+    fn finished_runs(&self) -> Option<VecDeque<Range<i64>>> {
+        let numbers = self
+            .fields()?
+            .finished_runs
             .split(',')
             .map(|number| number.parse::<u64>().ok());
         let numbers: Vec<_> = numbers.collect::<Option<_>>()?;
         let mut end = self.offset;
-        let runs = numbers.as_chunks::<2>().0.iter().map(|[gap, length]| {
+        let finished_runs = numbers.as_chunks::<2>().0.iter().map(|[gap, length]| {
             let start = end.checked_add_unsigned(*gap)?;
             end = start.checked_add_unsigned(*length)?;
             Some(start..end)
         });
-        runs.collect()
+        finished_runs.collect()
     }
 }
 
 impl Progress {
-    /// Nothing from `offset` on is finished.
+    /// The progress of a partition in which no record from `offset` on is finished.
     pub fn at(offset: i64) -> Self {
         Self {
             next: offset,
@@ -84,7 +102,7 @@ impl Progress {
     /// Continues after a commit. Metadata that cannot be read only causes repeated deliveries.
     pub fn resume(commit: &Commit) -> Self {
         Self {
-            finished_ahead: commit.runs().unwrap_or_default(),
+            finished_ahead: commit.finished_runs().unwrap_or_default(),
             ..Self::at(commit.offset)
         }
     }
@@ -96,6 +114,7 @@ impl Progress {
 
     /// Notes a record that was read. Returns whether it has to be delivered.
     pub(crate) fn begin(&mut self, offset: i64) -> bool {
+        // The consumer has gone back because the log was truncated. The finished offsets may have new records.
         if offset < self.next {
             self.next = offset;
             self.finished_ahead.clear();
@@ -112,7 +131,7 @@ impl Progress {
         !is_finished
     }
 
-    /// Notes that there is nothing more to deliver below `position`, such as markers of transactions.
+    /// Moves on to `position`. The skipped offsets, such as transaction markers, have nothing to deliver.
     pub(crate) fn advance_to(&mut self, position: i64) {
         self.next = self.next.max(position);
         while self
@@ -138,6 +157,22 @@ impl Progress {
             .keys()
             .next()
             .map_or(self.next, |first| self.next.min(*first));
+
+        let (mut metadata, mut end) = (format!("{METADATA_PREFIX}{id}/{offset}/"), offset);
+        for (number, run) in self.finished_runs().enumerate() {
+            if metadata.len() > METADATA_BYTES_MAX {
+                break;
+            }
+            let comma = if number == 0 { "" } else { "," };
+            metadata += &format!("{comma}{},{}", run.start - end, run.end - run.start);
+            end = run.end;
+        }
+        metadata += &format!("/{success}");
+        Commit { offset, metadata }
+    }
+
+    /// The finished offsets after the committed one: those between unfinished records, then those not yet read.
+    fn finished_runs(&self) -> impl Iterator<Item = Range<i64>> {
         let unfinished = self
             .unfinished
             .range(..self.next)
@@ -148,17 +183,7 @@ impl Progress {
             .finished_ahead
             .iter()
             .map(|run| run.start.max(self.next)..run.end);
-        let (mut metadata, mut end) = (format!("{MARK}{id}/{offset}/"), offset);
-        for (number, run) in read.chain(ahead).filter(|run| !run.is_empty()).enumerate() {
-            if metadata.len() > METADATA_BYTES_MAX {
-                break;
-            }
-            let comma = if number == 0 { "" } else { "," };
-            metadata += &format!("{comma}{},{}", run.start - end, run.end - run.start);
-            end = run.end;
-        }
-        metadata += &format!("/{success}");
-        Commit { offset, metadata }
+        read.chain(ahead).filter(|run| !run.is_empty())
     }
 }
 

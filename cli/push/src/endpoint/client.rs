@@ -15,7 +15,6 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::ClientConfig;
 use serde::de::IgnoredAny;
 
-use super::CallResult;
 use super::connector::{Connector, SystemNetwork};
 
 /// How long an unused connection is kept. Many servers close theirs after five seconds, and a call that
@@ -23,6 +22,23 @@ use super::connector::{Connector, SystemNetwork};
 const IDLE_TIME: Duration = Duration::from_secs(4);
 /// The part of a response that is read: enough to name each record of the largest batch.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
+
+/// Why a request has no response.
+#[derive(Debug)]
+pub(super) enum RequestError {
+    /// There was no connection, token or signature, so no record can be the cause.
+    NotSent(String),
+    /// The connection broke or timed out, perhaps after the server had received the request.
+    Unanswered(String),
+}
+
+impl RequestError {
+    pub(super) fn into_text(self) -> String {
+        match self {
+            Self::NotSent(text) | Self::Unanswered(text) => text,
+        }
+    }
+}
 
 #[derive(Clone)]
 pub(super) struct HttpClient {
@@ -53,7 +69,7 @@ impl HttpClient {
     pub(super) async fn post(
         &self,
         mut request: Request<Bytes>,
-    ) -> Result<Response<Vec<u8>>, CallResult> {
+    ) -> Result<Response<Vec<u8>>, RequestError> {
         *request.method_mut() = Method::POST;
         request
             .headers_mut()
@@ -67,10 +83,9 @@ impl HttpClient {
                 self.timeout.as_millis()
             ))
         });
-        // Without a connection, the endpoint has seen no record, so none can be to blame.
         response.map_err(|problem| match connection.connection_metadata().is_some() {
-            true => CallResult::unanswered(problem),
-            false => CallResult::unavailable(problem),
+            true => RequestError::Unanswered(problem),
+            false => RequestError::NotSent(problem),
         })
     }
 
@@ -93,7 +108,7 @@ impl HttpClient {
     }
 }
 
-/// A body without a length ends with its connection, which many servers close without TLS's goodbye.
+/// A body without a length ends with its connection, which many servers close without TLS's `close_notify`.
 fn is_end_of_body(error: &hyper::Error, headers: &HeaderMap, body: &[u8]) -> bool {
     let cause = error
         .source()

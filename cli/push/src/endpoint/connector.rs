@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hyper::Uri;
 use hyper_util::rt::TokioIo;
-use klamm_delivery::AllowList;
+use klamm_delivery::{AllowList, RequestTarget};
 use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpStream, lookup_host};
@@ -20,7 +20,7 @@ use tokio::net::{TcpStream, lookup_host};
 /// How long one address may take, before the next is tried.
 const CONNECT_TIME: Duration = Duration::from_secs(5);
 /// AWS's NAT gateways drop a connection after 350 s of silence, and a function may run for 15 minutes.
-const PROBE_AFTER: Duration = Duration::from_secs(60);
+const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 
 /// Which addresses may be called.
 #[derive(Default)]
@@ -85,10 +85,13 @@ impl<N: Network> Connector<N> {
         for address in self.network.resolve(&host, port).await? {
             if let Some(policy) = &policy {
                 let is_broker = self.is_broker(policy, address).await;
-                if let Err(error) = policy
-                    .allow
-                    .check_address((has_tls, &host), address, is_broker)
-                {
+                let target = RequestTarget {
+                    has_tls,
+                    host: &host,
+                    address,
+                    is_broker,
+                };
+                if let Err(error) = policy.allow.check_address(target) {
                     denial.get_or_insert(io::Error::other(error));
                     continue;
                 }
@@ -114,7 +117,10 @@ impl<N: Network> Connector<N> {
         }
         for host in &policy.broker_hosts {
             let addresses = self.network.resolve(host, 0).await.unwrap_or_default();
-            if addresses.iter().any(|one| one.ip().to_canonical() == ip) {
+            if addresses
+                .iter()
+                .any(|broker| broker.ip().to_canonical() == ip)
+            {
                 return true;
             }
         }
@@ -136,7 +142,7 @@ impl Network for SystemNetwork {
     async fn connect(&self, address: SocketAddr) -> io::Result<Self::Stream> {
         let stream = tokio::time::timeout(CONNECT_TIME, TcpStream::connect(address)).await??;
         stream.set_nodelay(true)?;
-        SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(PROBE_AFTER))?;
+        SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_TIME))?;
         Ok(TokioIo::new(stream))
     }
 }

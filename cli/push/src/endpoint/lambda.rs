@@ -10,9 +10,9 @@ pub(super) fn url(endpoint: Option<&str>, region: &str, function: &str) -> Strin
     } else {
         "amazonaws.com"
     };
-    let own = format!("https://lambda.{region}.{domain}");
+    let regional = format!("https://lambda.{region}.{domain}");
     let (server, function) = (
-        endpoint.unwrap_or(&own).trim_end_matches('/'),
+        endpoint.unwrap_or(&regional).trim_end_matches('/'),
         utf8_percent_encode(function, RESERVED),
     );
     format!("{server}/2015-03-31/functions/{function}/invocations")

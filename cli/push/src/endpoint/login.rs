@@ -8,8 +8,7 @@ use hyper::{HeaderMap, Request, Response, StatusCode};
 use klamm_delivery::{Credentials, MASK, secrets_in};
 use percent_encoding::percent_decode_str;
 
-use super::CallResult;
-use super::client::HttpClient;
+use super::client::{HttpClient, RequestError};
 use super::oauth::Tokens;
 
 /// Shorter words, such as `Bearer`, are not masked in responses.
@@ -21,7 +20,7 @@ pub(super) struct Login {
     secrets: Vec<String>,
 }
 
-/// A response, and the token with which it was asked for.
+/// A response, and the token of its request.
 pub(super) struct Exchange {
     pub(super) response: Response<Vec<u8>>,
     token: Option<HeaderValue>,
@@ -53,7 +52,7 @@ impl Login {
         &self,
         client: &HttpClient,
         mut request: Request<Bytes>,
-    ) -> Result<Exchange, CallResult> {
+    ) -> Result<Exchange, RequestError> {
         request.headers_mut().extend(self.headers.clone());
         let Some(tokens) = &self.tokens else {
             return Ok(Exchange {
@@ -64,15 +63,15 @@ impl Login {
         let mut token = tokens
             .current(client)
             .await
-            .map_err(CallResult::unavailable)?;
+            .map_err(RequestError::NotSent)?;
         request.headers_mut().insert(AUTHORIZATION, token.clone());
         let mut response = client.post(request.clone()).await?;
         if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status()) {
-            // A token that has ended early costs the records no attempt.
+            // The token may have been revoked. Repeat the request here, so that this costs the records no attempt.
             let renewed = tokens
                 .after_refusal(client, &token, response.status())
                 .await
-                .map_err(CallResult::unavailable)?;
+                .map_err(RequestError::NotSent)?;
             if renewed != token {
                 request.headers_mut().insert(AUTHORIZATION, renewed.clone());
                 response = client.post(request).await?;
@@ -100,8 +99,8 @@ impl Login {
     }
 }
 
-/// A service may have decoded a secret, or escaped its signs. Its runs of letters and digits are the same in
-/// every spelling.
+/// Masks a secret in a text. A service may have decoded the secret or escaped its punctuation, so its runs of
+/// letters and digits are masked too: they are the same in every spelling.
 fn masked(text: String, secret: &str) -> String {
     const RUN_BYTES_MIN: usize = 4;
     let decoded = percent_decode_str(secret).decode_utf8_lossy();

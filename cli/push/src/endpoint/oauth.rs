@@ -13,20 +13,21 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::client::HttpClient;
+use super::client::{HttpClient, RequestError};
 
-/// How long a token is used at most, and if its response has no `expires_in`.
+/// How long a token is used at most.
 const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long a token is used if the response has no `expires_in`.
 const UNKNOWN_LIFETIME: Duration = Duration::from_secs(5 * 60);
 /// The least time between two requests. Providers limit and bill them.
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
-/// The same after 403. Some services mean an expired token by it, but most mean the record.
+/// The least time between two renewals for status 403. Some services use it for an expired token, but most use
+/// it to refuse the record.
 const FORBIDDEN_PAUSE: Duration = Duration::from_secs(60);
 
 pub(super) struct Tokens {
     oauth: OAuthClient,
-    /// Locked during a request, so that the calls that wait for it share its result.
-    /// It has the method that has worked last.
+    /// The method that has worked last. Locked during a request, so that waiting calls share its result.
     method: Arc<tokio::sync::Mutex<LoginMethod>>,
     state: Mutex<State>,
 }
@@ -70,7 +71,7 @@ impl Tokens {
         self: &Arc<Self>,
         client: &HttpClient,
     ) -> Result<HeaderValue, String> {
-        if self.is_due() {
+        if self.is_renewal_due() {
             let has_expired = self.state.lock().expires_at <= Instant::now();
             if has_expired {
                 let mut method = self.method.lock().await;
@@ -85,12 +86,12 @@ impl Tokens {
         self.state.lock().token.clone()
     }
 
-    fn is_due(&self) -> bool {
+    fn is_renewal_due(&self) -> bool {
         self.state.lock().renew_at <= Instant::now()
     }
 
     async fn renew_if_due(&self, client: &HttpClient, method: &mut LoginMethod) {
-        if !self.is_due() {
+        if !self.is_renewal_due() {
             return;
         }
         let response = self.request(client, method).await;
@@ -102,12 +103,13 @@ impl Tokens {
             Ok((token, lifetime)) => {
                 state.token = Ok(token);
                 state.expires_at = now + lifetime;
-                // The rest is for a provider that fails for a while.
+                // Renew early, so that the token outlasts a short outage of the provider.
                 state.renew_at = now + lifetime.mul_f64(0.8);
             }
+            // The old token is still valid. Keep it, and try again after half of its remaining time.
             Err(_) if state.renew_at < state.expires_at => {
-                let rest = state.expires_at - state.renew_at;
-                state.renew_at += rest / 2;
+                let remaining = state.expires_at - state.renew_at;
+                state.renew_at += remaining / 2;
             }
             Err(problem) => {
                 state.token = Err(format!("the OAuth provider gives no token: {problem}"))
@@ -156,7 +158,7 @@ impl Tokens {
             client
                 .post(self.token_request(method)?)
                 .await
-                .map_err(|failure| failure.text)
+                .map_err(RequestError::into_text)
         };
         let mut response = post(*method).await?;
         if [
@@ -174,10 +176,10 @@ impl Tokens {
                 if other == *method {
                     continue;
                 }
-                let further = post(other).await?;
-                if further.status().is_success() {
+                let other_response = post(other).await?;
+                if other_response.status().is_success() {
                     *method = other;
-                    response = further;
+                    response = other_response;
                     break;
                 }
             }

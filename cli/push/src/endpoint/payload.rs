@@ -21,15 +21,15 @@ use super::sizes;
 use crate::record::Record;
 
 const JSON: &str = "application/json";
-/// What the HTTP binding of CloudEvents encodes in a header, besides all bytes above ASCII.
+/// The characters that the HTTP binding of CloudEvents encodes in a header, besides all bytes above ASCII.
 const RESERVED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
-/// Headers of one call. Servers refuse a hundred, and the crate `http` panics for 32,768.
+/// The limit for the headers of one call. Servers refuse a hundred, and the crate `http` panics for 32,768.
 const HEADERS_MAX: usize = 80;
-/// The attributes with what a CloudEvent cannot express: any key, and any list of headers. Both are in base64.
+/// Extra attributes, in base64, for keys and headers that a CloudEvent cannot express.
 const KEY: &str = "klammkey";
 const ALL_HEADERS: &str = "klammheaders";
 
-/// What a call says about the cluster.
+/// The names by which a call identifies the cluster and the topic.
 pub(super) struct Labels {
     pub(super) cluster: String,
     pub(super) topic_id: String,
@@ -48,9 +48,9 @@ struct Event<'a> {
 }
 
 impl Labels {
-    /// The same in each attempt. It has no dot, which separates the parts of a signature. Offsets are
-    /// used again by a new topic with the same name, and after a loss of records.
-    fn id_of(&self, record: &Record) -> String {
+    /// The id of a record, which is the same in each attempt. It has no dot, because dots separate the signed
+    /// parts. It includes topic id and timestamp, because a recreated topic or a truncated log reuses offsets.
+    fn record_id(&self, record: &Record) -> String {
         let Record {
             partition,
             offset,
@@ -65,20 +65,23 @@ impl Labels {
     }
 
     /// The id of a call: the same for the same records.
-    pub(super) fn id_of_all(&self, records: &[Rc<Record>]) -> String {
+    pub(super) fn call_id(&self, records: &[Rc<Record>]) -> String {
         if let [record] = records {
-            return self.id_of(record);
+            return self.record_id(record);
         }
-        let ids: Vec<_> = records.iter().map(|record| self.id_of(record)).collect();
+        let ids: Vec<_> = records
+            .iter()
+            .map(|record| self.record_id(record))
+            .collect();
         let hash = digest::digest(&digest::SHA256, ids.join(" ").as_bytes());
         format!("batch:{}", URL_SAFE_NO_PAD.encode(&hash.as_ref()[..18]))
     }
 
-    /// The attributes of a record as a CloudEvent. A record that is one keeps its own.
+    /// The attributes of a record as a CloudEvent. A record that already is a CloudEvent keeps its attributes.
     fn attributes(&self, record: &Record) -> BTreeMap<String, String> {
-        let usual = [
+        let defaults = [
             ("specversion", Some("1.0".to_owned())),
-            ("id", Some(self.id_of(record))),
+            ("id", Some(self.record_id(record))),
             (
                 "source",
                 Some(format!("/klamm/{}/{}", self.cluster, record.topic)),
@@ -102,15 +105,15 @@ impl Labels {
                 Some(text(value.as_ref()?)?.to_owned()),
             ))
         });
-        let place = [
+        let origin = [
             ("klammtopic", Some(record.topic.to_string())),
             ("klammpartition", Some(record.partition.to_string())),
             ("klammoffset", Some(record.offset.to_string())),
         ];
-        let all = usual
+        let all = defaults
             .into_iter()
             .chain(own.take(HEADERS_MAX / 2))
-            .chain(place);
+            .chain(origin);
         let all = all.filter_map(|(name, value)| {
             Some((name.to_owned(), value.filter(|text| !text.is_empty())?))
         });
@@ -134,7 +137,7 @@ pub(super) fn request(
 ) -> Request<Bytes> {
     let (content_type, body) = match format.unwrap_or(Format::Value) {
         Format::Value => return binary_event(&records[0], labels),
-        Format::Json => (JSON, list(records)),
+        Format::Json => (JSON, json_list(records)),
         Format::CloudEvents => {
             let events: Vec<_> = records
                 .iter()
@@ -273,7 +276,7 @@ fn structured_event<'a>(record: &'a Record, labels: &Labels) -> Event<'a> {
     }
 }
 
-fn list(records: &[Rc<Record>]) -> Vec<u8> {
+fn json_list(records: &[Rc<Record>]) -> Vec<u8> {
     let mut body = Vec::new();
     for record in records {
         body.push(if body.is_empty() { b'[' } else { b',' });

@@ -1,4 +1,4 @@
-//! What the response to a call means.
+//! Classifies the response to a call.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -10,6 +10,7 @@ use klamm_delivery::CallOutcome;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::client::RequestError;
 use crate::record::Record;
 
 /// The part of a response that a dead letter and the status quote.
@@ -46,81 +47,96 @@ struct Identifier {
     offset: i64,
 }
 
-impl CallResult {
-    pub(super) fn unavailable(text: String) -> Self {
-        Self {
-            outcome: CallOutcome::Unavailable {
+/// The two kinds of endpoint, whose statuses have different meanings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EndpointKind {
+    WebService,
+    Lambda,
+}
+
+impl From<RequestError> for CallResult {
+    fn from(error: RequestError) -> Self {
+        let outcome = match error {
+            RequestError::NotSent(_) => CallOutcome::Unavailable {
                 retry_after: None,
                 is_throttled: false,
             },
-            text,
-            is_gone: false,
-        }
-    }
-
-    pub(super) fn unanswered(text: String) -> Self {
-        Self {
-            outcome: CallOutcome::Unanswered,
-            text,
-            is_gone: false,
-        }
-    }
-
-    /// `quotable` returns the body as it may be shown.
-    pub(super) fn of(
-        response: &Response<Vec<u8>>,
-        records: &[Rc<Record>],
-        is_lambda: bool,
-        quotable: impl FnOnce() -> String,
-    ) -> Self {
-        let retry_after = response
-            .headers()
-            .get(RETRY_AFTER)
-            .and_then(|header| header.to_str().ok()?.parse().ok());
-        let unavailable = |is_throttled| CallOutcome::Unavailable {
-            retry_after: retry_after.map(Duration::from_secs),
-            is_throttled,
-        };
-        let (status, has_failed) = (
-            response.status().as_u16(),
-            is_lambda && response.headers().contains_key("x-amz-function-error"),
-        );
-        let outcome = match status {
-            _ if has_failed => CallOutcome::Rejected,
-            200..300 => outcome_of_success(response.body(), records),
-            429 => unavailable(true),
-            413 => CallOutcome::Rejected,
-            // All other errors are those of the service, and not of the function.
-            _ if is_lambda => unavailable(false),
-            408 | 502 | 504 if retry_after.is_none() => CallOutcome::Unanswered,
-            300..400 | 408 | 410 | 502..=504 => unavailable(false),
-            _ => CallOutcome::Rejected,
-        };
-        let text = match status {
-            _ if outcome == CallOutcome::Delivered => String::new(),
-            300..400 => format!("{status}: redirects are not followed; use the final URL"),
-            _ => {
-                let mut quote = quotable();
-                quote.truncate(quote.floor_char_boundary(TEXT_BYTES_MAX));
-                let kind = if has_failed {
-                    "function error".to_owned()
-                } else {
-                    response.status().to_string()
-                };
-                format!("{kind}: {}", quote.trim())
-                    .trim_end_matches([':', ' '])
-                    .to_owned()
-            }
+            RequestError::Unanswered(_) => CallOutcome::Unanswered,
         };
         Self {
             outcome,
-            text,
-            is_gone: status == 410 && !is_lambda,
+            text: error.into_text(),
+            is_gone: false,
         }
     }
 }
 
-/// A list of failures that cannot be understood fails the whole call, as with Lambda.
+impl CallResult {
+    /// `masked_body` returns the response's body without secrets.
+    pub(super) fn from_response(
+        response: &Response<Vec<u8>>,
+        records: &[Rc<Record>],
+        kind: EndpointKind,
+        masked_body: impl FnOnce() -> String,
+    ) -> Self {
+        let status = response.status().as_u16();
+        let is_function_error =
+            kind == EndpointKind::Lambda && response.headers().contains_key("x-amz-function-error");
+        let outcome = if is_function_error {
+            CallOutcome::Rejected
+        } else {
+            outcome_of_status(response, records, kind)
+        };
+        let text = match status {
+            _ if outcome == CallOutcome::Delivered => String::new(),
+            300..400 => format!("{status}: redirects are not followed; use the final URL"),
+            _ if is_function_error => quote("function error", masked_body()),
+            _ => quote(&response.status().to_string(), masked_body()),
+        };
+        Self {
+            outcome,
+            text,
+            is_gone: status == 410 && kind == EndpointKind::WebService,
+        }
+    }
+}
+
+fn quote(label: &str, mut body: String) -> String {
+    body.truncate(body.floor_char_boundary(TEXT_BYTES_MAX));
+    format!("{label}: {}", body.trim())
+        .trim_end_matches([':', ' '])
+        .to_owned()
+}
+
+fn outcome_of_status(
+    response: &Response<Vec<u8>>,
+    records: &[Rc<Record>],
+    kind: EndpointKind,
+) -> CallOutcome {
+    let retry_after = response
+        .headers()
+        .get(RETRY_AFTER)
+        .and_then(|header| header.to_str().ok()?.parse().ok())
+        .map(Duration::from_secs);
+    let status = response.status().as_u16();
+    let unavailable = CallOutcome::Unavailable {
+        retry_after,
+        is_throttled: status == 429,
+    };
+    match status {
+        200..300 => outcome_of_success(response.body(), records),
+        429 => unavailable,
+        413 => CallOutcome::Rejected,
+        // All other errors come from Lambda itself, and not from the function.
+        _ if kind == EndpointKind::Lambda => unavailable,
+        // A proxy also answers like this if a record makes the service behind it crash or hang.
+        408 | 502 | 504 if retry_after.is_none() => CallOutcome::Unanswered,
+        300..400 | 408 | 410 | 502..=504 => unavailable,
+        _ => CallOutcome::Rejected,
+    }
+}
+
+/// Reads `batchItemFailures` from a 2xx response. An invalid list fails the whole call, as with Lambda's trigger.
 fn outcome_of_success(body: &[u8], records: &[Rc<Record>]) -> CallOutcome {
     let has_list = body.trim_ascii_start().starts_with(b"{")
         && body
@@ -173,7 +189,12 @@ mod tests {
             .header(header.0, header.1)
             .body(body.as_bytes().to_vec());
         let records = [7, 8].map(|offset| Rc::new(Record::sample(offset, b"", &[])));
-        CallResult::of(&response.unwrap(), &records, is_lambda, String::new).outcome
+        let kind = if is_lambda {
+            EndpointKind::Lambda
+        } else {
+            EndpointKind::WebService
+        };
+        CallResult::from_response(&response.unwrap(), &records, kind, String::new).outcome
     }
 
     const NONE: (&str, &str) = ("a", "b");

@@ -11,13 +11,15 @@ const HEADER_OVERHEAD_BYTES: usize = 64;
 
 pub(super) fn in_call(format: Option<Format>, record: &Record) -> usize {
     match format.unwrap_or(Format::Value) {
-        Format::Json if is_too_large_as_text(record) => sum(record, as_text, as_base64, as_text),
-        Format::Json => sum(record, as_text, as_text, as_text),
+        Format::Json if is_too_large_as_text(record) => {
+            record_size(record, as_text, as_base64, as_text)
+        }
+        Format::Json => record_size(record, as_text, as_text, as_text),
         // A header can be an attribute, and also in the list of all headers, which is in base64.
-        Format::CloudEvents => sum(record, as_text, as_base64, |bytes| 3 * as_text(bytes)),
+        Format::CloudEvents => record_size(record, as_text, as_base64, |bytes| 3 * as_text(bytes)),
         // Each byte of a header is a number with a sign and a comma.
         Format::Lambda | Format::Value => {
-            sum(record, as_base64, as_base64, |bytes| 6 * bytes.len())
+            record_size(record, as_base64, as_base64, |bytes| 6 * bytes.len())
         }
     }
 }
@@ -27,20 +29,26 @@ pub(super) fn is_too_large_as_text(record: &Record) -> bool {
     let value = record.value.as_deref().unwrap_or_default();
     6 * value.len() > CALL_BYTES_MAX / 2
         && as_text(value) > 2 * value.len()
-        && sum(record, as_text, as_text, as_text) > CALL_BYTES_MAX
+        && record_size(record, as_text, as_text, as_text) > CALL_BYTES_MAX
 }
 
-type Size = fn(&[u8]) -> usize;
+type EncodedSize = fn(&[u8]) -> usize;
 
-fn sum(record: &Record, of_key: Size, of_value: Size, of_header: Size) -> usize {
-    let size = |bytes: &Option<Bytes>, of_bytes: Size| bytes.as_deref().map_or(0, of_bytes);
+fn record_size(
+    record: &Record,
+    key_size: EncodedSize,
+    value_size: EncodedSize,
+    header_size: EncodedSize,
+) -> usize {
+    let size =
+        |bytes: &Option<Bytes>, encoded_size: EncodedSize| bytes.as_deref().map_or(0, encoded_size);
     let headers = record.headers.iter().map(|(name, value)| {
-        HEADER_OVERHEAD_BYTES + of_header(name.as_bytes()) + size(value, of_header)
+        HEADER_OVERHEAD_BYTES + header_size(name.as_bytes()) + size(value, header_size)
     });
     RECORD_OVERHEAD_BYTES
         + 2 * record.topic.len()
-        + size(&record.key, of_key)
-        + size(&record.value, of_value)
+        + size(&record.key, key_size)
+        + size(&record.value, value_size)
         + headers.sum::<usize>()
 }
 
@@ -48,7 +56,7 @@ fn as_base64(bytes: &[u8]) -> usize {
     bytes.len().div_ceil(3) * 4
 }
 
-/// As a string in JSON, or in base64 if it is not UTF-8.
+/// The size as a JSON string, or in base64 if the bytes are not UTF-8.
 fn as_text(bytes: &[u8]) -> usize {
     let escaped = |byte: &u8| match byte {
         b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 2,

@@ -26,9 +26,10 @@ pub(super) struct Status {
     problem_at: Instant,
     is_awaiting_proof: bool,
     client_problem_until: Instant,
-    /// The recent delays are these two halves of [`RECENT_WINDOW`].
-    halves: [Delays; 2],
-    half_since: Instant,
+    /// The delays in the two halves of [`RECENT_WINDOW`].
+    previous_delays: Delays,
+    current_delays: Delays,
+    current_since: Instant,
 }
 
 impl Status {
@@ -41,8 +42,9 @@ impl Status {
             problem_at: now,
             is_awaiting_proof: false,
             client_problem_until: now,
-            halves: Default::default(),
-            half_since: now,
+            previous_delays: Delays::default(),
+            current_delays: Delays::default(),
+            current_since: now,
         }
     }
 
@@ -52,19 +54,20 @@ impl Status {
 
     pub(super) fn note_call(&mut self, result: &CallResult, finished: &[Rc<Record>]) {
         let progress = &mut self.progress;
-        *match result.outcome {
+        let counter = match result.outcome {
             CallOutcome::Delivered => &mut progress.calls_succeeded,
             CallOutcome::Partial(_) | CallOutcome::Rejected => &mut progress.calls_rejected,
             CallOutcome::Unanswered | CallOutcome::Unavailable { .. } => {
                 &mut progress.calls_unavailable
             }
-        } += 1;
+        };
+        *counter += 1;
         progress.delivered += finished.len() as u64;
         progress.is_gone |= result.is_gone;
         let now = clock::wall().millis();
         for delay in finished.iter().filter_map(|record| age_ms(record, now)) {
             progress.delays.observe(delay);
-            self.halves[1].observe(delay);
+            self.current_delays.observe(delay);
         }
         if result.outcome != CallOutcome::Delivered {
             self.note_endpoint_problem(result.text.clone());
@@ -82,13 +85,15 @@ impl Status {
 
     fn note_endpoint_problem(&mut self, problem: String) {
         if self.client_problem_until <= Instant::now() {
-            (self.progress.problem, self.problem_at) = (Some(problem), Instant::now());
+            self.progress.problem = Some(problem);
+            self.problem_at = Instant::now();
         }
     }
 
-    /// Notes a problem that is not the endpoint's.
+    /// Notes a problem with Kafka or with the setup. For a while, it hides the endpoint's problems.
     pub(super) fn note_client_problem(&mut self, problem: String) {
-        (self.progress.problem, self.problem_at) = (Some(problem), Instant::now());
+        self.progress.problem = Some(problem);
+        self.problem_at = Instant::now();
         self.client_problem_until = self.problem_at + CLIENT_PROBLEM_TIME;
     }
 
@@ -101,9 +106,9 @@ impl Status {
 
     pub(super) fn publish(&mut self, dispatcher: &Dispatcher<Rc<Record>>) {
         let (now, wall) = (Instant::now(), clock::wall().millis());
-        if now - self.half_since >= RECENT_WINDOW / 2 {
-            self.halves = [std::mem::take(&mut self.halves[1]), Delays::default()];
-            self.half_since = now;
+        if now - self.current_since >= RECENT_WINDOW / 2 {
+            self.previous_delays = std::mem::take(&mut self.current_delays);
+            self.current_since = now;
         }
         self.is_awaiting_proof = dispatcher.is_awaiting_proof();
         let progress = &mut self.progress;
@@ -121,8 +126,8 @@ impl Status {
         if !progress.is_failing && now - self.problem_at > 2 * RECENT_WINDOW {
             progress.problem = None;
         }
-        progress.recent_delays = self.halves[0].clone();
-        progress.recent_delays.add(&self.halves[1]);
+        progress.recent_delays = self.previous_delays.clone();
+        progress.recent_delays.add(&self.current_delays);
         self.send();
     }
 
@@ -151,7 +156,7 @@ impl Drop for Status {
     }
 }
 
-/// In milliseconds. A redriven record has none: it would hide the delays of the others.
+/// The age of a record; `None` for a redriven one, whose age would hide the delays of the others.
 fn age_ms(record: &Record, now: i64) -> Option<u64> {
     let timestamp = record.timestamp.filter(|_| !record.is_redriven)?;
     Some(now.saturating_sub(timestamp).try_into().unwrap_or(0))

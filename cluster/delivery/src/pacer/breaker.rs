@@ -1,4 +1,7 @@
-//! A circuit breaker: while calls keep failing, one at a time probes the endpoint, after growing pauses.
+//! A circuit breaker. While it is open, one call at a time probes the endpoint, after growing pauses.
+//!
+//! The breaker opens after two calls in a row were unanswered or found the endpoint unavailable, or after a
+//! long streak of rejections. The pacer resets it after any success.
 
 use std::time::Duration;
 
@@ -10,14 +13,16 @@ use crate::CallId;
 /// An endpoint that has rejected this many calls in a row, for this long, counts as failing.
 const STREAK_CALLS: u32 = 100;
 const STREAK_TIME: Duration = Duration::from_secs(10);
-/// Its probes are not rarer than this, because a long row of bad records looks the same.
+/// The longest pause between probes after rejections. It is short, because many bad records in a row look the
+/// same as a failing endpoint.
 const STREAK_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// The failures since the last success.
 #[derive(Default)]
 pub(crate) struct Breaker {
-    /// Whether the last call was not taken. One such call may be the fault of its record, and slows no other.
+    /// A single such call may be the fault of its record, so only the second opens the breaker.
     was_last_call_unavailable: bool,
+    /// `Some` while the breaker is open.
     outage: Option<Outage>,
     rejections: Option<Streak>,
 }
@@ -25,7 +30,7 @@ pub(crate) struct Breaker {
 struct Outage {
     probes: u32,
     probe_at: Instant,
-    running: Option<CallId>,
+    running_probe: Option<CallId>,
 }
 
 struct Streak {
@@ -53,7 +58,7 @@ impl Breaker {
     /// When a call may begin; `None` if the probe has to end first.
     pub(super) fn next_call(&self) -> Option<Instant> {
         match &self.outage {
-            Some(outage) => outage.running.is_none().then_some(outage.probe_at),
+            Some(outage) => outage.running_probe.is_none().then_some(outage.probe_at),
             None => Some(Instant::START),
         }
     }
@@ -62,23 +67,23 @@ impl Breaker {
     /// would otherwise add up to a long pause for the next good one.
     pub(crate) fn note_oldest_record(&mut self, arrived: Instant) {
         self.outage
-            .take_if(|outage| outage.running.is_none() && outage.probe_at < arrived);
+            .take_if(|outage| outage.running_probe.is_none() && outage.probe_at < arrived);
     }
 
     pub(super) fn call_began(&mut self, call: CallId) {
         if let Some(outage) = &mut self.outage {
-            outage.running = Some(call);
+            outage.running_probe = Some(call);
         }
     }
 
-    /// The call has failed because of its record, which says nothing about the endpoint.
+    /// Notes a call that has failed because of its record. If it was the probe, the next one may begin at once.
     pub(crate) fn ignore_failure(&mut self, call: CallId) {
         if let Some(outage) = &mut self.outage {
-            outage.running.take_if(|probe| *probe == call);
+            outage.running_probe.take_if(|probe| *probe == call);
         }
     }
 
-    /// The endpoint has answered, and refused the records.
+    /// Notes a call that the endpoint has answered with a refusal.
     pub(crate) fn rejected(&mut self, now: Instant, call: CallId) {
         self.was_last_call_unavailable = false;
         let streak = self.rejections.get_or_insert(Streak {
@@ -87,32 +92,32 @@ impl Breaker {
         });
         streak.calls = streak.calls.saturating_add(1);
         if streak.calls >= STREAK_CALLS && now.since(streak.since) >= STREAK_TIME {
-            self.fail(now, call, STREAK_BACKOFF_MAX);
+            self.schedule_probe(now, call, STREAK_BACKOFF_MAX);
         } else {
             self.outage = None;
         }
     }
 
-    /// The endpoint has not taken the call.
+    /// Notes a call that was unanswered, or has found the endpoint unavailable.
     pub(crate) fn unavailable(&mut self, now: Instant, call: CallId) {
         if self.was_last_call_unavailable || self.is_probing() {
-            self.fail(now, call, BACKOFF_MAX);
+            self.schedule_probe(now, call, BACKOFF_MAX);
         }
         self.was_last_call_unavailable = true;
     }
 
-    fn fail(&mut self, now: Instant, call: CallId, pause_max: Duration) {
+    fn schedule_probe(&mut self, now: Instant, call: CallId, pause_max: Duration) {
         let probes = match &self.outage {
             None => 0,
-            Some(outage) if outage.running == Some(call) => outage.probes + 1,
-            // It began before the outage was known.
+            Some(outage) if outage.running_probe == Some(call) => outage.probes + 1,
+            // The call began before the breaker opened, so its failure does not lengthen the pause.
             Some(_) => return,
         };
         let probe_at = now + backoff(probes + 1, call).min(pause_max);
         self.outage = Some(Outage {
             probes,
             probe_at,
-            running: None,
+            running_probe: None,
         });
     }
 }

@@ -1,7 +1,7 @@
 //! Push delivery on this broker: runs one process for all subscriptions, while there are any.
 //!
 //! The metadata lists the subscriptions. The processes of all brokers share the partitions of each as
-//! a consumer group, so one can end at any time.
+//! a consumer group, so a process can end at any time.
 
 pub(crate) mod changes;
 pub(crate) mod credentials;
@@ -29,7 +29,7 @@ use crate::controller::Controller;
 
 /// The pause before a process that has ended is started again.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
-/// How long changes of the metadata are collected for the next order.
+/// How long changes of the metadata are collected for the next configuration.
 const CONFIG_PAUSE: Duration = Duration::from_millis(20);
 /// How long a stopping broker waits for running calls, and how long the controller may take.
 const WAIT_TIME: Duration = Duration::from_secs(3);
@@ -46,7 +46,9 @@ pub(crate) struct Pushes {
     controller: Rc<Controller>,
     /// Starts the process, which inherits the low priority of its threads.
     runtime: Handle,
+    /// Wakes `supervise`.
     changed: Notify,
+    /// Wakes `keep_credentials_sealed`.
     may_have_subscriptions: Notify,
     /// Held while there is a process.
     running: Mutex<()>,
@@ -97,26 +99,30 @@ impl Pushes {
                 continue;
             };
             let running = self.running.lock().await;
-            let failure = self.run_process(worker_config, &mut worker_configs).await;
+            let ended = self.run_process(worker_config, &mut worker_configs).await;
             drop(running);
-            let mut reports = self.reports.take();
-            if let Some(failure) = failure {
-                let problem =
-                    format!("the delivering process has ended, and is started again: {failure}");
-                self.warn("", &problem);
-                let failed = PushProgress {
-                    is_failing: true,
-                    problem: Some(problem),
-                    ..PushProgress::default()
-                };
-                reports
-                    .values_mut()
-                    .for_each(|report| *report = failed.clone());
-                self.reports.replace(reports);
-                sleep(RESTART_PAUSE).await;
-                self.reports.take();
+            let reports = self.reports.take();
+            if let Err(failure) = ended {
+                self.pause_after_failure(reports, &failure).await;
             }
         }
+    }
+
+    /// Shows the subscriptions in the last `reports` as failing, until the process may be started again.
+    async fn pause_after_failure(&self, mut reports: Reports, failure: &str) {
+        let problem = format!("the delivering process has ended, and is started again: {failure}");
+        self.warn(None, &problem);
+        let failed = PushProgress {
+            is_failing: true,
+            problem: Some(problem),
+            ..PushProgress::default()
+        };
+        reports
+            .values_mut()
+            .for_each(|report| *report = failed.clone());
+        self.reports.replace(reports);
+        sleep(RESTART_PAUSE).await;
+        self.reports.take();
     }
 
     async fn keep_credentials_sealed(self: Rc<Self>) {
@@ -130,25 +136,25 @@ impl Pushes {
         }
     }
 
-    /// `None` if no process is needed.
+    /// The configuration as JSON; `None` if no process is needed.
     fn current_config(&self, worker_configs: &mut WorkerConfigs) -> Option<String> {
         if self.is_stopping.get() {
             return None;
         }
-        worker_configs.next().unwrap_or_else(|problem| {
-            self.warn("", &problem);
+        worker_configs.current().unwrap_or_else(|problem| {
+            self.warn(None, &problem);
             None
         })
     }
 
-    /// Runs one process until it ends. Returns why, unless it was told to.
+    /// Runs one process until it ends. Fails if the process ends without being told to stop.
     async fn run_process(
         &self,
         first: String,
         worker_configs: &mut WorkerConfigs,
-    ) -> Option<String> {
-        let ((sender, config_receiver), (report_sender, mut reports)) =
-            (watch::channel(first), watch::channel(Reports::new()));
+    ) -> Result<(), String> {
+        let (sender, config_receiver) = watch::channel(first);
+        let (report_sender, mut reports) = watch::channel(Reports::new());
         let mut process = pin!(tasks::run_on(
             &self.runtime,
             process::run(config_receiver, report_sender)
@@ -175,29 +181,31 @@ impl Pushes {
         };
         tokio::select! {
             biased;
-            failure = &mut process => return Some(failure),
+            failure = &mut process => return Err(failure),
             () = sending_configs => {}
             () = receiving_reports => {}
         }
+        // This closes the input of the process, which then ends its calls, commits, and exits.
         drop(sender);
         process.await;
-        None
+        Ok(())
     }
 
     async fn handle_reports(&self, reports: Reports) {
         self.reports.replace(reports.clone());
         for (name, report) in reports {
             if let Some(problem) = report.problem.filter(|_| report.is_failing) {
-                self.warn(&name, &problem);
+                self.warn(Some(&name), &problem);
             }
             let image = self.controller.shard.image();
             if report.is_gone && image.push(&name).is_some_and(|push| push.pause.is_none()) {
-                // The next report repeats it if this fails.
+                // If this fails, the next report causes another attempt.
                 timeout(WAIT_TIME, self.pause_gone(&name)).await.ok();
             }
         }
     }
 
+    /// Asks the controller to pause a subscription whose endpoint has answered with 410.
     async fn pause_gone(&self, name: &str) {
         let shard = &self.controller.shard;
         match self.controller.reachable() {
@@ -214,13 +222,15 @@ impl Pushes {
         }
     }
 
-    fn warn(&self, subscription: &str, problem: &str) {
+    fn warn(&self, subscription: Option<&str>, problem: &str) {
         if self
             .problems
-            .count(subscription, self.controller.shard.clock.now())
+            .count(
+                subscription.unwrap_or_default(),
+                self.controller.shard.clock.now(),
+            )
             .is_some()
         {
-            let subscription = Some(subscription).filter(|name| !name.is_empty());
             tracing::warn!(subscription, problem, "push delivery is failing");
         }
     }

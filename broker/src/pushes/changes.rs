@@ -43,9 +43,9 @@ pub(crate) enum PushError {
 /// A request for a subscription.
 pub(crate) struct NewPush {
     pub(crate) name: String,
-    /// They are complete.
+    /// The result of [`Options::completed`].
     pub(crate) options: Options,
-    /// `None` keeps those of the subscription that is replaced.
+    /// `None` keeps the credentials of the subscription that is replaced.
     pub(crate) credentials: Option<Credentials>,
     pub(crate) user: Principal,
     /// Whether the user has said where to begin.
@@ -59,14 +59,14 @@ pub(crate) fn definition_of(push: &PushImage) -> Result<Definition, PushError> {
     serde_json::from_str(&push.definition).map_err(PushError::Unreadable)
 }
 
-/// Empty if there is no such topic.
+/// The id of the dead-letter topic; empty if there is no such topic.
 pub(super) fn dead_letter_topic_id(image: &MetadataImage, definition: &Definition) -> String {
     let name = definition.options.dead_letters.as_ref();
     let topic = name.and_then(|name| image.topic(name));
     topic.map(|topic| topic.id.to_string()).unwrap_or_default()
 }
 
-/// Checks what a subscription needs from this cluster.
+/// Checks that this cluster allows the destination, supports the options, and has the topics.
 pub(crate) fn check(controller: &Controller, options: &Options) -> Result<(), PushError> {
     let shard = &controller.shard;
     jobs::bootstrap(shard).map_err(PushError::Request)?;
@@ -98,7 +98,7 @@ pub(crate) async fn create(
     let image = controller.shard.image();
     let old = image.push(&new.name).map(|old| &**old);
     let mut definition = old.map(definition_of).transpose()?.unwrap_or_default();
-    // The options may come from the status.
+    // The user may have copied the destination from the status, which masks its secrets.
     if new.options.to == masked(&definition.options.to) {
         new.options.to.clone_from(&definition.options.to);
     }
@@ -114,17 +114,7 @@ pub(crate) async fn create(
         return Err(PushError::Missing);
     }
     check_unmasked(&new.options)?;
-    match new.credentials {
-        Some(given) => {
-            check_credentials(controller, &given, &new.options)?;
-            definition.credentials = credentials::seal(&controller.shard, given);
-        }
-        // Otherwise whoever may change a subscription could have its credentials sent to themselves.
-        None if definition.credentials.is_some() && definition.options.to != new.options.to => {
-            return Err(PushError::Request("credentials are not kept for another destination: give them again, or add --no-credentials".to_owned()));
-        }
-        None => {}
-    }
+    update_credentials(controller, &mut definition, new.credentials, &new.options)?;
     if old.is_none() {
         definition.secret = new_secret(entropy::random_bytes());
     }
@@ -132,8 +122,11 @@ pub(crate) async fn create(
         let topic = image
             .topic(&new.options.topic)
             .map(|topic| topic.id.to_string());
-        (definition.topic_id, definition.starts) = (topic.unwrap_or_default(), starts);
-        (definition.id, definition.resets) = (entropy::seed(), new.has_start);
+        definition.topic_id = topic.unwrap_or_default();
+        definition.starts = starts;
+        // The group keeps its offsets. A new id lets the consumers recognise them as those of a predecessor.
+        definition.id = entropy::seed();
+        definition.resets = new.has_start;
     }
     definition.options = new.options;
     let push = PushImage {
@@ -144,6 +137,28 @@ pub(crate) async fn create(
     replace(controller, &new.name, old, Some(push.clone())).await?;
     dead_letter_topics::raise_size_limit(controller, &definition.options).await;
     Ok(push)
+}
+
+/// Stores the given credentials, or keeps the old ones. `definition` must still have its old options.
+fn update_credentials(
+    controller: &Controller,
+    definition: &mut Definition,
+    given: Option<Credentials>,
+    new_options: &Options,
+) -> Result<(), PushError> {
+    match given {
+        Some(given) => {
+            check_credentials(controller, &given, new_options)?;
+            definition.credentials = credentials::seal(&controller.shard, given);
+        }
+        // Otherwise whoever may change a subscription could have its credentials sent to themselves.
+        None if definition.credentials.is_some() && definition.options.to != new_options.to => {
+            let advice = "credentials are not kept for another destination: give them again, or add --no-credentials";
+            return Err(PushError::Request(advice.to_owned()));
+        }
+        None => {}
+    }
+    Ok(())
 }
 
 fn check_unmasked(options: &Options) -> Result<(), PushError> {
@@ -199,7 +214,7 @@ pub(super) async fn reseal_credentials(controller: &Rc<Controller>) {
                 definition: to_json(&definition),
                 ..PushImage::clone(old)
             };
-            // The next round repeats it if this fails.
+            // If this fails, the next round tries again.
             replace(controller, name, Some(old), Some(new)).await.ok();
         }
     }
@@ -215,7 +230,7 @@ pub(crate) async fn set_pause(
     if pause.is_none()
         && let Ok(definition) = definition_of(&old)
     {
-        // The endpoint would refuse all records.
+        // A recovery may have lost the URL's secrets or the credentials. The endpoint would then refuse all records.
         check_unmasked(&definition.options)?;
         credentials::open(&controller.shard, &definition)?;
     }
@@ -242,7 +257,7 @@ pub(crate) async fn rotate(
     rotated.await
 }
 
-/// Has the dead letters below these offsets delivered again.
+/// Starts a redrive of the dead letters below `ends`, which has an offset for each partition.
 pub(crate) async fn redrive(
     controller: &Rc<Controller>,
     name: &str,
@@ -265,7 +280,7 @@ pub(crate) async fn delete(
     Ok(old)
 }
 
-/// A subscription. Only the controller knows for sure that there is none.
+/// Finds a subscription. Only the controller knows for sure that there is none.
 pub(crate) fn find(controller: &Controller, name: &str) -> Result<PushImage, PushError> {
     if !controller.shard.is_controller() {
         return Err(PushError::NoController);

@@ -16,7 +16,8 @@ pub(crate) enum CredentialsError {
     Lost,
 }
 
-/// The same credentials always give the same result, until the cluster's secret changes.
+/// Converts credentials to their stored form. The same credentials always give the same result, until the
+/// cluster's secret changes.
 pub(super) fn seal(shard: &Shard, credentials: Credentials) -> Option<StoredCredentials> {
     match &shard.config().identity.secrets {
         _ if credentials.is_empty() => None,

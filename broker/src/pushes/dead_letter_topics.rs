@@ -10,7 +10,8 @@ use klamm_metadata::controller::{AlterOperation, AlterResource, ConfigChange};
 use crate::controller::{self, Controller};
 
 const SIZE_LIMIT: &str = "max.message.bytes";
-/// For the headers, which quote 1 KiB of a response, and for records of devices, which may exceed their limit a little.
+/// Room for the headers, which quote 1 KiB of a response, and for records of devices, which may exceed their
+/// limit a little.
 const ADDED_BYTES: u32 = 8 << 10;
 
 /// Raises the topic's limit, unless it has one of its own. After a failure, the status shows a record that does

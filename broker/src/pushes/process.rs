@@ -8,8 +8,8 @@ use tokio::sync::watch;
 use super::Reports;
 use crate::jobs::Job;
 
-/// Passes on orders and reports until the process ends, and returns how it has. The process is told to
-/// stop when the sender of the orders is dropped.
+/// Starts the process, and passes on configurations and reports until it ends. Returns its exit status, or the
+/// error. Dropping the sender of `worker_configs` tells the process to stop.
 pub(super) async fn run(
     worker_configs: watch::Receiver<String>,
     report_sender: watch::Sender<Reports>,

@@ -1,4 +1,4 @@
-//! Turns the metadata into the orders of the delivering process.
+//! Turns the metadata into the configuration of the delivering process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use super::changes::{dead_letter_topic_id, definition_of};
 use super::credentials;
 use crate::jobs;
 
-/// How often an order is made although nothing has changed.
+/// How often the configuration is rebuilt although nothing has changed.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// How long a certificate is used. A new one restarts the subscriptions of its user.
 const CERTIFICATE_TIME: Duration = Duration::from_secs(10 * 24 * 60 * 60);
@@ -21,8 +21,13 @@ const CERTIFICATE_TIME: Duration = Duration::from_secs(10 * 24 * 60 * 60);
 pub(super) struct WorkerConfigs {
     shard: Rc<Shard>,
     own_ports: Vec<u16>,
-    /// The client properties of each user, and when they were made.
-    properties: BTreeMap<Principal, (BTreeMap<String, String>, Instant)>,
+    properties: BTreeMap<Principal, UserProperties>,
+}
+
+/// The client properties of a user. They are cached, because any change restarts the user's subscriptions.
+struct UserProperties {
+    values: BTreeMap<String, String>,
+    created_at: Instant,
 }
 
 impl WorkerConfigs {
@@ -34,17 +39,16 @@ impl WorkerConfigs {
         }
     }
 
-    /// The current order, as JSON; `None` if no subscription runs.
-    pub(super) fn next(&mut self) -> Result<Option<String>, String> {
+    /// The current configuration, as JSON; `None` if no subscription runs.
+    pub(super) fn current(&mut self) -> Result<Option<String>, String> {
         let (image, now) = (self.shard.image(), self.shard.clock.now());
         self.properties
-            .retain(|_, (_, made_at)| now.since(*made_at) < CERTIFICATE_TIME);
+            .retain(|_, cached| now.since(cached.created_at) < CERTIFICATE_TIME);
         let mut subscriptions = BTreeMap::new();
         for (name, push) in image.pushes().filter(|(_, push)| push.pause.is_none()) {
-            subscriptions.extend(
-                self.subscription(&image, push)?
-                    .map(|one| (name.to_owned(), one)),
-            );
+            if let Some(subscription) = self.subscription(&image, push)? {
+                subscriptions.insert(name.to_owned(), subscription);
+            }
         }
         if subscriptions.is_empty() {
             return Ok(None);
@@ -53,7 +57,7 @@ impl WorkerConfigs {
             let listeners = broker
                 .listeners
                 .iter()
-                .map(|one| (one.host.clone(), one.port));
+                .map(|listener| (listener.host.clone(), listener.port));
             listeners.chain(
                 broker
                     .peer
@@ -92,25 +96,36 @@ impl WorkerConfigs {
         let Ok(credentials) = credentials::open(&self.shard, &definition) else {
             return Ok(None);
         };
-        // Encrypting them with another secret should not restart the subscription.
+        // Encrypting the credentials with another secret should not restart the subscription.
         definition.credentials = None;
         let Some(topic) = image.topic(&definition.options.topic) else {
             return Ok(None);
         };
+        // Offsets for a deleted topic do not apply to a new topic with the same name.
         if definition.topic_id != topic.id.to_string() {
-            (definition.topic_id, definition.starts) = (topic.id.to_string(), Vec::new());
+            definition.topic_id = topic.id.to_string();
+            definition.starts = Vec::new();
         }
         if definition.redrive_topic_id != dead_letter_topic_id(image, &definition) {
             definition.redrive_ends.clear();
         }
-        let made = self.properties.entry(push.user.clone());
-        let made = made.or_insert_with(|| {
-            (
-                jobs::properties(&self.shard, &push.user),
-                self.shard.clock.now(),
-            )
-        });
-        let mut properties = made.0.clone();
+        Ok(Some(Subscription {
+            definition,
+            credentials,
+            partitions: topic.partitions.len(),
+            properties: self.client_properties(&push.user)?,
+        }))
+    }
+
+    fn client_properties(&mut self, user: &Principal) -> Result<BTreeMap<String, String>, String> {
+        let cached = self
+            .properties
+            .entry(user.clone())
+            .or_insert_with(|| UserProperties {
+                values: jobs::properties(&self.shard, user),
+                created_at: self.shard.clock.now(),
+            });
+        let mut properties = cached.values.clone();
         properties.insert(
             "bootstrap.servers".to_owned(),
             jobs::bootstrap(&self.shard)?,
@@ -118,11 +133,6 @@ impl WorkerConfigs {
         properties.insert("client.id".to_owned(), "klamm-push".to_owned());
         // A machine that has vanished closes no connection, and the default is a minute.
         properties.insert("socket.timeout.ms".to_owned(), "5000".to_owned());
-        Ok(Some(Subscription {
-            definition,
-            credentials,
-            partitions: topic.partitions.len(),
-            properties,
-        }))
+        Ok(properties)
     }
 }

@@ -16,7 +16,7 @@ pub(crate) mod transactions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use klamm_coordinator::delivery::DeliveryState;
+use klamm_coordinator::share_partition::SharePartitionState;
 use klamm_coordinator::{
     Event, GroupCoordinator, GroupError, GroupOffsets, GroupState, GroupType, OFFSETS_TOPIC, Reply,
     Request,
@@ -186,7 +186,7 @@ impl Coordinators {
         for partition in self.groups.all() {
             partition.peek(|groups| {
                 all.extend(groups.committed_offsets(&id_of));
-                all.extend(groups.share_offsets(DeliveryState::progress));
+                all.extend(groups.share_offsets(SharePartitionState::progress));
             });
             tokio::task::yield_now().await;
         }

@@ -15,8 +15,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_archive::Archiver;
-use klamm_coordinator::delivery::DeliveryRules;
 use klamm_coordinator::record::modern::Partition as PartitionKey;
+use klamm_coordinator::share_partition::ShareRules;
 use klamm_coordinator::{GroupId, MemberId};
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::partition::Partition;
@@ -49,7 +49,7 @@ pub(crate) struct ShareQueues {
 /// The settings of a group that each request needs.
 #[derive(Clone, Copy)]
 pub(crate) struct Terms {
-    pub(crate) rules: DeliveryRules,
+    pub(crate) rules: ShareRules,
     pub(crate) reads_committed: bool,
     pub(crate) allows_renewal: bool,
 }
@@ -74,7 +74,7 @@ impl ShareQueues {
     /// The current settings of a group.
     pub(crate) fn terms(&self, group: &GroupId) -> Terms {
         self.with_settings(group, |settings| Terms {
-            rules: DeliveryRules {
+            rules: ShareRules {
                 lock: settings.millis("share.record.lock.duration.ms"),
                 deliveries_max: settings
                     .number("share.delivery.count.limit")

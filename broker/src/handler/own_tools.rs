@@ -109,7 +109,7 @@ fn classic<U, D>(
     }
 }
 
-/// The [progress](klamm_coordinator::delivery::DeliveryState::progress) of a share group, as committed
+/// The [progress](klamm_coordinator::share_partition::SharePartitionState::progress) of a share group, as committed
 /// offsets whose metadata names the oldest unfinished record; `None` for other groups and other clients.
 pub(super) fn offsets(
     call: &Call,

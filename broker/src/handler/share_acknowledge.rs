@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
-use klamm_coordinator::delivery::Verdict;
 use klamm_coordinator::record::modern::Partition as PartitionKey;
+use klamm_coordinator::share_partition::Verdict;
 use klamm_coordinator::{GroupId, MemberId};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::tasks;

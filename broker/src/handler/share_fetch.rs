@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_coordinator::delivery::Demand;
 use klamm_coordinator::record::modern::Partition as PartitionKey;
+use klamm_coordinator::share_partition::Demand;
 use klamm_data_plane::counters::RequestKind;
 use klamm_data_plane::tasks;
 use klamm_protocol::ErrorCode;

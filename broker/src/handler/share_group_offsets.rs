@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klamm_coordinator::delivery::DeliveryState;
 use klamm_coordinator::record::modern::Partition;
 use klamm_coordinator::request::ShareAction;
+use klamm_coordinator::share_partition::SharePartitionState;
 use klamm_coordinator::{GroupError, Reply, Request};
 use klamm_data_plane::tasks;
 use klamm_metadata::acl::{Operation, Resource};
@@ -77,7 +77,7 @@ fn states(
     call: &Call,
     group_id: &str,
     operation: Operation,
-) -> Result<BTreeMap<Partition, DeliveryState>, Failure> {
+) -> Result<BTreeMap<Partition, SharePartitionState>, Failure> {
     groups::check_group(call, group_id, operation)?;
     let found = call
         .broker
@@ -122,7 +122,7 @@ fn described_topics(
                 states.get(&(topic_id, number)),
                 ends.get(&(topic_id, PartitionIndex(number))),
             );
-            let progress = state.and_then(DeliveryState::progress);
+            let progress = state.and_then(SharePartitionState::progress);
             PartitionOffsets {
                 partition_index: number,
                 start_offset: state

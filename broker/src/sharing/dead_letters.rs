@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use klamm_coordinator::delivery::{DeadRecords, Fate};
+use klamm_coordinator::share_partition::{DeadRecords, Fate};
 use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::peer::Group;
 use klamm_metadata::NewTopic;

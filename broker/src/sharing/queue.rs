@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use klamm_coordinator::delivery::{
+use klamm_coordinator::share_partition::{
     AcknowledgeError, AcquiredRange, Demand, SharePartition, Verdict,
 };
 use klamm_coordinator::{GroupId, MemberId};

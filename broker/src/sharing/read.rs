@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_archive::lookup;
 use klamm_archive::reading::{self, ArchiveFetch};
-use klamm_coordinator::delivery::BatchSpan;
+use klamm_coordinator::share_partition::BatchSpan;
 use klamm_data_plane::background::POPULATE_ROUNDS_MAX;
 use klamm_metadata::group_config::OffsetReset;
 use klamm_model::record_batch::BatchHeader;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use klamm_coordinator::delivery::DeliveryState;
 use klamm_coordinator::request::ShareAction;
+use klamm_coordinator::share_partition::SharePartitionState;
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC, Reply, Request};
 use klamm_data_plane::peer::{self, Answer, Group, ShareState};
 use klamm_protocol::ErrorCode;
@@ -19,8 +19,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// ended. The error is the one for the queue's members.
 pub(super) async fn exchange(
     queue: &Queue,
-    state: Option<DeliveryState>,
-) -> Result<Option<DeliveryState>, ErrorCode> {
+    state: Option<SharePartitionState>,
+) -> Result<Option<SharePartitionState>, ErrorCode> {
     let sharing = &queue.sharing;
     loop {
         queue.check()?;
@@ -44,8 +44,8 @@ pub(super) async fn exchange(
 
 async fn attempt(
     queue: &Queue,
-    state: Option<DeliveryState>,
-) -> Result<Option<DeliveryState>, ErrorCode> {
+    state: Option<SharePartitionState>,
+) -> Result<Option<SharePartitionState>, ErrorCode> {
     let (sharing, group_id) = (&queue.sharing, queue.group.as_str());
     let place = place_of(&sharing.shard, OFFSETS_TOPIC, group_id);
     let (topic_id, partition) = place.ok_or(ErrorCode::GroupIdNotFound)?;
@@ -66,7 +66,7 @@ async fn attempt(
     };
     request.state = state
         .as_ref()
-        .map(DeliveryState::encode)
+        .map(SharePartitionState::encode)
         .unwrap_or_default();
     match sharing
         .shard
@@ -75,7 +75,7 @@ async fn attempt(
         .await
     {
         Some(Answer::Done) => Ok(None),
-        Some(Answer::Document(loaded)) => DeliveryState::decode(&loaded)
+        Some(Answer::Document(loaded)) => SharePartitionState::decode(&loaded)
             .map(Some)
             .map_err(|_| ErrorCode::CorruptMessage),
         Some(Answer::Refused { code, .. }) => Err(code_of(code)),
@@ -85,7 +85,7 @@ async fn attempt(
 
 /// Answers the leader of a partition on another broker.
 pub(crate) async fn answer(sharing: &ShareQueues, request: ShareState) -> Answer {
-    let state = (!request.state.is_empty()).then(|| DeliveryState::decode(&request.state));
+    let state = (!request.state.is_empty()).then(|| SharePartitionState::decode(&request.state));
     let Ok(state) = state.transpose() else {
         return refusal(ErrorCode::CorruptMessage.code());
     };
@@ -99,8 +99,8 @@ pub(crate) async fn answer(sharing: &ShareQueues, request: ShareState) -> Answer
 async fn act(
     sharing: &ShareQueues,
     request: ShareState,
-    state: Option<DeliveryState>,
-) -> Result<Option<DeliveryState>, GroupError> {
+    state: Option<SharePartitionState>,
+) -> Result<Option<SharePartitionState>, GroupError> {
     let key = (request.partition.topic_id, request.partition.partition.0);
     let action = state.map_or(ShareAction::Load(key, request.leader_epoch), |state| {
         ShareAction::Store(key, state)

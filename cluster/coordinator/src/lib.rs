@@ -21,7 +21,7 @@
 //! whether a topic exists, authorization, and protocol versions.
 //!
 //! Start with [`coordinator`] (the effects of each event), then read [`classic`] or [`modern`]
-//! (the two families of groups). [`delivery`] hands out records to share groups.
+//! (the two families of groups). [`share_partition`] hands out records to share groups.
 //! [`transactions`] is a second coordinator of the same design, for `__transaction_state`.
 #![forbid(unsafe_code)]
 
@@ -31,10 +31,10 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 pub mod classic;
 pub mod consumer;
 pub mod coordinator;
-pub mod delivery;
 pub mod group;
 pub mod modern;
 pub mod share;
+pub mod share_partition;
 pub mod streams;
 pub mod transactions;
 

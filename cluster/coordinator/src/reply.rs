@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_model::TopicId;
 
-use crate::delivery::DeliveryState;
 use crate::record::modern::{MemberProfile, Partition};
+use crate::share_partition::SharePartitionState;
 use crate::streams::{Endpoint, InternalTopic, Task, TaskOffsets, Topology};
 use crate::{Epoch, GroupError, GroupState, GroupType, MemberId};
 
@@ -27,7 +27,7 @@ pub enum Reply {
     /// The reply to StreamsGroupHeartbeat.
     StreamsHeartbeat(Result<StreamsMembership, Refusal>),
     /// The reply to an action on a share group. Only a load has a state.
-    Share(Result<Option<DeliveryState>, GroupError>),
+    Share(Result<Option<SharePartitionState>, GroupError>),
     /// The reply to OffsetCommit, in the order of the request.
     OffsetCommit(Result<Vec<TopicResult>, GroupError>),
     /// The reply to TxnOffsetCommit, in the order of the request.

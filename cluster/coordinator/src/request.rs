@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use klamm_model::{LeaderEpoch, Offset, TopicId};
 
-use crate::delivery::DeliveryState;
 use crate::record::modern::Partition;
 use crate::reply::JoinRefused;
+use crate::share_partition::SharePartitionState;
 use crate::streams::{Endpoint, Task, TaskId, Topology};
 use crate::transactions::Producer;
 use crate::{ConnectionId, Epoch, GroupError, Reply};
@@ -282,7 +282,7 @@ pub enum ShareAction {
     /// The leader of a partition, with this epoch, takes over its state.
     Load(Partition, LeaderEpoch),
     /// The leader of a partition replaces its state.
-    Store(Partition, DeliveryState),
+    Store(Partition, SharePartitionState),
     /// An administrator lets an empty group begin at these offsets; `None` is as for a new group.
     SetStarts(Vec<(Partition, Option<Offset>)>),
     /// An administrator lets an empty group forget these topics.

@@ -1,7 +1,7 @@
 //! A share group (KIP-932): a [modern](crate::modern) group whose members read the same partitions.
 //! Nobody owns a partition, so a member gets its whole target at once.
 //!
-//! The group also stores the [state of each partition](crate::delivery) for the partition's leader.
+//! The group also stores the [state of each partition](crate::share_partition) for the partition's leader.
 
 mod offsets;
 
@@ -12,25 +12,25 @@ use std::sync::Arc;
 use crate::assign::{PartitionCounts, simple};
 use crate::consumer::partition_work;
 use crate::context::GroupContext;
-use crate::delivery::DeliveryState;
 use crate::modern::{Kind, Member, ModernGroup, Work, check_names, hash};
 use crate::record::modern::{MemberAssignment, Part, PartValue, Partition, Partitions};
 use crate::reply::{Membership, Refusal};
 use crate::request::ShareHeartbeat;
+use crate::share_partition::SharePartitionState;
 use crate::{Catalog, Config, Epoch, GroupState, GroupType, MemberId};
 
 /// The name of the only assignor.
 pub const ASSIGNOR: &str = "simple";
 
-pub(crate) type ShareGroup = ModernGroup<Sharers>;
+pub(crate) type ShareGroup = ModernGroup<ShareKind>;
 
 /// What only share groups have.
 #[derive(Debug, Default)]
-pub(crate) struct Sharers {
-    deliveries: BTreeMap<Partition, DeliveryState>,
+pub(crate) struct ShareKind {
+    partition_states: BTreeMap<Partition, SharePartitionState>,
 }
 
-impl Kind for Sharers {
+impl Kind for ShareKind {
     const TYPE: GroupType = GroupType::Share;
     type Unit = Partition;
 
@@ -78,7 +78,7 @@ impl Kind for Sharers {
     }
 
     fn parts(&self) -> Vec<Part> {
-        self.deliveries
+        self.partition_states
             .keys()
             .copied()
             .map(Part::Delivery)
@@ -87,14 +87,18 @@ impl Kind for Sharers {
 
     fn value_of(&self, part: &Part) -> Option<PartValue> {
         match part {
-            Part::Delivery(one) => self.deliveries.get(one).cloned().map(PartValue::Delivery),
+            Part::Delivery(one) => self
+                .partition_states
+                .get(one)
+                .cloned()
+                .map(PartValue::Delivery),
             _ => None,
         }
     }
 
     fn restore(group: &mut ShareGroup, part: Part, value: PartValue) {
         if let (Part::Delivery(partition), PartValue::Delivery(state)) = (part, value) {
-            group.kind.deliveries.insert(partition, state);
+            group.kind.partition_states.insert(partition, state);
         }
     }
 }

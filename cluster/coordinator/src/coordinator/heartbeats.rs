@@ -2,13 +2,13 @@
 
 use super::GroupCoordinator;
 use crate::consumer::ConsumerGroup;
-use crate::delivery::DeliveryState;
 use crate::group::{Group, with_modern};
 use crate::modern::Target;
 use crate::record::modern::Partition;
 use crate::reply::{Membership, Refusal, StreamsMembership};
 use crate::request::{ConsumerHeartbeat, ShareAction, ShareHeartbeat, StreamsHeartbeat};
 use crate::share::ShareGroup;
+use crate::share_partition::SharePartitionState;
 use crate::streams::StreamsGroup;
 use crate::writes::Key;
 use crate::{CurrentTime, Effect, Epoch, GroupError, GroupId, GroupState, GroupType, Reply, Token};
@@ -94,7 +94,7 @@ impl GroupCoordinator {
         now: CurrentTime,
         (group_id, action): (&str, ShareAction),
         effects: &mut Vec<Effect>,
-    ) -> Result<Option<DeliveryState>, GroupError> {
+    ) -> Result<Option<SharePartitionState>, GroupError> {
         let is_new =
             matches!(action, ShareAction::SetStarts(_)) && !self.groups.contains_key(group_id);
         self.install(

@@ -16,7 +16,7 @@ use crate::modern::StoredParts;
 use crate::notice::NoticeLimit;
 use crate::offsets::{Change, Offsets};
 use crate::record::{Record, RecordError};
-use crate::share::Sharers;
+use crate::share::ShareKind;
 use crate::streams::Streams;
 use crate::transactions::Producer;
 use crate::writes::{Key, Writes};
@@ -162,7 +162,7 @@ impl GroupCoordinator {
                 writes.note(&id, Key::Classic);
             }
             let group: Group = match group_type {
-                GroupType::Share => stored.restore::<Sharers>(id.clone()).into(),
+                GroupType::Share => stored.restore::<ShareKind>(id.clone()).into(),
                 GroupType::Streams => stored.restore::<Streams>(id.clone()).into(),
                 _ => stored.restore::<Consumers>(id.clone()).into(),
             };

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use klamm_model::{Offset, Timestamp, TopicId};
 
 use super::GroupCoordinator;
-use crate::delivery::DeliveryState;
 use crate::group::Group;
 use crate::offsets::Slot;
 use crate::record::modern::Partition;
@@ -15,6 +14,7 @@ use crate::reply::{
     StreamsDetails,
 };
 use crate::request::{ConsumerHeartbeat, FetchTopic, OffsetFetch};
+use crate::share_partition::SharePartitionState;
 use crate::streams::Task;
 use crate::{Assignor, Epoch, GroupError, GroupState, GroupType};
 
@@ -167,9 +167,9 @@ impl GroupCoordinator {
     }
 
     /// The states of a share group's partitions; `None` if there is no such group.
-    pub fn deliveries(&self, group_id: &str) -> Option<&BTreeMap<Partition, DeliveryState>> {
+    pub fn deliveries(&self, group_id: &str) -> Option<&BTreeMap<Partition, SharePartitionState>> {
         match self.groups.get(group_id)? {
-            Group::Share(group) => Some(group.deliveries()),
+            Group::Share(group) => Some(group.partition_states()),
             _ => None,
         }
     }
@@ -177,7 +177,7 @@ impl GroupCoordinator {
     /// An offset for each partition of each share group that `offset_of` finds one for.
     pub fn share_offsets(
         &self,
-        offset_of: impl Fn(&DeliveryState) -> Option<Offset>,
+        offset_of: impl Fn(&SharePartitionState) -> Option<Offset>,
     ) -> Vec<GroupOffsets> {
         let mut all = Vec::new();
         for group in self.groups.keys() {

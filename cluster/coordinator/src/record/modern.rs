@@ -10,8 +10,8 @@ use klamm_model::{Timestamp, TopicId};
 
 use super::wire::{Reader, Writer};
 use super::{RecordError, consumer, share, streams};
-use crate::delivery::DeliveryState;
 use crate::request::Protocol;
+use crate::share_partition::SharePartitionState;
 use crate::streams::{Instance, Task, Tasks, Topology};
 use crate::{Epoch, GroupType, LogRecord, MemberId};
 
@@ -70,7 +70,7 @@ pub enum PartValue {
     /// The topology of a streams group.
     Topology(Arc<Topology>),
     /// The records of a partition that a share group has finished.
-    Delivery(DeliveryState),
+    Delivery(SharePartitionState),
     /// What a member has said about itself.
     Member(Box<MemberProfile>),
     /// The epoch of the target assignment.

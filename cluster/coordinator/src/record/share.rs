@@ -10,7 +10,7 @@ use super::modern::{
 };
 use super::wire::{Reader, Writer};
 use super::{RecordError, consumer};
-use crate::delivery::{DeliveryState, Fate, StoredRun};
+use crate::share_partition::{Fate, SharePartitionState, StoredRun};
 
 /// The fates of records, in the order of their numbers.
 const FATES: [Fate; 4] = [Fate::Open, Fate::Finished, Fate::Rejected, Fate::Exhausted];
@@ -29,7 +29,7 @@ pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Result<PartValue, 
             (own.assigned).extend(decode_numbers(reader, |it| it.uuid(), own.epoch)?);
             PartValue::Assignment(own)
         }
-        Part::Delivery(_) => PartValue::Delivery(DeliveryState::read(reader)?),
+        Part::Delivery(_) => PartValue::Delivery(SharePartitionState::read(reader)?),
         _ => consumer::decode(part, reader)?,
     })
 }
@@ -56,7 +56,7 @@ pub(super) fn encode(value: &PartValue, writer: &mut Writer) {
     writer.no_tagged_fields();
 }
 
-impl DeliveryState {
+impl SharePartitionState {
     /// The value of the state's record. Brokers send it to each other in the same form.
     pub fn encode(&self) -> Bytes {
         let mut writer = Writer::new(0);

@@ -11,13 +11,13 @@ use super::ShareGroup;
 use crate::GroupError;
 use crate::assign::PartitionCounts;
 use crate::context::GroupContext;
-use crate::delivery::DeliveryState;
 use crate::record::modern::{Part, Partition};
 use crate::request::ShareAction;
+use crate::share_partition::SharePartitionState;
 
 impl ShareGroup {
-    pub(crate) fn deliveries(&self) -> &BTreeMap<Partition, DeliveryState> {
-        &self.kind.deliveries
+    pub(crate) fn partition_states(&self) -> &BTreeMap<Partition, SharePartitionState> {
+        &self.kind.partition_states
     }
 
     /// Performs an action. A load returns the state.
@@ -25,7 +25,7 @@ impl ShareGroup {
         &mut self,
         context: &mut GroupContext<'_>,
         action: ShareAction,
-    ) -> Result<Option<DeliveryState>, GroupError> {
+    ) -> Result<Option<SharePartitionState>, GroupError> {
         match action {
             ShareAction::Load(partition, leader_epoch) => {
                 let state = self.state_mut(partition)?;
@@ -68,11 +68,14 @@ impl ShareGroup {
         counts: &PartitionCounts,
     ) {
         for (&topic, &count) in counts {
-            let mut known = self.kind.deliveries.range((topic, 0)..=(topic, i32::MAX));
+            let mut known = self
+                .kind
+                .partition_states
+                .range((topic, 0)..=(topic, i32::MAX));
             let last_loaded = known.rfind(|(_, state)| state.leader_epoch.is_some());
             let last_loaded = last_loaded.map(|((_, number), _)| *number);
             for number in 0..count {
-                if !self.kind.deliveries.contains_key(&(topic, number)) {
+                if !self.kind.partition_states.contains_key(&(topic, number)) {
                     let is_added = last_loaded.is_some_and(|last| last < number);
                     self.start_at(context, (topic, number), is_added.then_some(Offset::ZERO));
                 }
@@ -86,9 +89,9 @@ impl ShareGroup {
         context: &mut GroupContext<'_>,
         is_gone: impl Fn(TopicId) -> bool,
     ) {
-        let partitions = self.kind.deliveries.keys().copied();
+        let partitions = self.kind.partition_states.keys().copied();
         for partition in Vec::from_iter(partitions.filter(|(topic, _)| is_gone(*topic))) {
-            self.kind.deliveries.remove(&partition);
+            self.kind.partition_states.remove(&partition);
             self.note(context, Part::Delivery(partition));
         }
     }
@@ -99,20 +102,20 @@ impl ShareGroup {
         partition: Partition,
         start: Option<Offset>,
     ) {
-        let old = self.kind.deliveries.get(&partition);
-        let state = DeliveryState {
+        let old = self.kind.partition_states.get(&partition);
+        let state = SharePartitionState {
             // A leader may still have the state of a deleted group with the same id.
             generation: old.map_or(context.now.wall.millis(), |old| old.generation + 1),
             leader_epoch: old.and_then(|old| old.leader_epoch),
             start,
-            ..DeliveryState::default()
+            ..SharePartitionState::default()
         };
-        self.kind.deliveries.insert(partition, state);
+        self.kind.partition_states.insert(partition, state);
         self.note(context, Part::Delivery(partition));
     }
 
-    fn state_mut(&mut self, partition: Partition) -> Result<&mut DeliveryState, GroupError> {
-        let state = self.kind.deliveries.get_mut(&partition);
+    fn state_mut(&mut self, partition: Partition) -> Result<&mut SharePartitionState, GroupError> {
+        let state = self.kind.partition_states.get_mut(&partition);
         state.ok_or(GroupError::UnknownTopicOrPartition)
     }
 }

@@ -5,10 +5,10 @@
 
 mod catalog;
 mod consumers;
-mod deliveries;
 mod properties;
 mod recorded;
 mod script;
+mod share_partitions;
 mod sharers;
 mod show;
 mod streams;

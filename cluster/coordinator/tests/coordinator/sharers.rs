@@ -1,7 +1,7 @@
 //! Requests about share groups, for scripts.
 
-use klamm_coordinator::delivery::DeliveryState;
 use klamm_coordinator::request::{ShareAction, ShareHeartbeat};
+use klamm_coordinator::share_partition::SharePartitionState;
 use klamm_coordinator::{GroupCoordinator, Request};
 use klamm_model::{LeaderEpoch, Offset};
 
@@ -25,7 +25,7 @@ pub(crate) fn request(command: &Command<'_>, coordinator: &GroupCoordinator) -> 
             let current = &coordinator.deliveries(&group_id).unwrap()[&first()];
             ShareAction::Store(
                 first(),
-                DeliveryState {
+                SharePartitionState {
                     generation: current.generation - i64::from(command.words.contains(&"old")),
                     sequence: command.number("seq").unwrap().into(),
                     start,
@@ -50,7 +50,7 @@ pub(crate) fn request(command: &Command<'_>, coordinator: &GroupCoordinator) -> 
     Request::Share { group_id, action }
 }
 
-pub(crate) fn show_state(state: &DeliveryState) -> String {
+pub(crate) fn show_state(state: &SharePartitionState) -> String {
     let start = state
         .start
         .map_or("-".to_owned(), |start| start.to_string());

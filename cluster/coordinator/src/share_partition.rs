@@ -1,5 +1,5 @@
 //! Hands out the records of one partition to the members of a share group (KIP-932). This runs on the
-//! partition's leader; the group's coordinator only stores the [`DeliveryState`].
+//! partition's leader; the group's coordinator only stores the [`SharePartitionState`].
 //!
 //! ```text
 //!                acquire                accept, or no record
@@ -28,7 +28,7 @@ use crate::MemberId;
 
 /// What the coordinator stores of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DeliveryState {
+pub struct SharePartitionState {
     /// Rises whenever a leader loads the state, or an administrator replaces it.
     pub generation: i64,
     /// Numbers the states of one generation.
@@ -65,7 +65,7 @@ pub enum Fate {
     Exhausted,
 }
 
-impl DeliveryState {
+impl SharePartitionState {
     /// The offset that the group would have reached if it had finished its records in order.
     pub fn progress(&self) -> Option<Offset> {
         let (mut first, mut progress) = (self.start?.get(), self.start?.get());
@@ -83,7 +83,7 @@ impl DeliveryState {
 
 /// The settings of a group that concern its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DeliveryRules {
+pub struct ShareRules {
     /// `share.record.lock.duration.ms`.
     pub lock: Duration,
     /// `share.delivery.count.limit`.
@@ -155,7 +155,7 @@ struct Run {
 
 impl SharePartition {
     /// Continues with a stored state. If it has no start, `default_start` applies, and has to be stored.
-    pub fn new(state: &DeliveryState, default_start: Offset) -> Self {
+    pub fn new(state: &SharePartitionState, default_start: Offset) -> Self {
         let start = state.start.unwrap_or(default_start).get();
         let mut first = start;
         let runs = state.runs.iter().map(|run| Run {
@@ -171,13 +171,13 @@ impl SharePartition {
         }
     }
 
-    /// The [sequence](DeliveryState::sequence) of the state that has all changes so far.
+    /// The [sequence](SharePartitionState::sequence) of the state that has all changes so far.
     pub fn version(&self) -> i64 {
         self.version
     }
 
     /// The state to store, for the generation of the `loaded` one.
-    pub fn state(&self, loaded: &DeliveryState) -> DeliveryState {
+    pub fn state(&self, loaded: &SharePartitionState) -> SharePartitionState {
         let mut runs: Vec<StoredRun> = Vec::with_capacity(self.runs.len());
         for run in &self.runs {
             let stored = StoredRun {
@@ -190,7 +190,7 @@ impl SharePartition {
         }
         // These are the same as records that were never delivered.
         runs.pop_if(|last| (last.fate, last.deliveries) == (Fate::Open, 0));
-        DeliveryState {
+        SharePartitionState {
             sequence: self.version,
             start: Some(Offset::new(self.start)),
             runs,
@@ -203,7 +203,7 @@ impl SharePartition {
         &mut self,
         member: &MemberId,
         verdicts: &[(Range<Offset>, Verdict)],
-        (rules, now): (&DeliveryRules, Instant),
+        (rules, now): (&ShareRules, Instant),
     ) -> Result<(), AcknowledgeError> {
         // Records below the start are finished, so a verdict about them changes nothing.
         let start = self.start;
@@ -230,12 +230,12 @@ impl SharePartition {
     }
 
     /// Releases the records of a member whose session has ended.
-    pub fn release_member(&mut self, member: &MemberId, rules: &DeliveryRules) {
+    pub fn release_member(&mut self, member: &MemberId, rules: &ShareRules) {
         self.release_if(rules, |(holder, _)| holder == member);
     }
 
     /// Releases the records whose locks have expired. Returns their number.
-    pub fn expire(&mut self, now: Instant, rules: &DeliveryRules) -> i64 {
+    pub fn expire(&mut self, now: Instant, rules: &ShareRules) -> i64 {
         self.release_if(rules, |(_, until)| *until <= now)
     }
 
@@ -300,7 +300,7 @@ impl SharePartition {
 
     fn release_if(
         &mut self,
-        rules: &DeliveryRules,
+        rules: &ShareRules,
         ends: impl Fn(&(MemberId, Instant)) -> bool,
     ) -> i64 {
         let mut released = 0;
@@ -390,14 +390,14 @@ impl Run {
         matches!(self.fate, Fate::Rejected | Fate::Exhausted)
     }
 
-    fn release(&mut self, rules: &DeliveryRules) {
+    fn release(&mut self, rules: &ShareRules) {
         self.lock = None;
         if self.deliveries >= rules.deliveries_max {
             self.end_as(Fate::Exhausted, rules);
         }
     }
 
-    fn end_as(&mut self, fate: Fate, rules: &DeliveryRules) {
+    fn end_as(&mut self, fate: Fate, rules: &ShareRules) {
         (self.fate, self.lock) = (fate, None);
         if fate == Fate::Finished || !rules.has_dead_letters {
             (self.fate, self.deliveries) = (Fate::Finished, 0);

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use klamm_model::{Instant, Offset};
 
-use super::{DeliveryRules, Fate, Run, SharePartition};
+use super::{Fate, Run, SharePartition, ShareRules};
 use crate::MemberId;
 
 /// How many runs a partition may have for each record that may be unfinished. Beyond that, only
@@ -44,7 +44,7 @@ impl SharePartition {
     /// The offset from which to read for the next member; `None` if too many records are unfinished.
     ///
     /// Kafka counts all records from the first unfinished one, so one slow record stops the partition.
-    pub fn next_offset(&self, rules: &DeliveryRules) -> Option<Offset> {
+    pub fn next_offset(&self, rules: &ShareRules) -> Option<Offset> {
         let available = self.runs.iter().find(|run| run.is_available());
         let fresh = || (self.room(rules) > 0).then(|| self.end());
         available
@@ -58,7 +58,7 @@ impl SharePartition {
         &mut self,
         mut demand: Demand<'_>,
         (read, batches): (Range<Offset>, &[BatchSpan]),
-        (rules, now): (&DeliveryRules, Instant),
+        (rules, now): (&ShareRules, Instant),
     ) -> Vec<AcquiredRange> {
         let mut acquisition = Acquisition {
             acquired: Vec::new(),
@@ -139,7 +139,7 @@ impl SharePartition {
     }
 
     /// How many records that were never delivered may be handed out.
-    fn room(&self, rules: &DeliveryRules) -> i64 {
+    fn room(&self, rules: &ShareRules) -> i64 {
         let unfinished = self.runs.iter().filter(|run| run.fate != Fate::Finished);
         match self.runs.len() as i64 >= rules.unfinished_max * RUNS_PER_RECORD_MAX {
             true => 0,
@@ -152,7 +152,7 @@ impl SharePartition {
 struct Acquisition<'a> {
     acquired: Vec<AcquiredRange>,
     room: i64,
-    rules: &'a DeliveryRules,
+    rules: &'a ShareRules,
     now: Instant,
 }
 
@@ -175,7 +175,7 @@ impl Acquisition<'_> {
 
 /// How many of these records a member gets, and no others, if they have failed often: one of them may
 /// crash its reader. The last attempt is for each record alone, so that the good ones get through.
-fn suspects(count: i64, deliveries: i16, rules: &DeliveryRules) -> Option<i64> {
+fn suspects(count: i64, deliveries: i16, rules: &ShareRules) -> Option<i64> {
     let limit = rules.deliveries_max;
     let halvings = deliveries - (limit / 2 + limit % 2).max(2) + 1;
     (limit > 2 && halvings > 0).then(|| match deliveries >= limit - 1 {

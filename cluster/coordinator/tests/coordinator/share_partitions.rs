@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use klamm_coordinator::MemberId;
-use klamm_coordinator::delivery::{
-    BatchSpan, DeliveryRules, DeliveryState, Demand, Fate, SharePartition, Verdict,
+use klamm_coordinator::share_partition::{
+    BatchSpan, Demand, Fate, SharePartition, SharePartitionState, ShareRules, Verdict,
 };
 use klamm_model::{Instant, Offset};
 use proptest::prelude::*;
@@ -81,7 +81,7 @@ struct Record {
 struct Scene {
     partition: SharePartition,
     model: Vec<Record>,
-    rules: DeliveryRules,
+    rules: ShareRules,
     now: Instant,
     log_start: i64,
 }
@@ -103,9 +103,9 @@ impl Scene {
             lock: None,
         };
         Self {
-            partition: SharePartition::new(&DeliveryState::default(), Offset::ZERO),
+            partition: SharePartition::new(&SharePartitionState::default(), Offset::ZERO),
             model: vec![record; RECORDS as usize],
-            rules: DeliveryRules {
+            rules: ShareRules {
                 lock: LOCK,
                 deliveries_max: 4,
                 unfinished_max: 20,
@@ -157,9 +157,14 @@ impl Scene {
             }
             Step::Delete(below) => self.log_start = self.log_start.max(below),
             Step::FailOver => {
-                let stored = self.partition.state(&DeliveryState::default()).encode();
-                self.partition =
-                    SharePartition::new(&DeliveryState::decode(&stored).unwrap(), Offset::ZERO);
+                let stored = self
+                    .partition
+                    .state(&SharePartitionState::default())
+                    .encode();
+                self.partition = SharePartition::new(
+                    &SharePartitionState::decode(&stored).unwrap(),
+                    Offset::ZERO,
+                );
                 for record in &mut self.model {
                     record.deliveries -= i16::from(record.lock.take().is_some());
                 }
@@ -250,7 +255,7 @@ impl Scene {
 
     /// Compares the state that would be stored.
     fn check(&self) {
-        let state = self.partition.state(&DeliveryState::default());
+        let state = self.partition.state(&SharePartitionState::default());
         for (offset, record) in (0..)
             .zip(&self.model)
             .filter(|(offset, _)| is_wanted(*offset))
@@ -291,7 +296,7 @@ impl Scene {
             self.acknowledge(0, (0, 1), Verdict::Accept);
             self.perform(Step::Bury);
         }
-        let state = self.partition.state(&DeliveryState::default());
+        let state = self.partition.state(&SharePartitionState::default());
         assert_eq!(
             (state.start, state.runs),
             (Some(Offset::new(RECORDS)), Vec::new())
@@ -300,14 +305,14 @@ impl Scene {
 }
 
 impl Record {
-    fn release(&mut self, rules: &DeliveryRules) {
+    fn release(&mut self, rules: &ShareRules) {
         self.lock = None;
         if self.deliveries >= rules.deliveries_max {
             self.end_as(Fate::Exhausted, rules);
         }
     }
 
-    fn end_as(&mut self, fate: Fate, rules: &DeliveryRules) {
+    fn end_as(&mut self, fate: Fate, rules: &ShareRules) {
         (self.fate, self.lock) = (
             if rules.has_dead_letters {
                 fate

@@ -27,7 +27,7 @@ use klamm_model::{BrokerId, TopicId};
 use klamm_protocol::ErrorCode;
 
 pub(crate) use self::queue::{Delivery, Queue};
-pub(crate) use self::session::{CLOSING_EPOCH, OPENING_EPOCH, Session, Wait};
+pub(crate) use self::session::{CLOSING_EPOCH, FetchWaiter, OPENING_EPOCH, Session};
 use crate::controller::Controller;
 use crate::coordinator::Coordinators;
 
@@ -43,12 +43,12 @@ pub(crate) struct ShareQueues {
     sessions: RefCell<BTreeMap<(GroupId, MemberId), Rc<Session>>>,
     queues: RefCell<BTreeMap<(GroupId, PartitionKey), Rc<Queue>>>,
     /// Limits the log lines about dead letters that cannot be written, for each group and reason.
-    unwritten: LogLimits,
+    dead_letter_errors: LogLimits,
 }
 
 /// The settings of a group that each request needs.
 #[derive(Clone, Copy)]
-pub(crate) struct Terms {
+pub(crate) struct ShareSettings {
     pub(crate) rules: ShareRules,
     pub(crate) reads_committed: bool,
     pub(crate) allows_renewal: bool,
@@ -67,16 +67,16 @@ impl ShareQueues {
             archiver,
             sessions: RefCell::default(),
             queues: RefCell::default(),
-            unwritten: LogLimits::once_per(Duration::from_secs(60)),
+            dead_letter_errors: LogLimits::once_per(Duration::from_secs(60)),
         }
     }
 
     /// The current settings of a group.
-    pub(crate) fn terms(&self, group: &GroupId) -> Terms {
-        self.with_settings(group, |settings| Terms {
+    pub(crate) fn settings(&self, group: &GroupId) -> ShareSettings {
+        self.with_group_config(group, |settings| ShareSettings {
             rules: ShareRules {
-                lock: settings.millis("share.record.lock.duration.ms"),
-                deliveries_max: settings
+                lock_duration: settings.millis("share.record.lock.duration.ms"),
+                delivery_count_max: settings
                     .number("share.delivery.count.limit")
                     .try_into()
                     .unwrap_or(i16::MAX),
@@ -126,7 +126,7 @@ impl ShareQueues {
             .collect()
     }
 
-    fn with_settings<T>(&self, group: &GroupId, read: impl FnOnce(GroupConfig<'_>) -> T) -> T {
+    fn with_group_config<T>(&self, group: &GroupId, read: impl FnOnce(GroupConfig<'_>) -> T) -> T {
         let (image, config) = (self.shard.image(), self.shard.config());
         read(
             config
@@ -144,7 +144,7 @@ impl ShareQueues {
 }
 
 /// How long another broker may take to write to a log.
-const WRITE_TIME: Duration = Duration::from_secs(5);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The refusal with which another broker is answered.
 fn refusal(code: i16) -> Answer {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use klamm_coordinator::record::modern::Partition as PartitionKey;
-use klamm_coordinator::share_partition::Verdict;
+use klamm_coordinator::share_partition::AcknowledgeType;
 use klamm_coordinator::{GroupId, MemberId};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::tasks;
@@ -22,7 +22,7 @@ use klamm_protocol::messages::share::{
 use super::cluster::LeaderHints;
 use super::{groups, lookup, succession};
 use crate::handler::call::Call;
-use crate::sharing::{CLOSING_EPOCH, Failure, OPENING_EPOCH, Queue, Session, Terms};
+use crate::sharing::{CLOSING_EPOCH, Failure, OPENING_EPOCH, Queue, Session, ShareSettings};
 
 /// Member ids are UUIDs.
 const MEMBER_ID_LENGTH_MAX: usize = 36;
@@ -42,7 +42,7 @@ pub(crate) fn handle(call: Call, request: ShareAcknowledgeRequest) {
     let session = match session {
         Ok(session) => session,
         Err(failure) => {
-            let (error_code, error_message) = told(&Err(failure));
+            let (error_code, error_message) = error_fields(&Err(failure));
             return call.reply(ShareAcknowledgeResponse {
                 error_code,
                 error_message,
@@ -50,10 +50,10 @@ pub(crate) fn handle(call: Call, request: ShareAcknowledgeRequest) {
             });
         }
     };
-    let terms = call.broker.sharing.terms(&session.group);
-    let applied = Acknowledgements::apply(
+    let settings = call.broker.sharing.settings(&session.group);
+    let applied = AppliedAcknowledgements::apply(
         &call,
-        (&session, &terms),
+        (&session, &settings),
         &request.topics,
         request.is_renew_ack,
     );
@@ -62,10 +62,13 @@ pub(crate) fn handle(call: Call, request: ShareAcknowledgeRequest) {
     }
     tasks::spawn(async move {
         let outcomes = applied.stored().await;
-        let misled = outcomes.iter().filter(|(_, outcome)| is_misled(outcome));
-        let mut leaders = Leaders::of(&call, misled.map(|(key, _)| *key).collect()).await;
+        let misdirected = outcomes
+            .iter()
+            .filter(|(_, outcome)| is_wrong_leader(outcome));
+        let mut leaders =
+            CurrentLeaders::of(&call, misdirected.map(|(key, _)| *key).collect()).await;
         let partitions = outcomes.iter().map(|(key, outcome)| {
-            let (error_code, error_message) = told(outcome);
+            let (error_code, error_message) = error_fields(outcome);
             let current_leader = leaders.take(*key);
             (
                 key.0,
@@ -79,7 +82,7 @@ pub(crate) fn handle(call: Call, request: ShareAcknowledgeRequest) {
         });
         let topics = groups::gather(partitions).into_iter();
         call.reply(ShareAcknowledgeResponse {
-            acquisition_lock_timeout_ms: groups::millis(terms.rules.lock),
+            acquisition_lock_timeout_ms: groups::millis(settings.rules.lock_duration),
             responses: topics
                 .map(|(topic_id, partitions)| TopicOutcome {
                     topic_id,
@@ -121,24 +124,24 @@ pub(super) fn led_partition(
 }
 
 /// Acknowledgements that have been applied, each with the store that it waits for.
-pub(super) struct Acknowledgements(Vec<(PartitionKey, Result<PendingStore, Failure>)>);
+pub(super) struct AppliedAcknowledgements(Vec<(PartitionKey, Result<PendingStore, Failure>)>);
 
 type PendingStore = (Rc<Queue>, u64);
 
-impl Acknowledgements {
+impl AppliedAcknowledgements {
     pub(super) fn apply(
         call: &Call,
-        (session, terms): (&Session, &Terms),
+        (session, settings): (&Session, &ShareSettings),
         topics: &[AcknowledgedTopic],
         renews: bool,
     ) -> Self {
         let apply = |key, batches| {
-            let verdicts = verdicts(batches, renews)?;
+            let acknowledgements = acknowledgements(batches, renews)?;
             led_partition(call, key).map_err(|error| (error, None))?;
-            if !terms.allows_renewal
-                && verdicts
+            if !settings.allows_renewal
+                && acknowledgements
                     .iter()
-                    .any(|(_, verdict)| *verdict == Verdict::Renew)
+                    .any(|(_, ack_type)| *ack_type == AcknowledgeType::Renew)
             {
                 let message =
                     "this group does not allow to renew locks: see share.renew.acknowledge.enable";
@@ -149,10 +152,10 @@ impl Acknowledgements {
                 .sharing
                 .queue(&session.group, key)
                 .ok_or_else(Queue::not_acquired)?;
-            let store = queue.acknowledge(&session.member, &verdicts, terms)?;
-            for (offsets, verdict) in verdicts {
+            let store = queue.acknowledge(&session.member, &acknowledgements, settings)?;
+            for (offsets, ack_type) in acknowledgements {
                 let count = offsets.end.since(offsets.start).unsigned_abs();
-                call.broker.shard.counters().share_verdicts[verdict as usize].add(count);
+                call.broker.shard.counters().share_verdicts[ack_type as usize].add(count);
             }
             Ok((queue, store))
         };
@@ -190,13 +193,16 @@ impl Acknowledgements {
     }
 }
 
-fn verdicts(
+fn acknowledgements(
     batches: &[AcknowledgementBatch],
     renews: bool,
-) -> Result<Vec<(Range<Offset>, Verdict)>, Failure> {
-    let mut verdicts: Vec<(Range<Offset>, Verdict)> = Vec::with_capacity(batches.len());
+) -> Result<Vec<(Range<Offset>, AcknowledgeType)>, Failure> {
+    let mut acknowledgements: Vec<(Range<Offset>, AcknowledgeType)> =
+        Vec::with_capacity(batches.len());
     for batch in batches {
-        let lowest = verdicts.last().map_or(0, |(offsets, _)| offsets.end.get());
+        let lowest = acknowledgements
+            .last()
+            .map_or(0, |(offsets, _)| offsets.end.get());
         let (first, last, types) = (
             batch.first_offset,
             batch.last_offset,
@@ -218,11 +224,11 @@ fn verdicts(
         };
         let mut next = Offset::new(first);
         for same in types.chunk_by(|a, b| a == b) {
-            let verdict = match same[0] {
-                0 | 1 => Verdict::Accept,
-                2 => Verdict::Release,
-                3 => Verdict::Reject,
-                4 if renews => Verdict::Renew,
+            let ack_type = match same[0] {
+                0 | 1 => AcknowledgeType::Accept,
+                2 => AcknowledgeType::Release,
+                3 => AcknowledgeType::Reject,
+                4 if renews => AcknowledgeType::Renew,
                 _ => {
                     return Err(invalid(
                         "a type of acknowledgement is unknown, or renews without IsRenewAck",
@@ -230,10 +236,10 @@ fn verdicts(
                 }
             };
             let end = next.plus(step * same.len() as i64);
-            verdicts.push((std::mem::replace(&mut next, end)..end, verdict));
+            acknowledgements.push((std::mem::replace(&mut next, end)..end, ack_type));
         }
     }
-    Ok(verdicts)
+    Ok(acknowledgements)
 }
 
 pub(super) fn invalid(message: &str) -> Failure {
@@ -241,7 +247,7 @@ pub(super) fn invalid(message: &str) -> Failure {
 }
 
 /// The error code and the message of a response.
-pub(super) fn told(outcome: &Result<(), Failure>) -> (i16, Option<StrBytes>) {
+pub(super) fn error_fields(outcome: &Result<(), Failure>) -> (i16, Option<StrBytes>) {
     match outcome {
         Ok(()) => (0, None),
         Err((error, message)) => {
@@ -253,29 +259,29 @@ pub(super) fn told(outcome: &Result<(), Failure>) -> (i16, Option<StrBytes>) {
     }
 }
 
-pub(super) fn is_misled(outcome: &Result<(), Failure>) -> bool {
+pub(super) fn is_wrong_leader(outcome: &Result<(), Failure>) -> bool {
     matches!(outcome, Err((ErrorCode::NotLeaderOrFollower, _)))
 }
 
 /// The leaders of the partitions for which a client has asked the wrong broker.
-pub(super) struct Leaders {
+pub(super) struct CurrentLeaders {
     leaders: BTreeMap<PartitionKey, CurrentLeader>,
     pub(super) endpoints: Vec<NodeEndpoint>,
 }
 
-impl Leaders {
+impl CurrentLeaders {
     /// Waits for [elections](succession) that are going on.
-    pub(super) async fn of(call: &Call, misled: Vec<(TopicId, i32)>) -> Self {
+    pub(super) async fn of(call: &Call, misdirected: Vec<(TopicId, i32)>) -> Self {
         let (shard, mut hints) = (&call.broker.shard, LeaderHints::default());
         let is_open = || {
-            misled
+            misdirected
                 .iter()
                 .any(|key| succession::is_open_for(shard, key.0, PartitionIndex(key.1)))
         };
         if is_open() {
             succession::ended(is_open).await;
         }
-        let leaders = misled.into_iter().map(|key| {
+        let leaders = misdirected.into_iter().map(|key| {
             let hint = hints.add(shard, call.origin(), key.0, PartitionIndex(key.1));
             let (leader_id, leader_epoch) =
                 hint.map_or((-1, -1), |hint| (hint.leader_id, hint.leader_epoch));

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_coordinator::record::modern::Partition as PartitionKey;
-use klamm_coordinator::share_partition::Demand;
+use klamm_coordinator::share_partition::AcquireRequest;
 use klamm_data_plane::counters::RequestKind;
 use klamm_data_plane::tasks;
 use klamm_protocol::ErrorCode;
@@ -18,34 +18,35 @@ use tokio::time::{Instant, timeout_at};
 
 use super::groups;
 use super::share_acknowledge::{
-    Acknowledgements, Leaders, Outcomes, identify, invalid, is_misled, led_partition, told,
+    AppliedAcknowledgements, CurrentLeaders, Outcomes, error_fields, identify, invalid,
+    is_wrong_leader, led_partition,
 };
 use crate::handler::call::{Call, RecordSources};
 use crate::sharing::{
-    CLOSING_EPOCH, Delivery, Failure, OPENING_EPOCH, Queue, Session, Terms, Wait,
+    CLOSING_EPOCH, Delivery, Failure, FetchWaiter, OPENING_EPOCH, Queue, Session, ShareSettings,
 };
 
 /// The mode in which a member gets no more records than it has asked for (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
 
 pub(crate) fn handle(call: Call, request: ShareFetchRequest) {
-    let patience = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0));
-    let deadline = Instant::now() + patience.min(call.broker.shard.config().fetch.max_wait);
+    let max_wait = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0));
+    let deadline = Instant::now() + max_wait.min(call.broker.shard.config().fetch.max_wait);
     let session = match session_of(&call, &request) {
         Ok(session) => session,
         Err(failure) => return refuse(call, failure, deadline),
     };
-    let terms = call.broker.sharing.terms(&session.group);
-    let applied = Acknowledgements::apply(
+    let settings = call.broker.sharing.settings(&session.group);
+    let applied = AppliedAcknowledgements::apply(
         &call,
-        (&session, &terms),
+        (&session, &settings),
         &request.topics,
         request.is_renew_ack,
     );
     let mut fetch = ShareFetch {
         wait: session.begin_wait(),
         session,
-        terms,
+        settings,
         queues: Vec::new(),
         found: BTreeMap::new(),
         records: request.max_records.into(),
@@ -95,7 +96,7 @@ fn session_of(call: &Call, request: &ShareFetchRequest) -> Result<Rc<Session>, F
 
 fn refuse(call: Call, failure: Failure, deadline: Instant) {
     let is_full = failure.0 == ErrorCode::ShareSessionLimitReached;
-    let (error_code, error_message) = told(&Err(failure));
+    let (error_code, error_message) = error_fields(&Err(failure));
     call.reply_later(async move {
         // The client would repeat its request at once.
         if is_full {
@@ -112,8 +113,8 @@ fn refuse(call: Call, failure: Failure, deadline: Instant) {
 /// A request on its way to its response.
 struct ShareFetch {
     session: Rc<Session>,
-    terms: Terms,
-    wait: Rc<Wait>,
+    settings: ShareSettings,
+    wait: Rc<FetchWaiter>,
     queues: Vec<(PartitionKey, Rc<Queue>)>,
     /// The partitions of the response: those with news, and those that are new to the session.
     found: BTreeMap<PartitionKey, Result<Delivery, ErrorCode>>,
@@ -165,7 +166,7 @@ impl ShareFetch {
                 .for_each(|(_, queue)| queue.wait(&self.wait));
             self.read().await;
             if self.is_satisfied()
-                || self.wait.is_over()
+                || self.wait.is_cancelled()
                 || timeout_at(deadline, self.wait.woken()).await.is_err()
             {
                 break;
@@ -173,7 +174,7 @@ impl ShareFetch {
             call.slot.set_kind(RequestKind::DelayedFetch);
         }
         for (_, queue) in &self.queues {
-            queue.stop_waiting(&self.wait, &self.terms);
+            queue.stop_waiting(&self.wait, &self.settings);
         }
     }
 
@@ -187,13 +188,15 @@ impl ShareFetch {
             if queue.check().is_ok() && !self.session.is_ready(*key, &self.wait) {
                 continue;
             }
-            let demand = Demand {
+            let request = AcquireRequest {
                 member: &self.session.member,
                 records: self.records,
                 is_strict: self.is_strict,
             };
             let delivered = queue
-                .deliver((demand, self.bytes), &self.terms, || self.session.is_open())
+                .deliver((request, self.bytes), &self.settings, || {
+                    self.session.is_open()
+                })
                 .await;
             match &delivered {
                 Ok(delivery) if delivery.acquired.is_empty() => continue,
@@ -251,21 +254,22 @@ impl ShareFetch {
         for key in outcomes.keys() {
             self.found.entry(*key).or_insert(Ok(Delivery::default()));
         }
-        let misled = self.found.iter().filter(|(key, found)| {
+        let misdirected = self.found.iter().filter(|(key, found)| {
             matches!(found, Err(ErrorCode::NotLeaderOrFollower))
-                || outcomes.get(key).is_some_and(is_misled)
+                || outcomes.get(key).is_some_and(is_wrong_leader)
         });
-        let mut leaders = Leaders::of(&call, misled.map(|(key, _)| *key).collect()).await;
+        let mut leaders =
+            CurrentLeaders::of(&call, misdirected.map(|(key, _)| *key).collect()).await;
         let partitions = self.found.into_iter().map(|(key, found)| {
             let (error_code, error_message) =
-                told(&found.as_ref().map(drop).map_err(|error| (*error, None)));
+                error_fields(&found.as_ref().map(drop).map_err(|error| (*error, None)));
             let (acknowledge_error_code, acknowledge_error_message) =
-                told(outcomes.get(&key).unwrap_or(&Ok(())));
+                error_fields(outcomes.get(&key).unwrap_or(&Ok(())));
             let delivery = found.unwrap_or_default();
             let acquired = delivery.acquired.iter().map(|one| AcquiredRecords {
                 first_offset: one.offsets.start.get(),
                 last_offset: one.offsets.end.get() - 1,
-                delivery_count: one.deliveries,
+                delivery_count: one.delivery_count,
             });
             let partition = FetchedPartition {
                 partition_index: key.1,
@@ -281,7 +285,7 @@ impl ShareFetch {
         });
         let topics = groups::gather(partitions).into_iter();
         call.reply(ShareFetchResponse {
-            acquisition_lock_timeout_ms: groups::millis(self.terms.rules.lock),
+            acquisition_lock_timeout_ms: groups::millis(self.settings.rules.lock_duration),
             responses: topics
                 .map(|(topic_id, partitions)| FetchedTopic {
                     topic_id,

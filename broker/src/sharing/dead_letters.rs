@@ -6,14 +6,14 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use klamm_coordinator::share_partition::{DeadRecords, Fate};
+use klamm_coordinator::share_partition::{PendingDeadLetters, RecordState};
 use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::peer::Group;
 use klamm_metadata::NewTopic;
 use klamm_model::record_batch::{BatchBuilder, Record};
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 
-use super::{Queue, WRITE_TIME, read};
+use super::{Queue, WRITE_TIMEOUT, read};
 use crate::appending::append;
 use crate::backoff::Backoff;
 use crate::controller::requests;
@@ -30,21 +30,28 @@ const ENABLE: &str = "errors.deadletterqueue.group.enable";
 pub(super) async fn write_all(queue: &Queue) {
     let (sharing, mut backoff) = (&queue.sharing, Backoff::default());
     while queue.check().is_ok()
-        && let Some(dead) = queue.change(|records| records.next_dead()).flatten()
+        && let Some(pending) = queue
+            .change(|records| records.next_dead_letters())
+            .flatten()
     {
-        let written = write(queue, dead).await;
+        let written = write(queue, pending).await;
         match &written {
-            Ok(offsets) => drop(queue.change(|records| records.buried(offsets.clone()))),
+            Ok(offsets) => {
+                drop(queue.change(|records| records.dead_letters_written(offsets.clone())))
+            }
             Err(reason) => {
                 sharing.shard.counters().dead_letter_failures.add(1);
                 let subject = format!("{} {reason}", queue.group);
-                if let Some(times) = sharing.unwritten.count(&subject, sharing.shard.clock.now()) {
+                if let Some(times) = sharing
+                    .dead_letter_errors
+                    .count(&subject, sharing.shard.clock.now())
+                {
                     tracing::error!(group = %queue.group, partition = %queue.partition.id(), reason, times, "dead letters cannot be written; their records wait");
                 }
                 sharing
                     .shard
                     .peers
-                    .wait_for_change(backoff.wait().min(WRITE_TIME))
+                    .wait_for_change(backoff.wait().min(WRITE_TIMEOUT))
                     .await;
             }
         }
@@ -53,33 +60,36 @@ pub(super) async fn write_all(queue: &Queue) {
 }
 
 /// Writes the first letters, and returns the offsets of their records.
-async fn write(queue: &Queue, mut dead: DeadRecords) -> Result<Range<Offset>, String> {
+async fn write(queue: &Queue, mut pending: PendingDeadLetters) -> Result<Range<Offset>, String> {
     let sharing = &queue.sharing;
-    let (topic, copies) = sharing.with_settings(&queue.group, |settings| {
+    let (topic, copies) = sharing.with_group_config(&queue.group, |settings| {
         (
             settings.dead_letter_topic().to_owned(),
             settings.flag("errors.deadletterqueue.copy.record.enable"),
         )
     });
     if topic.is_empty() {
-        return Ok(dead.offsets);
+        return Ok(pending.offsets);
     }
     let target = target(queue, &topic).await?;
-    dead.offsets.end = dead.offsets.end.min(dead.offsets.start.plus(LETTERS_MAX));
+    pending.offsets.end = pending
+        .offsets
+        .end
+        .min(pending.offsets.start.plus(LETTERS_MAX));
     let originals = match copies {
-        true => originals(queue, &mut dead.offsets).await?,
+        true => originals(queue, &mut pending.offsets).await?,
         false => Vec::new(),
     };
-    let batch = letters(queue, &dead, &originals);
+    let batch = letters(queue, &pending, &originals);
     let appended = append(&sharing.shard, target, batch).await;
     appended.map_err(|error| format!("topic {topic} does not accept them: {}", error.name()))?;
-    let count = dead.offsets.end.since(dead.offsets.start);
+    let count = pending.offsets.end.since(pending.offsets.start);
     sharing
         .shard
         .counters()
         .dead_letters
         .add(count.unsigned_abs());
-    Ok(dead.offsets)
+    Ok(pending.offsets)
 }
 
 /// The partition for the letters.
@@ -177,15 +187,18 @@ fn decode(batches: Vec<read::Batch>, wanted: Range<Offset>) -> (Offset, Vec<Reco
     (wanted.end, taken)
 }
 
-fn letters(queue: &Queue, dead: &DeadRecords, originals: &[Record]) -> Bytes {
+fn letters(queue: &Queue, pending: &PendingDeadLetters, originals: &[Record]) -> Bytes {
     let (source, now) = (queue.partition.id(), queue.sharing.shard.clock.wall());
-    let (partition, deliveries) = (source.partition.0.to_string(), dead.deliveries.to_string());
-    let message = match dead.fate {
-        Fate::Rejected => "Offset rejected by client.",
+    let (partition, delivery_count) = (
+        source.partition.0.to_string(),
+        pending.delivery_count.to_string(),
+    );
+    let message = match pending.state {
+        RecordState::Rejected => "Offset rejected by client.",
         _ => "Offset delivery count exceeded the threshold.",
     };
     let (mut builder, mut originals) = (BatchBuilder::new(), originals.iter().peekable());
-    for offset in dead.offsets.start.get()..dead.offsets.end.get() {
+    for offset in pending.offsets.start.get()..pending.offsets.end.get() {
         let (original, offset) = (
             originals.next_if(|one| one.offset.get() == offset),
             offset.to_string(),
@@ -195,7 +208,7 @@ fn letters(queue: &Queue, dead: &DeadRecords, originals: &[Record]) -> Bytes {
             ("__dlq.errors.partition", &partition),
             ("__dlq.errors.offset", &offset),
             ("__dlq.errors.group", queue.group.as_str()),
-            ("__dlq.errors.delivery.count", &deliveries),
+            ("__dlq.errors.delivery.count", &delivery_count),
             ("__dlq.errors.message", message),
         ];
         let headers = headers.map(|(name, value)| (name, Some(value.as_bytes())));

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use klamm_coordinator::share_partition::{
-    AcknowledgeError, AcquiredRange, Demand, SharePartition, Verdict,
+    AcknowledgeError, AcknowledgeType, AcquireRequest, AcquiredRange, SharePartition,
 };
 use klamm_coordinator::{GroupId, MemberId};
 use klamm_data_plane::partition::{News, Partition, Waiter};
@@ -19,7 +19,7 @@ use klamm_protocol::ErrorCode;
 use tokio::sync::Notify;
 
 use super::read::{self, Batch};
-use super::{Failure, ShareQueues, Terms, WRITE_TIME, Wait, dead_letters, store};
+use super::{Failure, FetchWaiter, ShareQueues, ShareSettings, WRITE_TIMEOUT, dead_letters, store};
 
 /// The records of a partition that this broker leads, for one group.
 pub(crate) struct Queue {
@@ -41,8 +41,8 @@ pub(crate) struct Queue {
     /// The number of sessions that have the partition.
     users: Cell<usize>,
     /// The fetches that wait for records. One is woken at a time, and wakes the next.
-    hungry: RefCell<VecDeque<Rc<Wait>>>,
-    is_burying: Cell<bool>,
+    waiting_fetches: RefCell<VecDeque<Rc<FetchWaiter>>>,
+    is_writing_dead_letters: Cell<bool>,
 }
 
 /// Records that a member has received.
@@ -86,8 +86,8 @@ impl Queue {
             progress: Notify::new(),
             work: Wakeup::default(),
             users: Cell::new(0),
-            hungry: RefCell::default(),
-            is_burying: Cell::new(false),
+            waiting_fetches: RefCell::default(),
+            is_writing_dead_letters: Cell::new(false),
         });
         queue.partition.add_waiter(queue.clone());
         tasks::spawn(queue.clone().run());
@@ -109,7 +109,7 @@ impl Queue {
     /// administrator has replaced the state while the group was empty.
     pub(super) fn enter(&self) -> u64 {
         self.users.set(self.users.get() + 1);
-        self.want_store()
+        self.request_store()
     }
 
     pub(super) fn leave(&self) {
@@ -130,7 +130,7 @@ impl Queue {
             }
             Ok(())
         };
-        let timed = tokio::time::timeout(WRITE_TIME, waiting).await;
+        let timed = tokio::time::timeout(WRITE_TIMEOUT, waiting).await;
         timed.unwrap_or(Err(ErrorCode::RequestTimedOut))
     }
 
@@ -138,14 +138,15 @@ impl Queue {
     pub(crate) fn acknowledge(
         &self,
         member: &MemberId,
-        verdicts: &[(Range<Offset>, Verdict)],
-        terms: &Terms,
+        acknowledgements: &[(Range<Offset>, AcknowledgeType)],
+        settings: &ShareSettings,
     ) -> Result<u64, Failure> {
         let now = self.sharing.shard.clock.now();
-        let applied =
-            self.change(|records| records.acknowledge(member, verdicts, (&terms.rules, now)));
+        let applied = self.change(|records| {
+            records.acknowledge(member, acknowledgements, (&settings.rules, now))
+        });
         match applied {
-            Some(Ok(())) => Ok(self.want_store()),
+            Some(Ok(())) => Ok(self.request_store()),
             Some(Err(error @ AcknowledgeError::BeyondEnd(_))) => {
                 Err((ErrorCode::InvalidRequest, Some(error.to_string())))
             }
@@ -164,22 +165,25 @@ impl Queue {
     /// asked after the read, which may have waited for a disk.
     pub(crate) async fn deliver(
         &self,
-        (demand, bytes): (Demand<'_>, usize),
-        terms: &Terms,
+        (request, bytes): (AcquireRequest<'_>, usize),
+        settings: &ShareSettings,
         may_take: impl Fn() -> bool,
     ) -> Result<Delivery, ErrorCode> {
         let mut tried = None;
         loop {
             self.check()?;
-            let Some(from) = self.next_offset(terms).filter(|from| tried != Some(*from)) else {
+            let Some(from) = self
+                .next_offset(settings)
+                .filter(|from| tried != Some(*from))
+            else {
                 return Ok(Delivery::default());
             };
             // Only skipped records were found so far, and there may be millions of them.
             if tried.replace(from).is_some() {
                 tokio::task::yield_now().await;
             }
-            let offsets = from..from.plus(demand.records.clamp(1, i32::MAX.into()));
-            let found = read::batches(self, (offsets, bytes), terms.reads_committed).await?;
+            let offsets = from..from.plus(request.records.clamp(1, i32::MAX.into()));
+            let found = read::batches(self, (offsets, bytes), settings.reads_committed).await?;
             self.check()?;
             if found.end == from || !may_take() {
                 return Ok(Delivery::default());
@@ -189,9 +193,9 @@ impl Queue {
                 .iter()
                 .map(|batch| batch.span.clone())
                 .collect();
-            let at = (&terms.rules, self.sharing.shard.clock.now());
+            let at = (&settings.rules, self.sharing.shard.clock.now());
             let acquired =
-                self.change(|records| records.acquire(demand, (from..found.end, &spans), at));
+                self.change(|records| records.acquire(request, (from..found.end, &spans), at));
             if let Some(acquired) = acquired.filter(|acquired| !acquired.is_empty()) {
                 let pieces = containing(found.batches, &acquired);
                 let is_archived = found.is_archived;
@@ -205,18 +209,18 @@ impl Queue {
     }
 
     /// Wakes a fetch when there is something for it, until it [stops](Self::stop_waiting).
-    pub(crate) fn wait(&self, wait: &Rc<Wait>) {
-        let mut hungry = self.hungry.borrow_mut();
-        if !hungry.iter().any(|other| Rc::ptr_eq(other, wait)) {
-            hungry.push_back(wait.clone());
+    pub(crate) fn wait(&self, wait: &Rc<FetchWaiter>) {
+        let mut waiting_fetches = self.waiting_fetches.borrow_mut();
+        if !waiting_fetches.iter().any(|other| Rc::ptr_eq(other, wait)) {
+            waiting_fetches.push_back(wait.clone());
         }
     }
 
-    pub(crate) fn stop_waiting(&self, wait: &Rc<Wait>, terms: &Terms) {
-        self.hungry
+    pub(crate) fn stop_waiting(&self, wait: &Rc<FetchWaiter>, settings: &ShareSettings) {
+        self.waiting_fetches
             .borrow_mut()
             .retain(|other| !Rc::ptr_eq(other, wait));
-        self.wake_one(terms);
+        self.wake_one(settings);
     }
 
     pub(super) fn acquired(&self) -> i64 {
@@ -232,28 +236,28 @@ impl Queue {
         self.records.borrow_mut().as_mut().map(change)
     }
 
-    fn want_store(&self) -> u64 {
+    fn request_store(&self) -> u64 {
         self.wanted.set(self.wanted.get() + 1);
         self.work.set();
         self.wanted.get()
     }
 
     /// The offset of the next record that a member could get.
-    fn next_offset(&self, terms: &Terms) -> Option<Offset> {
+    fn next_offset(&self, settings: &ShareSettings) -> Option<Offset> {
         let (mut records, driver) = (self.records.borrow_mut(), self.partition.driver());
         let records = records.as_mut()?;
-        let mut next = records.next_offset(&terms.rules)?;
+        let mut next = records.next_offset(&settings.rules)?;
         if next < driver.earliest_offset() && !driver.may_be_archived(next) {
             records.skip_to(driver.earliest_offset());
             self.work.set();
-            next = records.next_offset(&terms.rules)?;
+            next = records.next_offset(&settings.rules)?;
         }
-        Some(next).filter(|next| *next < read::end_of(&driver, terms.reads_committed))
+        Some(next).filter(|next| *next < read::end_of(&driver, settings.reads_committed))
     }
 
-    fn wake_one(&self, terms: &Terms) {
-        if !self.hungry.borrow().is_empty() && self.next_offset(terms).is_some() {
-            self.hungry
+    fn wake_one(&self, settings: &ShareSettings) {
+        if !self.waiting_fetches.borrow().is_empty() && self.next_offset(settings).is_some() {
+            self.waiting_fetches
                 .borrow_mut()
                 .pop_front()
                 .iter()
@@ -279,7 +283,10 @@ impl Queue {
             queues.remove(&key);
         }
         self.progress.notify_waiters();
-        self.hungry.take().iter().for_each(|wait| wait.wake());
+        self.waiting_fetches
+            .take()
+            .iter()
+            .for_each(|wait| wait.wake());
     }
 
     /// Returns when nobody needs the queue any more.
@@ -294,26 +301,26 @@ impl Queue {
         let (shard, mut version) = (&self.sharing.shard, 0);
         loop {
             self.check()?;
-            let (terms, now, wanted) = (
-                self.sharing.terms(&self.group),
+            let (settings, now, wanted) = (
+                self.sharing.settings(&self.group),
                 shard.clock.now(),
                 self.wanted.get(),
             );
-            let (state, deadline, has_dead) = {
+            let (state, deadline, has_dead_letters) = {
                 let mut records = self.records.borrow_mut();
                 let records = records.as_mut().expect("the state is loaded");
-                let expired = records.expire(now, &terms.rules);
+                let expired = records.expire(now, &settings.rules);
                 shard.counters().expired_locks.add(expired.unsigned_abs());
                 let is_due = records.version() > version || !self.has_stored(wanted);
                 (
-                    is_due.then(|| records.state(&loaded)),
+                    is_due.then(|| records.snapshot(&loaded)),
                     records.next_deadline(),
-                    records.next_dead().is_some(),
+                    records.next_dead_letters().is_some(),
                 )
             };
-            self.wake_one(&terms);
-            if has_dead && !self.is_burying.replace(true) {
-                tasks::spawn(self.clone().bury());
+            self.wake_one(&settings);
+            if has_dead_letters && !self.is_writing_dead_letters.replace(true) {
+                tasks::spawn(self.clone().write_dead_letters());
             }
             match (state, deadline) {
                 (Some(state), _) => {
@@ -321,24 +328,24 @@ impl Queue {
                     store::exchange(self, Some(state)).await?;
                     self.stored.set(wanted);
                     self.progress.notify_waiters();
-                    self.hungry
+                    self.waiting_fetches
                         .borrow()
                         .iter()
-                        .filter(|wait| wait.is_early())
+                        .filter(|wait| wait.awaits_first_store())
                         .for_each(|wait| wait.wake());
                 }
                 (None, Some(deadline)) => {
                     drop(tokio::time::timeout(deadline.since(now), self.work.wait()).await)
                 }
-                (None, None) if self.users.get() == 0 && !has_dead => return Ok(()),
+                (None, None) if self.users.get() == 0 && !has_dead_letters => return Ok(()),
                 (None, None) => self.work.wait().await,
             }
         }
     }
 
-    async fn bury(self: Rc<Self>) {
+    async fn write_dead_letters(self: Rc<Self>) {
         dead_letters::write_all(&self).await;
-        self.is_burying.set(false);
+        self.is_writing_dead_letters.set(false);
         self.work.set();
     }
 }
@@ -348,8 +355,8 @@ impl Waiter for Queue {
         if news == News::Other {
             self.work.set();
         }
-        if !self.hungry.borrow().is_empty() && self.check().is_ok() {
-            self.wake_one(&self.sharing.terms(&self.group));
+        if !self.waiting_fetches.borrow().is_empty() && self.check().is_ok() {
+            self.wake_one(&self.sharing.settings(&self.group));
         }
     }
 }

@@ -66,9 +66,9 @@ pub(super) async fn batches(
             wants_records: false,
         };
         let reading = reading::read(&queue.sharing.archiver, partition, wanted);
-        let patience = queue.sharing.shard.config().archive.fetch_wait;
+        let max_wait = queue.sharing.shard.config().archive.fetch_wait;
         // What arrives later is cached for the next request.
-        if let Some(read) = tokio::time::timeout(patience, reading)
+        if let Some(read) = tokio::time::timeout(max_wait, reading)
             .await
             .unwrap_or(Ok(None))?
         {
@@ -129,7 +129,7 @@ impl FoundBatches {
                 });
             let span = BatchSpan {
                 offsets: header.base_offset()..header.last_offset().plus(1),
-                is_wanted: !header.is_control() && header.record_count() > 0 && !is_aborted,
+                is_deliverable: !header.is_control() && header.record_count() > 0 && !is_aborted,
             };
             let bytes = bytes.split_to(header.size_bytes());
             self.batches.push(Batch { span, bytes });
@@ -157,8 +157,8 @@ async fn read_log(
 async fn populate(queue: &Queue, ticket: PopulateTicket) -> Result<(), ErrorCode> {
     let populated = queue.sharing.shard.background.populate(ticket).await;
     queue.check()?;
-    let told = queue.partition.driver_mut().log_mut().populated(populated);
-    told.map_err(|error| failed(queue, &error))
+    let error_fields = queue.partition.driver_mut().log_mut().populated(populated);
+    error_fields.map_err(|error| failed(queue, &error))
 }
 
 fn failed(queue: &Queue, error: &ReadError) -> ErrorCode {
@@ -180,7 +180,7 @@ pub(super) async fn first_offset(queue: &Queue) -> Result<Offset, ErrorCode> {
         queue.check()?;
     }
     let end = partition.driver().high_watermark();
-    let since = match sharing.with_settings(&queue.group, |settings| settings.offset_reset()) {
+    let since = match sharing.with_group_config(&queue.group, |settings| settings.offset_reset()) {
         OffsetReset::Latest => return Ok(end),
         OffsetReset::Earliest => return Ok(partition.driver().earliest_offset()),
         OffsetReset::ByDuration(age) => {

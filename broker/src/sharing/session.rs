@@ -34,7 +34,7 @@ pub(crate) struct Session {
     epoch: Cell<Option<i32>>,
     partitions: RefCell<BTreeMap<PartitionKey, Option<QueueUse>>>,
     /// The wait of the last fetch.
-    wait: RefCell<Rc<Wait>>,
+    wait: RefCell<Rc<FetchWaiter>>,
 }
 
 /// Keeps a queue open for a session.
@@ -52,20 +52,20 @@ impl Drop for QueueUse {
 
 /// A fetch that may wait for records.
 #[derive(Default)]
-pub(crate) struct Wait {
+pub(crate) struct FetchWaiter {
     wakeup: Wakeup,
-    is_over: Cell<bool>,
-    is_early: Cell<bool>,
+    is_cancelled: Cell<bool>,
+    awaits_first_store: Cell<bool>,
 }
 
-impl Wait {
+impl FetchWaiter {
     pub(crate) async fn woken(&self) {
         self.wakeup.wait().await;
     }
 
     /// Whether the member has sent another request, or is gone.
-    pub(crate) fn is_over(&self) -> bool {
-        self.is_over.get()
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.is_cancelled.get()
     }
 
     pub(super) fn wake(&self) {
@@ -73,8 +73,8 @@ impl Wait {
     }
 
     /// Whether the fetch has met a queue that was not ready for it.
-    pub(super) fn is_early(&self) -> bool {
-        self.is_early.get()
+    pub(super) fn awaits_first_store(&self) -> bool {
+        self.awaits_first_store.get()
     }
 }
 
@@ -174,17 +174,18 @@ impl Session {
     }
 
     /// Begins the wait of a fetch.
-    pub(crate) fn begin_wait(&self) -> Rc<Wait> {
+    pub(crate) fn begin_wait(&self) -> Rc<FetchWaiter> {
         self.wait.replace(Rc::default());
         self.wait.borrow().clone()
     }
 
     /// Whether the session may take records of a partition. If not, its queue wakes `wait` later.
-    pub(crate) fn is_ready(&self, key: PartitionKey, wait: &Wait) -> bool {
+    pub(crate) fn is_ready(&self, key: PartitionKey, wait: &FetchWaiter) -> bool {
         let partitions = self.partitions.borrow();
         let used = partitions.get(&key).and_then(Option::as_ref);
         let is_ready = used.is_some_and(|used| used.queue.has_stored(used.first_store));
-        wait.is_early.set(wait.is_early() || !is_ready);
+        wait.awaits_first_store
+            .set(wait.awaits_first_store() || !is_ready);
         is_ready
     }
 
@@ -202,7 +203,7 @@ impl Session {
             connection.unpark(&(self.clone() as Rc<dyn ParkedRequest>));
         }
         self.end_wait();
-        let rules = sharing.terms(&self.group).rules;
+        let rules = sharing.settings(&self.group).rules;
         for queue in sharing.queues_of(&self.group) {
             queue.change(|records| records.release_member(&self.member, &rules));
         }
@@ -211,7 +212,7 @@ impl Session {
 
     fn end_wait(&self) {
         let wait = self.wait.borrow();
-        wait.is_over.set(true);
+        wait.is_cancelled.set(true);
         wait.wake();
     }
 }

@@ -9,7 +9,7 @@ use klamm_data_plane::peer::{self, Answer, Group, ShareState};
 use klamm_protocol::ErrorCode;
 use tokio::sync::oneshot;
 
-use super::{Queue, ShareQueues, WRITE_TIME, refusal};
+use super::{Queue, ShareQueues, WRITE_TIMEOUT, refusal};
 use crate::coordinator::place_of;
 
 /// The pause before the next attempt, unless a leader becomes known earlier.
@@ -24,7 +24,7 @@ pub(super) async fn exchange(
     let sharing = &queue.sharing;
     loop {
         queue.check()?;
-        let attempt = tokio::time::timeout(WRITE_TIME, attempt(queue, state.clone()));
+        let attempt = tokio::time::timeout(WRITE_TIMEOUT, attempt(queue, state.clone()));
         match attempt.await.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
             Ok(loaded) => return Ok(loaded),
             Err(ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch) => {

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use klamm_model::{Instant, LeaderEpoch, Offset};
 
-pub use acquire::{AcquiredRange, BatchSpan, Demand};
+pub use acquire::{AcquireRequest, AcquiredRange, BatchSpan};
 
 use crate::MemberId;
 
@@ -47,14 +47,14 @@ pub struct StoredRun {
     /// The offset after the last record.
     pub end: Offset,
     /// What has become of the records.
-    pub fate: Fate,
+    pub state: RecordState,
     /// The number of deliveries that have ended.
-    pub deliveries: i16,
+    pub delivery_count: i16,
 }
 
 /// What has become of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum RecordState {
     /// It has to be delivered, or a member has it.
     Open,
     /// It is never delivered again.
@@ -71,7 +71,7 @@ impl SharePartitionState {
         let (mut first, mut progress) = (self.start?.get(), self.start?.get());
         for run in &self.runs {
             let length = run.end.get() - std::mem::replace(&mut first, run.end.get());
-            progress += if run.fate == Fate::Finished {
+            progress += if run.state == RecordState::Finished {
                 length
             } else {
                 0
@@ -85,9 +85,9 @@ impl SharePartitionState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShareRules {
     /// `share.record.lock.duration.ms`.
-    pub lock: Duration,
+    pub lock_duration: Duration,
     /// `share.delivery.count.limit`.
-    pub deliveries_max: i16,
+    pub delivery_count_max: i16,
     /// `share.partition.max.record.locks`: the limit for delivered records that are not finished.
     pub unfinished_max: i64,
     /// Whether the group has a dead-letter topic.
@@ -96,7 +96,7 @@ pub struct ShareRules {
 
 /// What a member says about records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum AcknowledgeType {
     /// They are processed, or do not exist.
     Accept,
     /// Somebody should try again.
@@ -124,13 +124,13 @@ pub enum AcknowledgeError {
 
 /// Records that wait for their dead letters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeadRecords {
+pub struct PendingDeadLetters {
     /// Their offsets.
     pub offsets: Range<Offset>,
-    /// [`Fate::Rejected`] or [`Fate::Exhausted`].
-    pub fate: Fate,
+    /// [`RecordState::Rejected`] or [`RecordState::Exhausted`].
+    pub state: RecordState,
     /// How often they were delivered.
-    pub deliveries: i16,
+    pub delivery_count: i16,
 }
 
 /// The records of one partition, for one share group.
@@ -146,9 +146,9 @@ pub struct SharePartition {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Run {
     offsets: Range<i64>,
-    fate: Fate,
+    state: RecordState,
     /// The number of deliveries, including one that goes on; 0 for finished records.
-    deliveries: i16,
+    delivery_count: i16,
     /// The member that has the records, and until when.
     lock: Option<(MemberId, Instant)>,
 }
@@ -160,8 +160,8 @@ impl SharePartition {
         let mut first = start;
         let runs = state.runs.iter().map(|run| Run {
             offsets: std::mem::replace(&mut first, run.end.get())..run.end.get(),
-            fate: run.fate,
-            deliveries: run.deliveries,
+            state: run.state,
+            delivery_count: run.delivery_count,
             lock: None,
         });
         Self {
@@ -177,19 +177,21 @@ impl SharePartition {
     }
 
     /// The state to store, for the generation of the `loaded` one.
-    pub fn state(&self, loaded: &SharePartitionState) -> SharePartitionState {
+    pub fn snapshot(&self, loaded: &SharePartitionState) -> SharePartitionState {
         let mut runs: Vec<StoredRun> = Vec::with_capacity(self.runs.len());
         for run in &self.runs {
             let stored = StoredRun {
                 end: Offset::new(run.offsets.end),
-                fate: run.fate,
-                deliveries: run.deliveries - i16::from(run.lock.is_some()),
+                state: run.state,
+                delivery_count: run.delivery_count - i16::from(run.lock.is_some()),
             };
-            runs.pop_if(|last| (last.fate, last.deliveries) == (stored.fate, stored.deliveries));
+            runs.pop_if(|last| {
+                (last.state, last.delivery_count) == (stored.state, stored.delivery_count)
+            });
             runs.push(stored);
         }
         // These are the same as records that were never delivered.
-        runs.pop_if(|last| (last.fate, last.deliveries) == (Fate::Open, 0));
+        runs.pop_if(|last| (last.state, last.delivery_count) == (RecordState::Open, 0));
         SharePartitionState {
             sequence: self.version,
             start: Some(Offset::new(self.start)),
@@ -202,30 +204,32 @@ impl SharePartition {
     pub fn acknowledge(
         &mut self,
         member: &MemberId,
-        verdicts: &[(Range<Offset>, Verdict)],
+        acknowledgements: &[(Range<Offset>, AcknowledgeType)],
         (rules, now): (&ShareRules, Instant),
     ) -> Result<(), AcknowledgeError> {
         // Records below the start are finished, so a verdict about them changes nothing.
         let start = self.start;
-        let verdicts = verdicts.iter().map(|(offsets, verdict)| {
-            (offsets.start.get().max(start)..offsets.end.get(), *verdict)
+        let acknowledgements = acknowledgements.iter().map(|(offsets, ack_type)| {
+            (offsets.start.get().max(start)..offsets.end.get(), *ack_type)
         });
-        let verdicts = verdicts.filter(|(offsets, _)| !offsets.is_empty());
-        for (offsets, _) in verdicts.clone() {
-            self.check_held(member, &offsets)?;
+        let acknowledgements = acknowledgements.filter(|(offsets, _)| !offsets.is_empty());
+        for (offsets, _) in acknowledgements.clone() {
+            self.check_acquired_by(member, &offsets)?;
         }
-        for (offsets, verdict) in verdicts {
-            self.version += i64::from(verdict != Verdict::Renew);
-            for run in self.isolate(offsets) {
-                match verdict {
-                    Verdict::Accept => run.end_as(Fate::Finished, rules),
-                    Verdict::Reject => run.end_as(Fate::Rejected, rules),
-                    Verdict::Release => run.release(rules),
-                    Verdict::Renew => run.lock = Some((member.clone(), now + rules.lock)),
+        for (offsets, ack_type) in acknowledgements {
+            self.version += i64::from(ack_type != AcknowledgeType::Renew);
+            for run in self.split_out(offsets) {
+                match ack_type {
+                    AcknowledgeType::Accept => run.end_as(RecordState::Finished, rules),
+                    AcknowledgeType::Reject => run.end_as(RecordState::Rejected, rules),
+                    AcknowledgeType::Release => run.release(rules),
+                    AcknowledgeType::Renew => {
+                        run.lock = Some((member.clone(), now + rules.lock_duration))
+                    }
                 }
             }
         }
-        self.tidy();
+        self.normalize();
         Ok(())
     }
 
@@ -252,18 +256,21 @@ impl SharePartition {
     }
 
     /// The first records that wait for their dead letters.
-    pub fn next_dead(&self) -> Option<DeadRecords> {
-        let run = self.runs.iter().find(|run| run.is_dead())?;
-        Some(DeadRecords {
+    pub fn next_dead_letters(&self) -> Option<PendingDeadLetters> {
+        let run = self.runs.iter().find(|run| run.awaits_dead_letter())?;
+        Some(PendingDeadLetters {
             offsets: Offset::new(run.offsets.start)..Offset::new(run.offsets.end),
-            fate: run.fate,
-            deliveries: run.deliveries,
+            state: run.state,
+            delivery_count: run.delivery_count,
         })
     }
 
     /// Finishes records whose dead letters are written.
-    pub fn buried(&mut self, offsets: Range<Offset>) {
-        self.finish_if(offsets.start.get()..offsets.end.get(), Run::is_dead);
+    pub fn dead_letters_written(&mut self, offsets: Range<Offset>) {
+        self.finish_if(
+            offsets.start.get()..offsets.end.get(),
+            Run::awaits_dead_letter,
+        );
     }
 
     /// Finishes the available records that retention has deleted.
@@ -279,7 +286,11 @@ impl SharePartition {
         self.runs.last().map_or(self.start, |run| run.offsets.end)
     }
 
-    fn check_held(&self, member: &MemberId, offsets: &Range<i64>) -> Result<(), AcknowledgeError> {
+    fn check_acquired_by(
+        &self,
+        member: &MemberId,
+        offsets: &Range<i64>,
+    ) -> Result<(), AcknowledgeError> {
         let first = self
             .runs
             .partition_point(|run| run.offsets.end <= offsets.start);
@@ -313,17 +324,17 @@ impl SharePartition {
             run.release(rules);
         }
         self.version += i64::from(released > 0);
-        self.tidy();
+        self.normalize();
         released
     }
 
     fn finish_if(&mut self, offsets: Range<i64>, is_due: impl Fn(&Run) -> bool) {
         let mut has_changed = false;
-        for run in self.isolate(offsets).iter_mut().filter(|run| is_due(run)) {
-            (run.fate, run.deliveries, has_changed) = (Fate::Finished, 0, true);
+        for run in self.split_out(offsets).iter_mut().filter(|run| is_due(run)) {
+            (run.state, run.delivery_count, has_changed) = (RecordState::Finished, 0, true);
         }
         self.version += i64::from(has_changed);
-        self.tidy();
+        self.normalize();
     }
 
     /// Adds the records up to `end` as available ones.
@@ -331,15 +342,15 @@ impl SharePartition {
         if end > self.end() {
             self.runs.push(Run {
                 offsets: self.end()..end,
-                fate: Fate::Open,
-                deliveries: 0,
+                state: RecordState::Open,
+                delivery_count: 0,
                 lock: None,
             });
         }
     }
 
     /// Splits the runs at both ends of a range, and returns those within it.
-    fn isolate(&mut self, offsets: Range<i64>) -> &mut [Run] {
+    fn split_out(&mut self, offsets: Range<i64>) -> &mut [Run] {
         let [first, end] = [offsets.start, offsets.end].map(|at| {
             let place = self.runs.partition_point(|run| run.offsets.end <= at);
             let Some(run) = self
@@ -358,10 +369,10 @@ impl SharePartition {
     }
 
     /// Joins equal neighbours, and drops the finished records at the start.
-    fn tidy(&mut self) {
+    fn normalize(&mut self) {
         self.runs.dedup_by(|next, run| {
-            let is_equal =
-                (run.fate, run.deliveries, &run.lock) == (next.fate, next.deliveries, &next.lock);
+            let is_equal = (run.state, run.delivery_count, &run.lock)
+                == (next.state, next.delivery_count, &next.lock);
             if is_equal {
                 run.offsets.end = next.offsets.end;
             }
@@ -370,7 +381,7 @@ impl SharePartition {
         if self
             .runs
             .first()
-            .is_some_and(|run| run.fate == Fate::Finished)
+            .is_some_and(|run| run.state == RecordState::Finished)
         {
             self.start = self.runs.remove(0).offsets.end;
         }
@@ -383,24 +394,24 @@ impl Run {
     }
 
     fn is_available(&self) -> bool {
-        self.fate == Fate::Open && self.lock.is_none()
+        self.state == RecordState::Open && self.lock.is_none()
     }
 
-    fn is_dead(&self) -> bool {
-        matches!(self.fate, Fate::Rejected | Fate::Exhausted)
+    fn awaits_dead_letter(&self) -> bool {
+        matches!(self.state, RecordState::Rejected | RecordState::Exhausted)
     }
 
     fn release(&mut self, rules: &ShareRules) {
         self.lock = None;
-        if self.deliveries >= rules.deliveries_max {
-            self.end_as(Fate::Exhausted, rules);
+        if self.delivery_count >= rules.delivery_count_max {
+            self.end_as(RecordState::Exhausted, rules);
         }
     }
 
-    fn end_as(&mut self, fate: Fate, rules: &ShareRules) {
-        (self.fate, self.lock) = (fate, None);
-        if fate == Fate::Finished || !rules.has_dead_letters {
-            (self.fate, self.deliveries) = (Fate::Finished, 0);
+    fn end_as(&mut self, state: RecordState, rules: &ShareRules) {
+        (self.state, self.lock) = (state, None);
+        if state == RecordState::Finished || !rules.has_dead_letters {
+            (self.state, self.delivery_count) = (RecordState::Finished, 0);
         }
     }
 }

@@ -10,10 +10,15 @@ use super::modern::{
 };
 use super::wire::{Reader, Writer};
 use super::{RecordError, consumer};
-use crate::share_partition::{Fate, SharePartitionState, StoredRun};
+use crate::share_partition::{RecordState, SharePartitionState, StoredRun};
 
-/// The fates of records, in the order of their numbers.
-const FATES: [Fate; 4] = [Fate::Open, Fate::Finished, Fate::Rejected, Fate::Exhausted];
+/// The states of records, in the order of their numbers.
+const RECORD_STATES: [RecordState; 4] = [
+    RecordState::Open,
+    RecordState::Finished,
+    RecordState::Rejected,
+    RecordState::Exhausted,
+];
 
 pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Result<PartValue, RecordError> {
     Ok(match part {
@@ -82,13 +87,13 @@ impl SharePartitionState {
             let length = Some(reader.i64()?).filter(|length| *length > 0);
             end = (length.and_then(|length| end.checked_add(length)))
                 .ok_or(RecordError::Malformed)?;
-            let fate = usize::try_from(reader.i8()?)
+            let state = usize::try_from(reader.i8()?)
                 .ok()
-                .and_then(|at| FATES.get(at));
+                .and_then(|at| RECORD_STATES.get(at));
             Ok(StoredRun {
                 end: Offset::new(end),
-                fate: *fate.ok_or(RecordError::Malformed)?,
-                deliveries: reader.i16()?,
+                state: *state.ok_or(RecordError::Malformed)?,
+                delivery_count: reader.i16()?,
             })
         })?;
         Ok(Self {
@@ -108,9 +113,9 @@ impl SharePartitionState {
         writer.i64(first);
         writer.compact_array(self.runs.iter(), |writer, run| {
             writer.i64(run.end.get() - std::mem::replace(&mut first, run.end.get()));
-            let number = FATES.iter().position(|fate| *fate == run.fate);
-            writer.i8(number.expect("each fate has a number") as i8);
-            writer.i16(run.deliveries);
+            let number = RECORD_STATES.iter().position(|state| *state == run.state);
+            writer.i8(number.expect("each state has a number") as i8);
+            writer.i16(run.delivery_count);
         });
     }
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use klamm_model::{Instant, Offset};
 
-use super::{Fate, Run, SharePartition, ShareRules};
+use super::{RecordState, Run, SharePartition, ShareRules};
 use crate::MemberId;
 
 /// How many runs a partition may have for each record that may be unfinished. Beyond that, only
@@ -13,7 +13,7 @@ const RUNS_PER_RECORD_MAX: i64 = 4;
 
 /// What a member asks for.
 #[derive(Clone, Copy, Debug)]
-pub struct Demand<'a> {
+pub struct AcquireRequest<'a> {
     /// The member.
     pub member: &'a MemberId,
     /// The number of records.
@@ -28,7 +28,7 @@ pub struct BatchSpan {
     /// Its offsets.
     pub offsets: Range<Offset>,
     /// Whether members should get it. Markers, aborted records and empty batches are skipped.
-    pub is_wanted: bool,
+    pub is_deliverable: bool,
 }
 
 /// Records that a member has received.
@@ -37,7 +37,7 @@ pub struct AcquiredRange {
     /// Their offsets.
     pub offsets: Range<Offset>,
     /// How often they have been delivered, including this time.
-    pub deliveries: i16,
+    pub delivery_count: i16,
 }
 
 impl SharePartition {
@@ -56,7 +56,7 @@ impl SharePartition {
     /// Locks records for a member. `batches` are all that the log has in `read`, in order.
     pub fn acquire(
         &mut self,
-        mut demand: Demand<'_>,
+        mut request: AcquireRequest<'_>,
         (read, batches): (Range<Offset>, &[BatchSpan]),
         (rules, now): (&ShareRules, Instant),
     ) -> Vec<AcquiredRange> {
@@ -67,7 +67,7 @@ impl SharePartition {
             now,
         };
         let mut next = read.start.get().min(self.end());
-        let wanted = batches.iter().filter(|batch| batch.is_wanted);
+        let wanted = batches.iter().filter(|batch| batch.is_deliverable);
         let wanted = wanted.map(|batch| batch.offsets.start.get()..batch.offsets.end.get());
         // The empty batch at the end finishes the records before it that are not wanted.
         for batch in wanted.chain(std::iter::once(read.end.get()..read.end.get())) {
@@ -80,25 +80,25 @@ impl SharePartition {
             }
             let rest = batch.start.max(next)..batch.end.max(next);
             next = rest.end;
-            if !self.take(&mut demand, rest, &mut acquisition) {
+            if !self.take(&mut request, rest, &mut acquisition) {
                 break;
             }
         }
-        self.tidy();
+        self.normalize();
         acquisition.acquired
     }
 
     /// Locks the available records of one batch. Returns whether the member takes more.
     fn take(
         &mut self,
-        demand: &mut Demand<'_>,
+        request: &mut AcquireRequest<'_>,
         batch: Range<i64>,
         acquisition: &mut Acquisition<'_>,
     ) -> bool {
         let fresh = batch.end - self.end().max(batch.start);
         if fresh > 0 && acquisition.room > 0 {
-            let count = if demand.is_strict {
-                fresh.min(acquisition.room).min(demand.records)
+            let count = if request.is_strict {
+                fresh.min(acquisition.room).min(request.records)
             } else {
                 fresh
             };
@@ -106,41 +106,48 @@ impl SharePartition {
             acquisition.room -= count;
         }
         let runs = self
-            .isolate(batch.clone())
+            .split_out(batch.clone())
             .iter()
             .filter(|run| run.is_available());
         let runs: Vec<_> = runs
-            .map(|run| (run.offsets.clone(), run.deliveries))
+            .map(|run| (run.offsets.clone(), run.delivery_count))
             .collect();
-        for (offsets, deliveries) in runs {
-            let suspects = suspects(offsets.end - offsets.start, deliveries, acquisition.rules);
-            if suspects.is_some() && !acquisition.acquired.is_empty() {
+        for (offsets, delivery_count) in runs {
+            let redelivery_limit = redelivery_limit(
+                offsets.end - offsets.start,
+                delivery_count,
+                acquisition.rules,
+            );
+            if redelivery_limit.is_some() && !acquisition.acquired.is_empty() {
                 return false;
             }
-            let limit = suspects
+            let limit = redelivery_limit
                 .into_iter()
-                .chain(demand.is_strict.then_some(demand.records))
+                .chain(request.is_strict.then_some(request.records))
                 .min();
             let end = limit.map_or(offsets.end, |limit| offsets.end.min(offsets.start + limit));
-            for run in self.isolate(offsets.start..end) {
-                run.deliveries = run.deliveries.saturating_add(1);
+            for run in self.split_out(offsets.start..end) {
+                run.delivery_count = run.delivery_count.saturating_add(1);
                 run.lock = Some((
-                    demand.member.clone(),
-                    acquisition.now + acquisition.rules.lock,
+                    request.member.clone(),
+                    acquisition.now + acquisition.rules.lock_duration,
                 ));
-                demand.records -= run.len();
+                request.records -= run.len();
                 acquisition.add(run);
             }
-            if suspects.is_some() || (demand.is_strict && demand.records <= 0) {
+            if redelivery_limit.is_some() || (request.is_strict && request.records <= 0) {
                 return false;
             }
         }
-        demand.records > 0 && self.end() >= batch.end
+        request.records > 0 && self.end() >= batch.end
     }
 
     /// How many records that were never delivered may be handed out.
     fn room(&self, rules: &ShareRules) -> i64 {
-        let unfinished = self.runs.iter().filter(|run| run.fate != Fate::Finished);
+        let unfinished = self
+            .runs
+            .iter()
+            .filter(|run| run.state != RecordState::Finished);
         match self.runs.len() as i64 >= rules.unfinished_max * RUNS_PER_RECORD_MAX {
             true => 0,
             false => rules.unfinished_max - unfinished.map(Run::len).sum::<i64>(),
@@ -161,13 +168,14 @@ impl Acquisition<'_> {
         let offsets = Offset::new(run.offsets.start)..Offset::new(run.offsets.end);
         match self.acquired.last_mut() {
             Some(last)
-                if (last.offsets.end, last.deliveries) == (offsets.start, run.deliveries) =>
+                if (last.offsets.end, last.delivery_count)
+                    == (offsets.start, run.delivery_count) =>
             {
                 last.offsets.end = offsets.end;
             }
             _ => self.acquired.push(AcquiredRange {
                 offsets,
-                deliveries: run.deliveries,
+                delivery_count: run.delivery_count,
             }),
         }
     }
@@ -175,10 +183,10 @@ impl Acquisition<'_> {
 
 /// How many of these records a member gets, and no others, if they have failed often: one of them may
 /// crash its reader. The last attempt is for each record alone, so that the good ones get through.
-fn suspects(count: i64, deliveries: i16, rules: &ShareRules) -> Option<i64> {
-    let limit = rules.deliveries_max;
-    let halvings = deliveries - (limit / 2 + limit % 2).max(2) + 1;
-    (limit > 2 && halvings > 0).then(|| match deliveries >= limit - 1 {
+fn redelivery_limit(count: i64, delivery_count: i16, rules: &ShareRules) -> Option<i64> {
+    let limit = rules.delivery_count_max;
+    let halvings = delivery_count - (limit / 2 + limit % 2).max(2) + 1;
+    (limit > 2 && halvings > 0).then(|| match delivery_count >= limit - 1 {
         true => 1,
         false => (count >> halvings.min(32)).max(1),
     })

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use klamm_coordinator::MemberId;
 use klamm_coordinator::share_partition::{
-    BatchSpan, Demand, Fate, SharePartition, SharePartitionState, ShareRules, Verdict,
+    AcknowledgeType, AcquireRequest, BatchSpan, RecordState, SharePartition, SharePartitionState,
+    ShareRules,
 };
 use klamm_model::{Instant, Offset};
 use proptest::prelude::*;
@@ -21,35 +22,35 @@ enum Step {
         records: i64,
         is_strict: bool,
     },
-    /// A verdict about some records from the member's `nth` one on, which it may not all have.
+    /// An acknowledgement of some records from the member's `nth` one on, which it may not all have.
     Acknowledge {
         member: usize,
         nth: usize,
         count: i64,
-        verdict: Verdict,
+        ack_type: AcknowledgeType,
     },
     Leave(usize),
     Tick,
-    Bury,
+    WriteDeadLetters,
     Delete(i64),
     FailOver,
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let verdicts = [
-        Verdict::Accept,
-        Verdict::Release,
-        Verdict::Release,
-        Verdict::Reject,
-        Verdict::Renew,
+    let ack_types = [
+        AcknowledgeType::Accept,
+        AcknowledgeType::Release,
+        AcknowledgeType::Release,
+        AcknowledgeType::Reject,
+        AcknowledgeType::Renew,
     ];
     prop_oneof![
         8 => (0..3usize, 1..10i64, any::<bool>()).prop_map(|(member, records, is_strict)| Step::Fetch { member, records, is_strict }),
-        12 => (0..3usize, 0..8usize, 1..5i64, proptest::sample::select(verdicts.to_vec()))
-            .prop_map(|(member, nth, count, verdict)| Step::Acknowledge { member, nth, count, verdict }),
+        12 => (0..3usize, 0..8usize, 1..5i64, proptest::sample::select(ack_types.to_vec()))
+            .prop_map(|(member, nth, count, ack_type)| Step::Acknowledge { member, nth, count, ack_type }),
         1 => (0..3usize).prop_map(Step::Leave),
         3 => Just(Step::Tick),
-        2 => Just(Step::Bury),
+        2 => Just(Step::WriteDeadLetters),
         1 => (0..RECORDS / BATCH / 2).prop_map(|batch| Step::Delete(batch * BATCH)),
         1 => Just(Step::FailOver),
     ]
@@ -73,8 +74,8 @@ proptest! {
 
 #[derive(Clone, Copy, Debug)]
 struct Record {
-    fate: Fate,
-    deliveries: i16,
+    state: RecordState,
+    delivery_count: i16,
     lock: Option<(usize, Instant)>,
 }
 
@@ -87,7 +88,7 @@ struct Scene {
 }
 
 /// Each fourth batch is aborted, or was removed by compaction.
-fn is_wanted(offset: i64) -> bool {
+fn is_deliverable(offset: i64) -> bool {
     offset / BATCH % 4 != 2
 }
 
@@ -98,16 +99,16 @@ fn member_id(member: usize) -> MemberId {
 impl Scene {
     fn new(has_dead_letters: bool) -> Self {
         let record = Record {
-            fate: Fate::Open,
-            deliveries: 0,
+            state: RecordState::Open,
+            delivery_count: 0,
             lock: None,
         };
         Self {
             partition: SharePartition::new(&SharePartitionState::default(), Offset::ZERO),
             model: vec![record; RECORDS as usize],
             rules: ShareRules {
-                lock: LOCK,
-                deliveries_max: 4,
+                lock_duration: LOCK,
+                delivery_count_max: 4,
                 unfinished_max: 20,
                 has_dead_letters,
             },
@@ -127,8 +128,8 @@ impl Scene {
                 member,
                 nth,
                 count,
-                verdict,
-            } => self.acknowledge(member, (nth, count), verdict),
+                ack_type,
+            } => self.acknowledge(member, (nth, count), ack_type),
             Step::Leave(member) => {
                 self.partition
                     .release_member(&member_id(member), &self.rules);
@@ -140,33 +141,33 @@ impl Scene {
                 let now = self.now;
                 self.release_if(|(_, until)| until <= now);
             }
-            Step::Bury => {
-                let Some(dead) = self.partition.next_dead() else {
+            Step::WriteDeadLetters => {
+                let Some(pending) = self.partition.next_dead_letters() else {
                     return;
                 };
                 for record in &mut self.model
-                    [dead.offsets.start.get() as usize..dead.offsets.end.get() as usize]
+                    [pending.offsets.start.get() as usize..pending.offsets.end.get() as usize]
                 {
                     assert_eq!(
-                        (record.fate, record.deliveries),
-                        (dead.fate, dead.deliveries)
+                        (record.state, record.delivery_count),
+                        (pending.state, pending.delivery_count)
                     );
-                    record.fate = Fate::Finished;
+                    record.state = RecordState::Finished;
                 }
-                self.partition.buried(dead.offsets);
+                self.partition.dead_letters_written(pending.offsets);
             }
             Step::Delete(below) => self.log_start = self.log_start.max(below),
             Step::FailOver => {
                 let stored = self
                     .partition
-                    .state(&SharePartitionState::default())
+                    .snapshot(&SharePartitionState::default())
                     .encode();
                 self.partition = SharePartition::new(
                     &SharePartitionState::decode(&stored).unwrap(),
                     Offset::ZERO,
                 );
                 for record in &mut self.model {
-                    record.deliveries -= i16::from(record.lock.take().is_some());
+                    record.delivery_count -= i16::from(record.lock.take().is_some());
                 }
             }
         }
@@ -175,8 +176,8 @@ impl Scene {
     fn fetch(&mut self, member: usize, records: i64, is_strict: bool) {
         self.partition.skip_to(Offset::new(self.log_start));
         for record in &mut self.model[..self.log_start as usize] {
-            if (record.fate, record.lock) == (Fate::Open, None) {
-                record.fate = Fate::Finished;
+            if (record.state, record.lock) == (RecordState::Open, None) {
+                record.state = RecordState::Finished;
             }
         }
         let Some(from) = self
@@ -191,16 +192,16 @@ impl Scene {
             .step_by(BATCH as usize)
             .map(|base| BatchSpan {
                 offsets: Offset::new(base)..Offset::new(base + BATCH),
-                is_wanted: is_wanted(base),
+                is_deliverable: is_deliverable(base),
             });
         let (id, batches) = (member_id(member), Vec::from_iter(batches));
-        let demand = Demand {
+        let request = AcquireRequest {
             member: &id,
             records,
             is_strict,
         };
         let acquired = self.partition.acquire(
-            demand,
+            request,
             (from..Offset::new(end), &batches),
             (&self.rules, self.now),
         );
@@ -209,38 +210,49 @@ impl Scene {
             for offset in range.offsets.start.get()..range.offsets.end.get() {
                 let record = &mut self.model[offset as usize];
                 assert!(
-                    is_wanted(offset) && (record.fate, record.lock) == (Fate::Open, None),
+                    is_deliverable(offset)
+                        && (record.state, record.lock) == (RecordState::Open, None),
                     "{offset}"
                 );
-                (record.deliveries, record.lock) =
-                    (record.deliveries + 1, Some((member, self.now + LOCK)));
-                assert_eq!(record.deliveries, range.deliveries);
+                (record.delivery_count, record.lock) =
+                    (record.delivery_count + 1, Some((member, self.now + LOCK)));
+                assert_eq!(record.delivery_count, range.delivery_count);
                 count += 1;
             }
         }
         assert!(count <= records + if is_strict { 0 } else { BATCH - 1 });
-        assert!(count > 0 || !is_wanted(from.get()), "{from} is available");
+        assert!(
+            count > 0 || !is_deliverable(from.get()),
+            "{from} is available"
+        );
     }
 
-    fn acknowledge(&mut self, member: usize, (nth, count): (usize, i64), verdict: Verdict) {
+    fn acknowledge(
+        &mut self,
+        member: usize,
+        (nth, count): (usize, i64),
+        ack_type: AcknowledgeType,
+    ) {
         let holds = |record: &Record| record.lock.is_some_and(|(holder, _)| holder == member);
         let held = Vec::from_iter((0..RECORDS).filter(|at| holds(&self.model[*at as usize])));
         let Some(first) = nth.checked_rem(held.len()).map(|nth| held[nth]) else {
             return;
         };
         let end = RECORDS.min(first + count);
-        let verdicts = [(Offset::new(first)..Offset::new(end), verdict)];
-        let result =
-            self.partition
-                .acknowledge(&member_id(member), &verdicts, (&self.rules, self.now));
+        let acknowledgements = [(Offset::new(first)..Offset::new(end), ack_type)];
+        let result = self.partition.acknowledge(
+            &member_id(member),
+            &acknowledgements,
+            (&self.rules, self.now),
+        );
         let records = &mut self.model[first as usize..end as usize];
         assert_eq!(result.is_ok(), records.iter().all(holds));
         for record in records.iter_mut().filter(|_| result.is_ok()) {
-            match verdict {
-                Verdict::Accept => record.end_as(Fate::Finished, &self.rules),
-                Verdict::Reject => record.end_as(Fate::Rejected, &self.rules),
-                Verdict::Release => record.release(&self.rules),
-                Verdict::Renew => record.lock = Some((member, self.now + LOCK)),
+            match ack_type {
+                AcknowledgeType::Accept => record.end_as(RecordState::Finished, &self.rules),
+                AcknowledgeType::Reject => record.end_as(RecordState::Rejected, &self.rules),
+                AcknowledgeType::Release => record.release(&self.rules),
+                AcknowledgeType::Renew => record.lock = Some((member, self.now + LOCK)),
             }
         }
     }
@@ -255,22 +267,22 @@ impl Scene {
 
     /// Compares the state that would be stored.
     fn check(&self) {
-        let state = self.partition.state(&SharePartitionState::default());
+        let state = self.partition.snapshot(&SharePartitionState::default());
         for (offset, record) in (0..)
             .zip(&self.model)
-            .filter(|(offset, _)| is_wanted(*offset))
+            .filter(|(offset, _)| is_deliverable(*offset))
         {
             let stored = match state.runs.iter().find(|run| offset < run.end.get()) {
-                _ if Some(Offset::new(offset)) < state.start => (Fate::Finished, 0),
-                Some(run) => (run.fate, run.deliveries),
-                None => (Fate::Open, 0),
+                _ if Some(Offset::new(offset)) < state.start => (RecordState::Finished, 0),
+                Some(run) => (run.state, run.delivery_count),
+                None => (RecordState::Open, 0),
             };
-            let ended = record.deliveries - i16::from(record.lock.is_some());
+            let ended = record.delivery_count - i16::from(record.lock.is_some());
             assert_eq!(
                 stored,
                 (
-                    record.fate,
-                    if record.fate == Fate::Finished {
+                    record.state,
+                    if record.state == RecordState::Finished {
                         0
                     } else {
                         ended
@@ -293,10 +305,10 @@ impl Scene {
         (0..3).for_each(|member| self.perform(Step::Leave(member)));
         for _ in 0..2 * RECORDS {
             self.fetch(0, 1, true);
-            self.acknowledge(0, (0, 1), Verdict::Accept);
-            self.perform(Step::Bury);
+            self.acknowledge(0, (0, 1), AcknowledgeType::Accept);
+            self.perform(Step::WriteDeadLetters);
         }
-        let state = self.partition.state(&SharePartitionState::default());
+        let state = self.partition.snapshot(&SharePartitionState::default());
         assert_eq!(
             (state.start, state.runs),
             (Some(Offset::new(RECORDS)), Vec::new())
@@ -307,17 +319,17 @@ impl Scene {
 impl Record {
     fn release(&mut self, rules: &ShareRules) {
         self.lock = None;
-        if self.deliveries >= rules.deliveries_max {
-            self.end_as(Fate::Exhausted, rules);
+        if self.delivery_count >= rules.delivery_count_max {
+            self.end_as(RecordState::Exhausted, rules);
         }
     }
 
-    fn end_as(&mut self, fate: Fate, rules: &ShareRules) {
-        (self.fate, self.lock) = (
+    fn end_as(&mut self, state: RecordState, rules: &ShareRules) {
+        (self.state, self.lock) = (
             if rules.has_dead_letters {
-                fate
+                state
             } else {
-                Fate::Finished
+                RecordState::Finished
             },
             None,
         );

@@ -1,7 +1,20 @@
 //! Share groups (KIP-932) on the leaders of partitions: hands out records, and takes acknowledgements.
 //!
-//! A [`Session`] is one member's list of partitions on this broker. A [`Queue`] is one partition for one
-//! group, and exists while it is in use. Its state is kept by the group's coordinator ([`store`]).
+//! A [`Session`] is one member's list of partitions on this broker. A [`Queue`] is one partition for one group,
+//! and exists while it is in use. The group's coordinator keeps the queue's state. One write of that state is
+//! called a *store*.
+//!
+//! An acknowledgement takes this path:
+//!
+//! 1. `handler::share_acknowledge` checks the request and its session.
+//! 2. [`Queue::acknowledge`] changes the records in memory, and requests a store.
+//! 3. The queue's task sends the whole state to the coordinator ([`store`]).
+//! 4. The coordinator checks the state's generation, appends it to `__consumer_offsets`, and replies when a
+//!    majority has written it.
+//! 5. The member gets its response. A new leader loads that state, so it repeats no record whose acceptance was
+//!    confirmed.
+//!
+//! Rejected records then wait for [`dead_letters`], but the response does not.
 
 mod dead_letters;
 mod queue;
@@ -20,19 +33,41 @@ use klamm_coordinator::share_partition::ShareRules;
 use klamm_coordinator::{GroupId, MemberId};
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::partition::Partition;
-use klamm_data_plane::peer::{Answer, Group};
+use klamm_data_plane::peer::Group;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{GroupConfig, ResourceKind};
 use klamm_model::{BrokerId, TopicId};
 use klamm_protocol::ErrorCode;
 
-pub(crate) use self::queue::{Delivery, Queue};
+pub(crate) use self::queue::{Delivery, Queue, StoreNumber};
 pub(crate) use self::session::{CLOSING_EPOCH, FetchWaiter, OPENING_EPOCH, Session};
 use crate::controller::Controller;
 use crate::coordinator::Coordinators;
 
-/// An error code, with a message that says what to do.
-pub(crate) type Failure = (ErrorCode, Option<String>);
+/// An error for a member.
+pub(crate) struct ShareError {
+    pub(crate) code: ErrorCode,
+    /// Says what to do; `None` for the code's standard message.
+    pub(crate) message: Option<String>,
+}
+
+impl ShareError {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self {
+            code,
+            message: Some(message.into()),
+        }
+    }
+}
+
+impl From<ErrorCode> for ShareError {
+    fn from(code: ErrorCode) -> Self {
+        Self {
+            code,
+            message: None,
+        }
+    }
+}
 
 /// The sessions and queues of this broker.
 pub(crate) struct ShareQueues {
@@ -94,18 +129,20 @@ impl ShareQueues {
         queue.filter(|queue| queue.check().is_ok())
     }
 
-    /// The number of sessions, and of the records that their members have.
-    pub(crate) fn count(&self) -> (usize, i64) {
-        let acquired = self
-            .queues
+    pub(crate) fn session_count(&self) -> usize {
+        self.sessions.borrow().len()
+    }
+
+    /// The number of acquired records in all queues.
+    pub(crate) fn acquired_count(&self) -> i64 {
+        self.queues
             .borrow()
             .values()
             .map(|queue| queue.acquired())
-            .sum();
-        (self.sessions.borrow().len(), acquired)
+            .sum()
     }
 
-    /// The queue of a partition that this broker leads.
+    /// Finds or creates the queue of a partition that this broker leads.
     fn open_queue(self: &Rc<Self>, group: &GroupId, partition: Rc<Partition>) -> Rc<Queue> {
         let key = (partition.topic_id(), partition.id().partition.0);
         self.queue(group, key).unwrap_or_else(|| {
@@ -145,9 +182,3 @@ impl ShareQueues {
 
 /// How long another broker may take to write to a log.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The refusal with which another broker is answered.
-fn refusal(code: i16) -> Answer {
-    let reason = String::new();
-    Answer::Refused { code, reason }
-}

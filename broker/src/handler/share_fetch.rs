@@ -1,6 +1,6 @@
 //! ShareFetch: takes the acknowledgements of a share group's member, and gives it the next records
-//! (KIP-932). The request waits until it has any record, whatever its `min_bytes` is: records that
-//! it held back would be locked for nobody's benefit.
+//! (KIP-932). The request waits only until it has any record, whatever its `min_bytes` is. Records that it held
+//! back would be locked while no member can process them.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,12 +18,12 @@ use tokio::time::{Instant, timeout_at};
 
 use super::groups;
 use super::share_acknowledge::{
-    AppliedAcknowledgements, CurrentLeaders, Outcomes, error_fields, identify, invalid,
-    is_wrong_leader, led_partition,
+    Acknowledger, CurrentLeaders, Outcomes, error_fields, identify, invalid, is_wrong_leader,
+    led_partition,
 };
 use crate::handler::call::{Call, RecordSources};
 use crate::sharing::{
-    CLOSING_EPOCH, Delivery, Failure, FetchWaiter, OPENING_EPOCH, Queue, Session, ShareSettings,
+    CLOSING_EPOCH, Delivery, FetchWaiter, OPENING_EPOCH, Queue, Session, ShareError, ShareSettings,
 };
 
 /// The mode in which a member gets no more records than it has asked for (KIP-1206).
@@ -34,38 +34,46 @@ pub(crate) fn handle(call: Call, request: ShareFetchRequest) {
     let deadline = Instant::now() + max_wait.min(call.broker.shard.config().fetch.max_wait);
     let session = match session_of(&call, &request) {
         Ok(session) => session,
-        Err(failure) => return refuse(call, failure, deadline),
+        Err(error) => return refuse(call, error, deadline),
     };
     let settings = call.broker.sharing.settings(&session.group);
-    let applied = AppliedAcknowledgements::apply(
-        &call,
-        (&session, &settings),
-        &request.topics,
-        request.is_renew_ack,
-    );
+
+    // 1. Apply the acknowledgements first. They need the member's locks, which closing the session releases.
+    //    Finished records also make room for new ones below `share.partition.max.record.locks`.
+    let acknowledger = Acknowledger {
+        call: &call,
+        session: &session,
+        settings: &settings,
+        is_renew_ack: request.is_renew_ack,
+    };
+    let applied = acknowledger.apply(&request.topics);
+
+    // 2. Close or update the session.
     let mut fetch = ShareFetch {
-        wait: session.begin_wait(),
+        waiter: session.begin_wait(),
         session,
         settings,
         queues: Vec::new(),
         found: BTreeMap::new(),
-        records: request.max_records.into(),
+        records_left: request.max_records.into(),
         is_strict: request.share_acquire_mode == RECORD_LIMIT,
-        bytes: usize::try_from(request.max_bytes).unwrap_or(0),
+        bytes_left: usize::try_from(request.max_bytes).unwrap_or(0),
     };
     match request.share_session_epoch {
         CLOSING_EPOCH => fetch.session.close(),
-        _ => fetch.plan(&call, &request),
+        _ => fetch.open_queues(&call, &request),
     }
     tasks::spawn(async move {
         let mut call = call;
-        let outcomes = applied.stored().await;
+        // 3. The response confirms the acknowledgements, so wait until they are stored.
+        let outcomes = applied.wait_until_stored().await;
+        // 4. Acquire records last, so that their locks do not run during that wait.
         fetch.read_until(&mut call, deadline).await;
-        fetch.answer(call, outcomes).await;
+        fetch.respond(call, outcomes).await;
     });
 }
 
-fn session_of(call: &Call, request: &ShareFetchRequest) -> Result<Rc<Session>, Failure> {
+fn session_of(call: &Call, request: &ShareFetchRequest) -> Result<Rc<Session>, ShareError> {
     let key = identify(call, request.group_id.clone(), request.member_id.clone())?;
     let limits = [
         request.max_wait_ms,
@@ -91,12 +99,12 @@ fn session_of(call: &Call, request: &ShareFetchRequest) -> Result<Rc<Session>, F
             .open_session(key, call.slot.connection()),
         epoch => call.broker.sharing.continue_session(&key, epoch),
     };
-    session.map_err(|error| (error, None))
+    Ok(session?)
 }
 
-fn refuse(call: Call, failure: Failure, deadline: Instant) {
-    let is_full = failure.0 == ErrorCode::ShareSessionLimitReached;
-    let (error_code, error_message) = error_fields(&Err(failure));
+fn refuse(call: Call, error: ShareError, deadline: Instant) {
+    let is_full = error.code == ErrorCode::ShareSessionLimitReached;
+    let (error_code, error_message) = error_fields(&Err(error));
     call.reply_later(async move {
         // The client would repeat its request at once.
         if is_full {
@@ -110,23 +118,22 @@ fn refuse(call: Call, failure: Failure, deadline: Instant) {
     });
 }
 
-/// A request on its way to its response.
+/// The state of a fetch until its response.
 struct ShareFetch {
     session: Rc<Session>,
     settings: ShareSettings,
-    wait: Rc<FetchWaiter>,
+    waiter: Rc<FetchWaiter>,
     queues: Vec<(PartitionKey, Rc<Queue>)>,
-    /// The partitions of the response: those with news, and those that are new to the session.
+    /// The partitions of the response: those with records or an error, and those that are new to the session.
     found: BTreeMap<PartitionKey, Result<Delivery, ErrorCode>>,
-    /// What the member still takes.
-    records: i64,
+    records_left: i64,
     is_strict: bool,
-    bytes: usize,
+    bytes_left: usize,
 }
 
 impl ShareFetch {
     /// Updates the session, and finds its queues. Permissions are checked in every request.
-    fn plan(&mut self, call: &Call, request: &ShareFetchRequest) {
+    fn open_queues(&mut self, call: &Call, request: &ShareFetchRequest) {
         let named = request.topics.iter().flat_map(|topic| {
             topic
                 .partitions
@@ -146,8 +153,8 @@ impl ShareFetch {
         self.found
             .extend(added.into_iter().map(|key| (key, Ok(Delivery::default()))));
         let quota_max = call.fetch_bytes_max().unwrap_or(usize::MAX);
-        self.bytes = self
-            .bytes
+        self.bytes_left = self
+            .bytes_left
             .min(call.broker.shard.config().fetch.max_bytes)
             .min(quota_max);
         for key in self.session.partitions() {
@@ -159,42 +166,43 @@ impl ShareFetch {
     }
 
     async fn read_until(&mut self, call: &mut Call, deadline: Instant) {
-        while self.records > 0 {
-            // From here on no news is missed, even if a read waits for a disk.
+        while self.records_left > 0 {
+            // Register before reading, so that records which arrive during a slow read still wake this fetch.
             self.queues
                 .iter()
-                .for_each(|(_, queue)| queue.wait(&self.wait));
+                .for_each(|(_, queue)| queue.start_waiting(&self.waiter));
             self.read().await;
-            if self.is_satisfied()
-                || self.wait.is_cancelled()
-                || timeout_at(deadline, self.wait.woken()).await.is_err()
+            if self.should_respond()
+                || self.waiter.is_cancelled()
+                || timeout_at(deadline, self.waiter.woken()).await.is_err()
             {
                 break;
             }
             call.slot.set_kind(RequestKind::DelayedFetch);
         }
         for (_, queue) in &self.queues {
-            queue.stop_waiting(&self.wait, &self.settings);
+            queue.stop_waiting(&self.waiter, &self.settings);
         }
     }
 
-    /// Takes what the queues have.
+    /// Acquires the records that are available now.
     async fn read(&mut self) {
-        let bytes_before = self.bytes;
+        let bytes_before = self.bytes_left;
         for (key, queue) in &self.queues {
-            if self.records <= 0 || self.bytes == 0 && bytes_before > 0 {
+            if self.records_left <= 0 || self.bytes_left == 0 && bytes_before > 0 {
                 break;
             }
-            if queue.check().is_ok() && !self.session.is_ready(*key, &self.wait) {
+            // A queue that has ended is not skipped, so that `deliver` returns its error.
+            if queue.check().is_ok() && !self.session.is_ready(*key, &self.waiter) {
                 continue;
             }
             let request = AcquireRequest {
                 member: &self.session.member,
-                records: self.records,
+                records: self.records_left,
                 is_strict: self.is_strict,
             };
             let delivered = queue
-                .deliver((request, self.bytes), &self.settings, || {
+                .deliver(request, self.bytes_left, &self.settings, || {
                     self.session.is_open()
                 })
                 .await;
@@ -202,8 +210,8 @@ impl ShareFetch {
                 Ok(delivery) if delivery.acquired.is_empty() => continue,
                 Ok(delivery) => {
                     let (records, bytes) = (delivery.records(), delivery.bytes());
-                    (self.records, self.bytes) =
-                        (self.records - records, self.bytes.saturating_sub(bytes));
+                    self.records_left -= records;
+                    self.bytes_left = self.bytes_left.saturating_sub(bytes);
                     queue
                         .partition
                         .traffic()
@@ -219,7 +227,7 @@ impl ShareFetch {
 
     /// A partition that is unknown or forbidden does not end the wait for the others: a client that
     /// keeps asking for it would never pause.
-    fn is_satisfied(&self) -> bool {
+    fn should_respond(&self) -> bool {
         let is_urgent = |found: &Result<Delivery, ErrorCode>| match found {
             Ok(delivery) => !delivery.acquired.is_empty(),
             Err(
@@ -233,7 +241,8 @@ impl ShareFetch {
             || self.queues.iter().all(|(_, queue)| queue.check().is_err())
     }
 
-    async fn answer(mut self, mut call: Call, outcomes: Outcomes) {
+    /// Counts the delivered records for metrics, the memory budget and quotas.
+    fn account(&self, call: &mut Call) {
         let deliveries = self.found.values().flatten();
         let (records, bytes) = (
             deliveries.clone().map(Delivery::records),
@@ -251,6 +260,10 @@ impl ShareFetch {
             files: Vec::new(),
         });
         call.note_acquired(bytes);
+    }
+
+    async fn respond(mut self, mut call: Call, outcomes: Outcomes) {
+        self.account(&mut call);
         for key in outcomes.keys() {
             self.found.entry(*key).or_insert(Ok(Delivery::default()));
         }
@@ -259,10 +272,14 @@ impl ShareFetch {
                 || outcomes.get(key).is_some_and(is_wrong_leader)
         });
         let mut leaders =
-            CurrentLeaders::of(&call, misdirected.map(|(key, _)| *key).collect()).await;
+            CurrentLeaders::find(&call, misdirected.map(|(key, _)| *key).collect()).await;
         let partitions = self.found.into_iter().map(|(key, found)| {
-            let (error_code, error_message) =
-                error_fields(&found.as_ref().map(drop).map_err(|error| (*error, None)));
+            let (error_code, error_message) = error_fields(
+                &found
+                    .as_ref()
+                    .map(drop)
+                    .map_err(|code| ShareError::from(*code)),
+            );
             let (acknowledge_error_code, acknowledge_error_message) =
                 error_fields(outcomes.get(&key).unwrap_or(&Ok(())));
             let delivery = found.unwrap_or_default();

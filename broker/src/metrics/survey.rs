@@ -138,8 +138,8 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
         }
         tokio::task::yield_now().await;
     }
-    let (sessions, acquired) = broker.sharing.count();
-    (survey.share_sessions, survey.share_acquired) = (sessions as u64, acquired.unsigned_abs());
+    survey.share_sessions = broker.sharing.session_count() as u64;
+    survey.share_acquired = broker.sharing.acquired_count().unsigned_abs();
     survey.group_lags = lag::of_groups(&broker.operations, &broker.coordinators).await;
     survey.transactions.count(broker).await;
     let mut reports = broker.pushes.reports();

@@ -24,7 +24,7 @@ const BYTES_MAX: usize = 256 << 10;
 /// Limit for a decompressed batch whose records are copied.
 const INFLATED_BYTES_MAX: usize = 64 << 20;
 
-const ENABLE: &str = "errors.deadletterqueue.group.enable";
+const ENABLE_SETTING: &str = "errors.deadletterqueue.group.enable";
 
 /// Returns when no record waits for its letter, or the queue has ended.
 pub(super) async fn write_all(queue: &Queue) {
@@ -36,18 +36,12 @@ pub(super) async fn write_all(queue: &Queue) {
     {
         let written = write(queue, pending).await;
         match &written {
+            // Finishing the records before the write would lose them if the leader failed in between.
             Ok(offsets) => {
-                drop(queue.change(|records| records.dead_letters_written(offsets.clone())))
+                queue.change(|records| records.dead_letters_written(offsets.clone()));
             }
             Err(reason) => {
-                sharing.shard.counters().dead_letter_failures.add(1);
-                let subject = format!("{} {reason}", queue.group);
-                if let Some(times) = sharing
-                    .dead_letter_errors
-                    .count(&subject, sharing.shard.clock.now())
-                {
-                    tracing::error!(group = %queue.group, partition = %queue.partition.id(), reason, times, "dead letters cannot be written; their records wait");
-                }
+                report_failure(queue, reason);
                 sharing
                     .shard
                     .peers
@@ -59,28 +53,42 @@ pub(super) async fn write_all(queue: &Queue) {
     }
 }
 
+fn report_failure(queue: &Queue, reason: &str) {
+    let sharing = &queue.sharing;
+    sharing.shard.counters().dead_letter_failures.add(1);
+    let subject = format!("{} {reason}", queue.group);
+    if let Some(times) = sharing
+        .dead_letter_errors
+        .count(&subject, sharing.shard.clock.now())
+    {
+        tracing::error!(group = %queue.group, partition = %queue.partition.id(), reason, times,
+            "dead letters cannot be written; their records wait");
+    }
+}
+
 /// Writes the first letters, and returns the offsets of their records.
 async fn write(queue: &Queue, mut pending: PendingDeadLetters) -> Result<Range<Offset>, String> {
     let sharing = &queue.sharing;
-    let (topic, copies) = sharing.with_group_config(&queue.group, |settings| {
+    let (topic, copies_records) = sharing.with_group_config(&queue.group, |settings| {
         (
             settings.dead_letter_topic().to_owned(),
             settings.flag("errors.deadletterqueue.copy.record.enable"),
         )
     });
+    // An operator has removed the group's dead-letter topic, which is the way to drop waiting records.
     if topic.is_empty() {
         return Ok(pending.offsets);
     }
-    let target = target(queue, &topic).await?;
+    let target = target_partition(queue, &topic).await?;
     pending.offsets.end = pending
         .offsets
         .end
         .min(pending.offsets.start.plus(LETTERS_MAX));
-    let originals = match copies {
-        true => originals(queue, &mut pending.offsets).await?,
+    let originals = match copies_records {
+        true => read_originals(queue, &mut pending.offsets).await?,
         false => Vec::new(),
     };
-    let batch = letters(queue, &pending, &originals);
+    let batch = build_batch(queue, &pending, &originals);
     let appended = append(&sharing.shard, target, batch).await;
     appended.map_err(|error| format!("topic {topic} does not accept them: {}", error.name()))?;
     let count = pending.offsets.end.since(pending.offsets.start);
@@ -92,8 +100,8 @@ async fn write(queue: &Queue, mut pending: PendingDeadLetters) -> Result<Range<O
     Ok(pending.offsets)
 }
 
-/// The partition for the letters.
-async fn target(queue: &Queue, name: &str) -> Result<Group, String> {
+/// Checks or creates the dead-letter topic, and returns the partition for this queue's letters.
+async fn target_partition(queue: &Queue, name: &str) -> Result<Group, String> {
     let (shard, config) = (&queue.sharing.shard, queue.sharing.shard.config());
     let prefix = &config.groups.share.dead_letter_prefix;
     if !name.starts_with(prefix) {
@@ -108,7 +116,7 @@ async fn target(queue: &Queue, name: &str) -> Result<Group, String> {
     }
     if shard.image().topic(name).is_none() && config.groups.share.creates_dead_letter_topics {
         let topic = NewTopic {
-            configs: vec![(ENABLE.to_owned(), Some("true".to_owned()))],
+            configs: vec![(ENABLE_SETTING.to_owned(), Some("true".to_owned()))],
             ..NewTopic::with_defaults(name)
         };
         requests::create_topic(&queue.sharing.controller, topic)
@@ -116,13 +124,13 @@ async fn target(queue: &Queue, name: &str) -> Result<Group, String> {
             .map_err(|refusal| refusal.reason)?;
     }
     let image = shard.image();
-    let topic = image
-        .topic(name)
-        .ok_or_else(|| format!("topic {name} does not exist: create it with {ENABLE}=true"))?;
+    let topic = image.topic(name).ok_or_else(|| {
+        format!("topic {name} does not exist: create it with {ENABLE_SETTING}=true")
+    })?;
     let settings = topic_config(&config, &image, name);
     if !settings.takes_dead_letters {
         return Err(format!(
-            "topic {name} is not meant for them: set its {ENABLE}=true"
+            "topic {name} is not meant for them: set its {ENABLE_SETTING}=true"
         ));
     }
     // Letters have no key, or one that other letters may have, too.
@@ -139,13 +147,18 @@ async fn target(queue: &Queue, name: &str) -> Result<Group, String> {
 }
 
 /// The first of these records that still exist. Shortens `offsets` to those that were searched.
-async fn originals(queue: &Queue, offsets: &mut Range<Offset>) -> Result<Vec<Record>, String> {
+async fn read_originals(queue: &Queue, offsets: &mut Range<Offset>) -> Result<Vec<Record>, String> {
     let earliest = queue.partition.driver().earliest_offset();
     if offsets.start < earliest && !queue.partition.driver().may_be_archived(offsets.start) {
         offsets.end = offsets.end.min(earliest);
         return Ok(Vec::new());
     }
-    let found = read::batches(queue, (offsets.clone(), BYTES_MAX), false).await;
+    let request = read::ReadRequest {
+        offsets: offsets.clone(),
+        bytes_max: BYTES_MAX,
+        reads_committed: false,
+    };
+    let found = read::batches(queue, request).await;
     let found = found.map_err(|error| format!("the records cannot be read: {}", error.name()))?;
     if found.end <= offsets.start {
         return Err("the records cannot be read at the moment".to_owned());
@@ -187,7 +200,7 @@ fn decode(batches: Vec<read::Batch>, wanted: Range<Offset>) -> (Offset, Vec<Reco
     (wanted.end, taken)
 }
 
-fn letters(queue: &Queue, pending: &PendingDeadLetters, originals: &[Record]) -> Bytes {
+fn build_batch(queue: &Queue, pending: &PendingDeadLetters, originals: &[Record]) -> Bytes {
     let (source, now) = (queue.partition.id(), queue.sharing.shard.clock.wall());
     let (partition, delivery_count) = (
         source.partition.0.to_string(),
@@ -200,7 +213,7 @@ fn letters(queue: &Queue, pending: &PendingDeadLetters, originals: &[Record]) ->
     let (mut builder, mut originals) = (BatchBuilder::new(), originals.iter().peekable());
     for offset in pending.offsets.start.get()..pending.offsets.end.get() {
         let (original, offset) = (
-            originals.next_if(|one| one.offset.get() == offset),
+            originals.next_if(|record| record.offset.get() == offset),
             offset.to_string(),
         );
         let headers = [
@@ -212,11 +225,11 @@ fn letters(queue: &Queue, pending: &PendingDeadLetters, originals: &[Record]) ->
             ("__dlq.errors.message", message),
         ];
         let headers = headers.map(|(name, value)| (name, Some(value.as_bytes())));
-        let key = original.and_then(|one| one.key.as_deref());
+        let key = original.and_then(|record| record.key.as_deref());
         builder.append(
             now,
             key,
-            original.and_then(|one| one.value.as_deref()),
+            original.and_then(|record| record.value.as_deref()),
             &headers,
         );
     }

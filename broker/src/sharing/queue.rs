@@ -1,25 +1,29 @@
-//! One partition for one share group. A task loads its state, stores it after each change, and ends
-//! locks. Changes during one store go into the next, so many members cost few writes.
+//! One partition for one share group. Requests change its records in memory. A task loads the state, stores it
+//! after changes, and expires locks.
+//!
+//! Only one store runs at a time. All changes during that store go into the next, so many members cost few writes.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use klamm_coordinator::share_partition::{
-    AcknowledgeError, AcknowledgeType, AcquireRequest, AcquiredRange, SharePartition,
+    AcknowledgeError, Acknowledgement, AcquireRequest, AcquiredRange, SharePartition,
+    SharePartitionState,
 };
 use klamm_coordinator::{GroupId, MemberId};
 use klamm_data_plane::partition::{News, Partition, Waiter};
 use klamm_data_plane::tasks;
 use klamm_data_plane::wakeup::Wakeup;
-use klamm_model::{LeaderEpoch, Offset};
+use klamm_model::{Instant, LeaderEpoch, Offset};
 use klamm_protocol::ErrorCode;
 use tokio::sync::Notify;
 
-use super::read::{self, Batch};
-use super::{Failure, FetchWaiter, ShareQueues, ShareSettings, WRITE_TIMEOUT, dead_letters, store};
+use super::read::{self, Batch, ReadRequest};
+use super::{
+    FetchWaiter, ShareError, ShareQueues, ShareSettings, WRITE_TIMEOUT, dead_letters, store,
+};
 
 /// The records of a partition that this broker leads, for one group.
 pub(crate) struct Queue {
@@ -31,18 +35,31 @@ pub(crate) struct Queue {
     records: RefCell<Option<SharePartition>>,
     /// Why the queue has ended.
     end: Cell<Option<ErrorCode>>,
-    /// The number of the last store that somebody waits for, and of the last one that has succeeded.
-    wanted: Cell<u64>,
-    stored: Cell<u64>,
-    /// Notified after each store, and at the end.
-    progress: Notify,
-    /// Wakes the task.
-    work: Wakeup,
+    /// Invariant: `last_stored ≤ last_requested`.
+    last_requested: Cell<StoreNumber>,
+    last_stored: Cell<StoreNumber>,
+    /// Notified after each store, and when the queue ends.
+    store_ended: Notify,
+    task_wakeup: Wakeup,
     /// The number of sessions that have the partition.
-    users: Cell<usize>,
+    session_count: Cell<usize>,
     /// The fetches that wait for records. One is woken at a time, and wakes the next.
     waiting_fetches: RefCell<VecDeque<Rc<FetchWaiter>>>,
     is_writing_dead_letters: Cell<bool>,
+}
+
+/// Numbers a queue's requests for a store. One store serves all requests that were made before it began.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct StoreNumber(u64);
+
+/// The work that a queue's task has at one moment.
+struct PendingWork {
+    /// The state to store, if a store is due.
+    snapshot: Option<SharePartitionState>,
+    /// The last request that `snapshot` serves.
+    requested: StoreNumber,
+    next_expiry: Option<Instant>,
+    has_dead_letters: bool,
 }
 
 /// Records that a member has received.
@@ -62,7 +79,7 @@ impl Delivery {
     pub(crate) fn records(&self) -> i64 {
         self.acquired
             .iter()
-            .map(|one| one.offsets.end.since(one.offsets.start))
+            .map(|range| range.offsets.end.since(range.offsets.start))
             .sum()
     }
 }
@@ -81,11 +98,11 @@ impl Queue {
             leader_epoch,
             records: RefCell::default(),
             end: Cell::new(None),
-            wanted: Cell::new(0),
-            stored: Cell::new(0),
-            progress: Notify::new(),
-            work: Wakeup::default(),
-            users: Cell::new(0),
+            last_requested: Cell::default(),
+            last_stored: Cell::default(),
+            store_ended: Notify::new(),
+            task_wakeup: Wakeup::default(),
+            session_count: Cell::new(0),
             waiting_fetches: RefCell::default(),
             is_writing_dead_letters: Cell::new(false),
         });
@@ -94,7 +111,8 @@ impl Queue {
         queue
     }
 
-    /// Checks that the queue is still the valid one.
+    /// Checks that the queue has not ended, and that this broker still leads the partition in the same epoch.
+    /// After any change of epoch, another leader may have changed the stored state.
     pub(crate) fn check(&self) -> Result<(), ErrorCode> {
         let driver = self.partition.driver();
         let leads = driver.is_leader() && driver.leader_epoch() == self.leader_epoch;
@@ -105,28 +123,33 @@ impl Queue {
         }
     }
 
-    /// Adds a session, and returns the store that it has to wait for. That one finds out whether an
-    /// administrator has replaced the state while the group was empty.
-    pub(super) fn enter(&self) -> u64 {
-        self.users.set(self.users.get() + 1);
+    /// Adds a session, and returns the store that the session has to wait for before it gets records.
+    ///
+    /// An administrator may have replaced the state while the group was empty, and nobody tells this queue. The
+    /// coordinator then refuses the store, which ends the queue before it hands out the wrong records.
+    pub(super) fn enter(&self) -> StoreNumber {
+        self.session_count.set(self.session_count.get() + 1);
         self.request_store()
     }
 
     pub(super) fn leave(&self) {
-        self.users.set(self.users.get() - 1);
-        self.work.set();
+        self.session_count.set(self.session_count.get() - 1);
+        self.task_wakeup.set();
     }
 
-    pub(super) fn has_stored(&self, number: u64) -> bool {
-        self.stored.get() >= number
+    pub(super) fn has_stored(&self, number: StoreNumber) -> bool {
+        self.last_stored.get() >= number
     }
 
-    /// Waits for the store with this number.
-    pub(crate) async fn stored(&self, number: u64) -> Result<(), ErrorCode> {
+    /// Waits until the coordinator has all changes from before the request with this number.
+    ///
+    /// After an error, the outcome is unknown, and nothing is undone: the store may still succeed. If it does
+    /// not, the next queue loads the older state, and delivers the records again.
+    pub(crate) async fn wait_until_stored(&self, number: StoreNumber) -> Result<(), ErrorCode> {
         let waiting = async {
             while !self.has_stored(number) {
                 self.check()?;
-                self.progress.notified().await;
+                self.store_ended.notified().await;
             }
             Ok(())
         };
@@ -134,40 +157,44 @@ impl Queue {
         timed.unwrap_or(Err(ErrorCode::RequestTimedOut))
     }
 
-    /// Applies a member's verdicts. Returns the store that has them.
+    /// Applies a member's acknowledgements in memory. Returns the store that the response has to wait for.
+    ///
+    /// Other members can get released records before that store. A failover would make them available too.
     pub(crate) fn acknowledge(
         &self,
         member: &MemberId,
-        acknowledgements: &[(Range<Offset>, AcknowledgeType)],
+        acknowledgements: &[Acknowledgement],
         settings: &ShareSettings,
-    ) -> Result<u64, Failure> {
+    ) -> Result<StoreNumber, ShareError> {
         let now = self.sharing.shard.clock.now();
-        let applied = self.change(|records| {
-            records.acknowledge(member, acknowledgements, (&settings.rules, now))
-        });
-        match applied {
-            Some(Ok(())) => Ok(self.request_store()),
-            Some(Err(error @ AcknowledgeError::BeyondEnd(_))) => {
-                Err((ErrorCode::InvalidRequest, Some(error.to_string())))
-            }
-            Some(Err(error)) => Err((ErrorCode::InvalidRecordState, Some(error.to_string()))),
-            None => Err(Self::not_acquired()),
+        let applied = self
+            .change(|records| records.acknowledge(member, acknowledgements, &settings.rules, now))
+            .ok_or_else(Self::not_acquired)?;
+        if let Err(error) = applied {
+            let code = match error {
+                AcknowledgeError::BeyondEnd(_) => ErrorCode::InvalidRequest,
+                AcknowledgeError::NotAcquired(_) => ErrorCode::InvalidRecordState,
+            };
+            return Err(ShareError::new(code, error.to_string()));
         }
+        // A store is needed even if nothing has changed: a repeated acknowledgement may concern records that
+        // are finished only in memory.
+        Ok(self.request_store())
     }
 
-    /// The error for acknowledgements of a partition that nobody has records of.
-    pub(crate) fn not_acquired() -> Failure {
+    /// The error for acknowledgements of a partition without a loaded queue, and therefore without locks.
+    pub(crate) fn not_acquired() -> ShareError {
         let message = "the member has no records of this partition: their locks have expired, or the leader has changed; they are delivered again";
-        (ErrorCode::InvalidRecordState, Some(message.to_owned()))
+        ShareError::new(ErrorCode::InvalidRecordState, message)
     }
 
-    /// Locks records for a member, in at most `bytes` unless the first batch is larger. `may_take` is
-    /// asked after the read, which may have waited for a disk.
+    /// Reads and locks records for a member, in at most `bytes_max` unless the first batch is larger.
     pub(crate) async fn deliver(
         &self,
-        (request, bytes): (AcquireRequest<'_>, usize),
+        request: AcquireRequest<'_>,
+        bytes_max: usize,
         settings: &ShareSettings,
-        may_take: impl Fn() -> bool,
+        is_session_open: impl Fn() -> bool,
     ) -> Result<Delivery, ErrorCode> {
         let mut tried = None;
         loop {
@@ -182,22 +209,35 @@ impl Queue {
             if tried.replace(from).is_some() {
                 tokio::task::yield_now().await;
             }
+
+            // 1. Read before locking, because only the log knows which offsets have records, and where batches end.
             let offsets = from..from.plus(request.records.clamp(1, i32::MAX.into()));
-            let found = read::batches(self, (offsets, bytes), settings.reads_committed).await?;
+            let read_request = ReadRequest {
+                offsets,
+                bytes_max,
+                reads_committed: settings.reads_committed,
+            };
+            let found = read::batches(self, read_request).await?;
+
+            // 2. Check again, because the read may have waited for a disk. A closed session has released its
+            //    records already, so new locks would stay until they expire.
             self.check()?;
-            if found.end == from || !may_take() {
+            if found.end == from || !is_session_open() {
                 return Ok(Delivery::default());
             }
+
+            // 3. Lock the records that are still available. Other members may have taken some during the read.
             let spans: Vec<_> = found
                 .batches
                 .iter()
                 .map(|batch| batch.span.clone())
                 .collect();
-            let at = (&settings.rules, self.sharing.shard.clock.now());
-            let acquired =
-                self.change(|records| records.acquire(request, (from..found.end, &spans), at));
+            let now = self.sharing.shard.clock.now();
+            let acquired = self.change(|records| {
+                records.acquire(request, from..found.end, &spans, &settings.rules, now)
+            });
             if let Some(acquired) = acquired.filter(|acquired| !acquired.is_empty()) {
-                let pieces = containing(found.batches, &acquired);
+                let pieces = batches_containing(found.batches, &acquired);
                 let is_archived = found.is_archived;
                 return Ok(Delivery {
                     pieces,
@@ -208,18 +248,22 @@ impl Queue {
         }
     }
 
-    /// Wakes a fetch when there is something for it, until it [stops](Self::stop_waiting).
-    pub(crate) fn wait(&self, wait: &Rc<FetchWaiter>) {
+    /// Registers a fetch to be woken when records are available.
+    pub(crate) fn start_waiting(&self, waiter: &Rc<FetchWaiter>) {
         let mut waiting_fetches = self.waiting_fetches.borrow_mut();
-        if !waiting_fetches.iter().any(|other| Rc::ptr_eq(other, wait)) {
-            waiting_fetches.push_back(wait.clone());
+        if !waiting_fetches
+            .iter()
+            .any(|other| Rc::ptr_eq(other, waiter))
+        {
+            waiting_fetches.push_back(waiter.clone());
         }
     }
 
-    pub(crate) fn stop_waiting(&self, wait: &Rc<FetchWaiter>, settings: &ShareSettings) {
+    /// Removes a fetch, and wakes the next one if records are left.
+    pub(crate) fn stop_waiting(&self, waiter: &Rc<FetchWaiter>, settings: &ShareSettings) {
         self.waiting_fetches
             .borrow_mut()
-            .retain(|other| !Rc::ptr_eq(other, wait));
+            .retain(|other| !Rc::ptr_eq(other, waiter));
         self.wake_one(settings);
     }
 
@@ -230,26 +274,28 @@ impl Queue {
             .map_or(0, SharePartition::acquired)
     }
 
-    /// Calls `change` once the state is loaded. The task looks at the result.
+    /// Changes the records, and wakes the task to store them. Returns `None` if the state is not loaded yet.
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut SharePartition) -> T) -> Option<T> {
-        self.work.set();
+        self.task_wakeup.set();
         self.records.borrow_mut().as_mut().map(change)
     }
 
-    fn request_store(&self) -> u64 {
-        self.wanted.set(self.wanted.get() + 1);
-        self.work.set();
-        self.wanted.get()
+    fn request_store(&self) -> StoreNumber {
+        let number = StoreNumber(self.last_requested.get().0 + 1);
+        self.last_requested.set(number);
+        self.task_wakeup.set();
+        number
     }
 
     /// The offset of the next record that a member could get.
     fn next_offset(&self, settings: &ShareSettings) -> Option<Offset> {
-        let (mut records, driver) = (self.records.borrow_mut(), self.partition.driver());
+        let mut records = self.records.borrow_mut();
+        let driver = self.partition.driver();
         let records = records.as_mut()?;
         let mut next = records.next_offset(&settings.rules)?;
         if next < driver.earliest_offset() && !driver.may_be_archived(next) {
             records.skip_to(driver.earliest_offset());
-            self.work.set();
+            self.task_wakeup.set();
             next = records.next_offset(&settings.rules)?;
         }
         Some(next).filter(|next| *next < read::end_of(&driver, settings.reads_committed))
@@ -261,10 +307,11 @@ impl Queue {
                 .borrow_mut()
                 .pop_front()
                 .iter()
-                .for_each(|wait| wait.wake());
+                .for_each(|waiter| waiter.wake());
         }
     }
 
+    /// The queue's task. When it ends, it unregisters the queue, and wakes all requests so that they see the error.
     async fn run(self: Rc<Self>) {
         let end = self.serve().await.err();
         self.end
@@ -276,69 +323,103 @@ impl Queue {
             (self.partition.topic_id(), self.partition.id().partition.0),
         );
         let mut queues = self.sharing.queues.borrow_mut();
+        // A new queue may have replaced this one already.
         if queues
             .get(&key)
             .is_some_and(|queue| Rc::ptr_eq(queue, &self))
         {
             queues.remove(&key);
         }
-        self.progress.notify_waiters();
+        self.store_ended.notify_waiters();
         self.waiting_fetches
             .take()
             .iter()
-            .for_each(|wait| wait.wake());
+            .for_each(|waiter| waiter.wake());
     }
 
-    /// Returns when nobody needs the queue any more.
+    /// Loads the state and keeps it stored. Returns when no session, lock or dead letter needs the queue.
     async fn serve(self: &Rc<Self>) -> Result<(), ErrorCode> {
-        let loaded = store::exchange(self, None).await?.unwrap_or_default();
+        let loaded = self.load().await?;
+        let mut stored_version = 0;
+        loop {
+            self.check()?;
+            let settings = self.sharing.settings(&self.group);
+            let now = self.sharing.shard.clock.now();
+
+            // 1. Expire locks first, so that the snapshot has their delivery counts.
+            self.expire_locks(now, &settings);
+            let work = self.pending_work(&loaded, stored_version);
+
+            // 2. Start the work that does not depend on the store. Dead letters have their own task, so that a
+            //    broken dead-letter topic does not hold up acknowledgements.
+            self.wake_one(&settings);
+            if work.has_dead_letters && !self.is_writing_dead_letters.replace(true) {
+                tasks::spawn(self.clone().write_dead_letters());
+            }
+
+            // 3. Store the snapshot, or wait for more work. A refused store ends the queue, because its copy of
+            //    the state is outdated.
+            if let Some(snapshot) = work.snapshot {
+                stored_version = snapshot.sequence;
+                store::save(self, snapshot).await?;
+                // Requests that have arrived during the store are not in its snapshot, and wait for the next.
+                self.confirm_up_to(work.requested);
+            } else if let Some(expiry) = work.next_expiry {
+                tokio::time::timeout(expiry.since(now), self.task_wakeup.wait())
+                    .await
+                    .ok();
+            } else if self.session_count.get() == 0 && !work.has_dead_letters {
+                return Ok(());
+            } else {
+                self.task_wakeup.wait().await;
+            }
+        }
+    }
+
+    /// Loads the records. Returns the loaded state, whose generation all stores of this queue have.
+    async fn load(&self) -> Result<SharePartitionState, ErrorCode> {
+        let loaded = store::load(self).await?;
         let start = match loaded.start {
             Some(start) => start,
             None => read::first_offset(self).await?,
         };
         self.records
             .replace(Some(SharePartition::new(&loaded, start)));
-        let (shard, mut version) = (&self.sharing.shard, 0);
-        loop {
-            self.check()?;
-            let (settings, now, wanted) = (
-                self.sharing.settings(&self.group),
-                shard.clock.now(),
-                self.wanted.get(),
-            );
-            let (state, deadline, has_dead_letters) = {
-                let mut records = self.records.borrow_mut();
-                let records = records.as_mut().expect("the state is loaded");
-                let expired = records.expire(now, &settings.rules);
-                shard.counters().expired_locks.add(expired.unsigned_abs());
-                let is_due = records.version() > version || !self.has_stored(wanted);
-                (
-                    is_due.then(|| records.snapshot(&loaded)),
-                    records.next_deadline(),
-                    records.next_dead_letters().is_some(),
-                )
-            };
-            self.wake_one(&settings);
-            if has_dead_letters && !self.is_writing_dead_letters.replace(true) {
-                tasks::spawn(self.clone().write_dead_letters());
-            }
-            match (state, deadline) {
-                (Some(state), _) => {
-                    version = state.sequence;
-                    store::exchange(self, Some(state)).await?;
-                    self.stored.set(wanted);
-                    self.progress.notify_waiters();
-                    self.waiting_fetches
-                        .borrow()
-                        .iter()
-                        .filter(|wait| wait.awaits_first_store())
-                        .for_each(|wait| wait.wake());
-                }
-                (None, Some(deadline)) => {
-                    drop(tokio::time::timeout(deadline.since(now), self.work.wait()).await)
-                }
-                (None, None) if self.users.get() == 0 && !has_dead_letters => return Ok(()),
-                (None, None) => self.work.wait().await,
+        Ok(loaded)
+    }
+
+    fn expire_locks(&self, now: Instant, settings: &ShareSettings) {
+        let mut records = self.records.borrow_mut();
+        let records = records.as_mut().expect("the state is loaded");
+        let expired = records.expire(now, &settings.rules);
+        self.sharing
+            .shard
+            .counters()
+            .expired_locks
+            .add(expired.unsigned_abs());
+    }
+
+    fn pending_work(&self, loaded: &SharePartitionState, stored_version: i64) -> PendingWork {
+        let records = self.records.borrow();
+        let records = records.as_ref().expect("the state is loaded");
+        let requested = self.last_requested.get();
+        let is_store_due = records.version() > stored_version || !self.has_stored(requested);
+        PendingWork {
+            snapshot: is_store_due.then(|| records.snapshot(loaded)),
+            requested,
+            next_expiry: records.next_deadline(),
+            has_dead_letters: records.next_dead_letters().is_some(),
+        }
+    }
+
+    /// Wakes the acknowledgements and the new sessions that have waited for a store.
+    fn confirm_up_to(&self, number: StoreNumber) {
+        assert!(self.last_stored.get() <= number, "stores end in order");
+        self.last_stored.set(number);
+        self.store_ended.notify_waiters();
+        for waiter in self.waiting_fetches.borrow().iter() {
+            if waiter.awaits_first_store() {
+                waiter.wake();
             }
         }
     }
@@ -346,14 +427,14 @@ impl Queue {
     async fn write_dead_letters(self: Rc<Self>) {
         dead_letters::write_all(&self).await;
         self.is_writing_dead_letters.set(false);
-        self.work.set();
+        self.task_wakeup.set();
     }
 }
 
 impl Waiter for Queue {
     fn woken(self: Rc<Self>, news: News) {
         if news == News::Other {
-            self.work.set();
+            self.task_wakeup.set();
         }
         if !self.waiting_fetches.borrow().is_empty() && self.check().is_ok() {
             self.wake_one(&self.sharing.settings(&self.group));
@@ -362,13 +443,13 @@ impl Waiter for Queue {
 }
 
 /// The bytes of the batches that have acquired records. Both lists are sorted.
-fn containing(batches: Vec<Batch>, acquired: &[AcquiredRange]) -> Vec<Bytes> {
+fn batches_containing(batches: Vec<Batch>, acquired: &[AcquiredRange]) -> Vec<Bytes> {
     let is_needed = |batch: &Batch| {
         let offsets = &batch.span.offsets;
-        let first = acquired.partition_point(|one| one.offsets.end <= offsets.start);
+        let first = acquired.partition_point(|range| range.offsets.end <= offsets.start);
         acquired
             .get(first)
-            .is_some_and(|one| one.offsets.start < offsets.end)
+            .is_some_and(|range| range.offsets.start < offsets.end)
     };
     batches
         .into_iter()

@@ -20,12 +20,21 @@ use super::Queue;
 /// Limit for one read. Most members take a few hundred records, and all bytes have to be in memory.
 const BYTES_MAX: usize = 4 << 20;
 /// The pause while a new leader does not know the end of its partition.
-const PAUSE: Duration = Duration::from_millis(10);
+const HIGH_WATERMARK_PAUSE: Duration = Duration::from_millis(10);
 
 /// A batch with its bytes.
 pub(super) struct Batch {
     pub(super) span: BatchSpan,
     pub(super) bytes: Bytes,
+}
+
+/// The records that a read should return.
+pub(super) struct ReadRequest {
+    pub(super) offsets: Range<Offset>,
+    /// The first batch is returned even if it is larger.
+    pub(super) bytes_max: usize,
+    /// Whether to stop at the last stable offset, and to mark aborted batches.
+    pub(super) reads_committed: bool,
 }
 
 /// The result of a read.
@@ -44,78 +53,97 @@ pub(super) fn end_of(driver: &PartitionDriver, reads_committed: bool) -> Offset 
     }
 }
 
-/// Reads the first batches that contain `offsets`: at least one, if there is one at the moment.
+/// Reads the first batches that contain the requested offsets: at least one, if any can be read at the moment.
 pub(super) async fn batches(
     queue: &Queue,
-    (offsets, bytes): (Range<Offset>, usize),
-    reads_committed: bool,
+    mut request: ReadRequest,
 ) -> Result<FoundBatches, ErrorCode> {
-    let (partition, bytes) = (&queue.partition, bytes.min(BYTES_MAX));
-    let from = partition.driver().after_gap(offsets.start);
-    let is_archived = from < partition.driver().log_start_offset();
+    request.bytes_max = request.bytes_max.min(BYTES_MAX);
+    let from = queue.partition.driver().after_gap(request.offsets.start);
+    let is_archived = from < queue.partition.driver().log_start_offset();
     let mut found = FoundBatches {
         batches: Vec::new(),
         end: from,
         is_archived,
     };
     if is_archived {
-        let wanted = ArchiveFetch {
-            from,
-            bytes_max: bytes.min(BYTES_MAX / 4),
-            read_committed: reads_committed,
-            wants_records: false,
-        };
-        let reading = reading::read(&queue.sharing.archiver, partition, wanted);
-        let max_wait = queue.sharing.shard.config().archive.fetch_wait;
-        // What arrives later is cached for the next request.
-        if let Some(read) = tokio::time::timeout(max_wait, reading)
-            .await
-            .unwrap_or(Ok(None))?
-        {
-            found.add(
-                read.records.records,
-                read.records.next_offset,
-                read.aborted,
-                (queue, reads_committed),
-            )?;
-        }
-        return Ok(found);
-    }
-    let end = end_of(&partition.driver(), reads_committed);
-    let whole = read_log(queue, from..end.min(offsets.end), bytes).await?;
-    let (left, next) = (bytes.saturating_sub(whole.records.len()), whole.next_offset);
-    found.add(whole.records, next, Vec::new(), (queue, reads_committed))?;
-    // The last batch goes on beyond the wanted offsets.
-    if next < end.min(offsets.end) && left > 0 || next == from {
-        let last = read_log(queue, next..end, 0).await?;
-        if last.records.len() <= left || next == from {
-            found.add(
-                last.records,
-                last.next_offset,
-                Vec::new(),
-                (queue, reads_committed),
-            )?;
-        }
+        found.read_from_archive(queue, &request).await?;
+    } else {
+        found.read_from_log(queue, &request).await?;
     }
     Ok(found)
 }
 
 impl FoundBatches {
+    async fn read_from_archive(
+        &mut self,
+        queue: &Queue,
+        request: &ReadRequest,
+    ) -> Result<(), ErrorCode> {
+        let fetch = ArchiveFetch {
+            from: self.end,
+            bytes_max: request.bytes_max.min(BYTES_MAX / 4),
+            read_committed: request.reads_committed,
+            wants_records: false,
+        };
+        let reading = reading::read(&queue.sharing.archiver, &queue.partition, fetch);
+        let max_wait = queue.sharing.shard.config().archive.fetch_wait;
+        // Records that arrive later are cached for the next request.
+        if let Some(read) = tokio::time::timeout(max_wait, reading)
+            .await
+            .unwrap_or(Ok(None))?
+        {
+            self.add(
+                queue,
+                request,
+                read.records.records,
+                read.records.next_offset,
+                read.aborted,
+            )?;
+        }
+        Ok(())
+    }
+
+    async fn read_from_log(
+        &mut self,
+        queue: &Queue,
+        request: &ReadRequest,
+    ) -> Result<(), ErrorCode> {
+        let from = self.end;
+        let readable_end = end_of(&queue.partition.driver(), request.reads_committed);
+        let wanted_end = readable_end.min(request.offsets.end);
+        let whole = read_log(queue, from..wanted_end, request.bytes_max).await?;
+        let bytes_left = request.bytes_max.saturating_sub(whole.records.len());
+        let next = whole.next_offset;
+        self.add(queue, request, whole.records, next, Vec::new())?;
+
+        // A batch that continues beyond the wanted offsets needs a second read.
+        let has_nothing = next == from;
+        if next < wanted_end && bytes_left > 0 || has_nothing {
+            let last = read_log(queue, next..readable_end, 0).await?;
+            if last.records.len() <= bytes_left || has_nothing {
+                self.add(queue, request, last.records, last.next_offset, Vec::new())?;
+            }
+        }
+        Ok(())
+    }
+
     /// Appends batches. `aborted` are the transactions that the log no longer knows.
     fn add(
         &mut self,
+        queue: &Queue,
+        request: &ReadRequest,
         mut bytes: Bytes,
         end: Offset,
         mut aborted: Vec<AbortedTransaction>,
-        (queue, reads_committed): (&Queue, bool),
     ) -> Result<(), ErrorCode> {
-        if reads_committed && end > self.end {
-            let here = queue
+        if request.reads_committed && end > self.end {
+            let in_log = queue
                 .partition
                 .driver_mut()
                 .log_mut()
                 .aborted_transactions(self.end, end);
-            aborted.extend(here.map_err(|error| failed(queue, &error))?);
+            aborted.extend(in_log.map_err(|error| read_error_code(queue, &error))?);
         }
         while !bytes.is_empty() {
             let header = BatchHeader::peek(&bytes)
@@ -123,9 +151,10 @@ impl FoundBatches {
                 .filter(|header| header.size_bytes() <= bytes.len());
             let header = header.ok_or(ErrorCode::CorruptMessage)?;
             let is_aborted = header.is_transactional()
-                && aborted.iter().any(|one| {
-                    one.producer_id == header.producer_id()
-                        && (one.first_offset..=one.last_offset).contains(&header.base_offset())
+                && aborted.iter().any(|transaction| {
+                    transaction.producer_id == header.producer_id()
+                        && (transaction.first_offset..=transaction.last_offset)
+                            .contains(&header.base_offset())
                 });
             let span = BatchSpan {
                 offsets: header.base_offset()..header.last_offset().plus(1),
@@ -150,18 +179,18 @@ async fn read_log(
         .read_log(&queue.partition, offsets, bytes)
         .await;
     queue.check()?;
-    read.map_err(|error| failed(queue, &error))?
+    read.map_err(|error| read_error_code(queue, &error))?
         .ok_or(ErrorCode::NotLeaderOrFollower)
 }
 
 async fn populate(queue: &Queue, ticket: PopulateTicket) -> Result<(), ErrorCode> {
     let populated = queue.sharing.shard.background.populate(ticket).await;
     queue.check()?;
-    let error_fields = queue.partition.driver_mut().log_mut().populated(populated);
-    error_fields.map_err(|error| failed(queue, &error))
+    let result = queue.partition.driver_mut().log_mut().populated(populated);
+    result.map_err(|error| read_error_code(queue, &error))
 }
 
-fn failed(queue: &Queue, error: &ReadError) -> ErrorCode {
+fn read_error_code(queue: &Queue, error: &ReadError) -> ErrorCode {
     match queue.partition.code_of_read(error) {
         // Retention has just passed the offset. Share consumers do not know that error, but retry this one.
         ErrorCode::OffsetOutOfRange => ErrorCode::OffsetNotAvailable,
@@ -176,7 +205,7 @@ fn failed(queue: &Queue, error: &ReadError) -> ErrorCode {
 pub(super) async fn first_offset(queue: &Queue) -> Result<Offset, ErrorCode> {
     let (sharing, partition) = (&queue.sharing, &queue.partition);
     while partition.driver().is_high_watermark_behind() {
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(HIGH_WATERMARK_PAUSE).await;
         queue.check()?;
     }
     let end = partition.driver().high_watermark();
@@ -196,9 +225,19 @@ pub(super) async fn first_offset(queue: &Queue) -> Result<Offset, ErrorCode> {
             )
         }
     };
+    offset_for_timestamp(queue, since, end).await
+}
+
+/// The first offset with a timestamp from `since` on; `end` if there is none.
+async fn offset_for_timestamp(
+    queue: &Queue,
+    since: Timestamp,
+    end: Offset,
+) -> Result<Offset, ErrorCode> {
+    let partition = &queue.partition;
     if lookup::is_needed(partition)
         && let Some(found) =
-            lookup::offset_for_timestamp(&sharing.archiver, partition, since).await?
+            lookup::offset_for_timestamp(&queue.sharing.archiver, partition, since).await?
     {
         return Ok(found.offset);
     }
@@ -212,7 +251,7 @@ pub(super) async fn first_offset(queue: &Queue) -> Result<Offset, ErrorCode> {
             Ok(Attempt::Done(None)) => break,
             Ok(Attempt::Cold(ticket)) => populate(queue, ticket).await?,
             Err(LookupError::NotKnownYet) => return Err(ErrorCode::OffsetNotAvailable),
-            Err(LookupError::Read(error)) => return Err(failed(queue, &error)),
+            Err(LookupError::Read(error)) => return Err(read_error_code(queue, &error)),
         }
     }
     Ok(end)

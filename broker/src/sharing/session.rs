@@ -14,7 +14,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::wakeup::Wakeup;
 use klamm_protocol::ErrorCode;
 
-use super::{Queue, ShareQueues};
+use super::{Queue, ShareQueues, StoreNumber};
 
 /// The epoch of the request that opens a session.
 pub(crate) const OPENING_EPOCH: i32 = 0;
@@ -32,19 +32,20 @@ pub(crate) struct Session {
     connection: Weak<Connection>,
     /// The epoch of the next request; `None` once the session is closed.
     epoch: Cell<Option<i32>>,
-    partitions: RefCell<BTreeMap<PartitionKey, Option<QueueUse>>>,
-    /// The wait of the last fetch.
-    wait: RefCell<Rc<FetchWaiter>>,
+    /// A partition has no handle until a fetch finds that this broker leads it.
+    partitions: RefCell<BTreeMap<PartitionKey, Option<QueueHandle>>>,
+    /// The waiter of the latest fetch.
+    waiter: RefCell<Rc<FetchWaiter>>,
 }
 
 /// Keeps a queue open for a session.
-struct QueueUse {
+struct QueueHandle {
     queue: Rc<Queue>,
     /// The store after which the session may take records.
-    first_store: u64,
+    first_store: StoreNumber,
 }
 
-impl Drop for QueueUse {
+impl Drop for QueueHandle {
     fn drop(&mut self) {
         self.queue.leave();
     }
@@ -72,7 +73,7 @@ impl FetchWaiter {
         self.wakeup.set();
     }
 
-    /// Whether the fetch has met a queue that was not ready for it.
+    /// Whether the fetch has skipped a queue because the session's [first store](Queue::enter) had not ended.
     pub(super) fn awaits_first_store(&self) -> bool {
         self.awaits_first_store.get()
     }
@@ -100,14 +101,15 @@ impl ShareQueues {
             connection: Rc::downgrade(connection),
             epoch: Cell::new(Some(OPENING_EPOCH + 1)),
             partitions: RefCell::default(),
-            wait: RefCell::default(),
+            waiter: RefCell::default(),
         });
         connection.park(session.clone());
         self.sessions.borrow_mut().insert(key, session.clone());
         Ok(session)
     }
 
-    /// Finds the session of a later request, and ends the wait of its earlier one: responses leave in order.
+    /// Finds the session of a later request. Each request must have the next epoch, so a repeated or overtaken
+    /// one is refused before it changes anything. Only the closing request is exempt.
     pub(crate) fn continue_session(
         &self,
         key: &(GroupId, MemberId),
@@ -121,7 +123,8 @@ impl ShareQueues {
         session
             .epoch
             .set(Some(epoch.checked_add(1).unwrap_or(OPENING_EPOCH + 1)));
-        session.end_wait();
+        // Responses leave a connection in order, so a fetch that still waits would hold up this request's response.
+        session.cancel_wait();
         Ok(session)
     }
 }
@@ -133,7 +136,8 @@ impl Session {
         named: impl Iterator<Item = PartitionKey>,
         forgotten: impl Iterator<Item = PartitionKey>,
     ) -> Vec<PartitionKey> {
-        let (mut partitions, mut added) = (self.partitions.borrow_mut(), Vec::new());
+        let mut partitions = self.partitions.borrow_mut();
+        let mut added = Vec::new();
         for key in named {
             if partitions.len() < PARTITIONS_MAX && !partitions.contains_key(&key) {
                 partitions.insert(key, None);
@@ -151,8 +155,8 @@ impl Session {
     /// The partitions. Another one comes first each time, so that none starves.
     pub(crate) fn partitions(&self) -> Vec<PartitionKey> {
         let mut keys = Vec::from_iter(self.partitions.borrow().keys().copied());
-        let turn = self.epoch.get().unwrap_or(0).unsigned_abs() as usize;
-        let first = turn.checked_rem(keys.len()).unwrap_or(0);
+        let epoch = self.epoch.get().unwrap_or(0).unsigned_abs() as usize;
+        let first = epoch.checked_rem(keys.len()).unwrap_or(0);
         keys.rotate_left(first);
         keys
     }
@@ -161,31 +165,32 @@ impl Session {
     pub(crate) fn queue(&self, partition: Rc<Partition>) -> Rc<Queue> {
         let key = (partition.topic_id(), partition.id().partition.0);
         let mut partitions = self.partitions.borrow_mut();
-        let used = partitions.entry(key).or_default();
-        used.take_if(|used| used.queue.check().is_err());
-        let used = used.get_or_insert_with(|| {
+        let handle = partitions.entry(key).or_default();
+        handle.take_if(|handle| handle.queue.check().is_err());
+        let handle = handle.get_or_insert_with(|| {
             let queue = self.sharing.open_queue(&self.group, partition);
-            QueueUse {
+            QueueHandle {
                 first_store: queue.enter(),
                 queue,
             }
         });
-        used.queue.clone()
+        handle.queue.clone()
     }
 
     /// Begins the wait of a fetch.
     pub(crate) fn begin_wait(&self) -> Rc<FetchWaiter> {
-        self.wait.replace(Rc::default());
-        self.wait.borrow().clone()
+        self.waiter.replace(Rc::default());
+        self.waiter.borrow().clone()
     }
 
-    /// Whether the session may take records of a partition. If not, its queue wakes `wait` later.
-    pub(crate) fn is_ready(&self, key: PartitionKey, wait: &FetchWaiter) -> bool {
+    /// Whether the session may take records of a partition. If not, its queue wakes `waiter` later.
+    pub(crate) fn is_ready(&self, key: PartitionKey, waiter: &FetchWaiter) -> bool {
         let partitions = self.partitions.borrow();
-        let used = partitions.get(&key).and_then(Option::as_ref);
-        let is_ready = used.is_some_and(|used| used.queue.has_stored(used.first_store));
-        wait.awaits_first_store
-            .set(wait.awaits_first_store() || !is_ready);
+        let handle = partitions.get(&key).and_then(Option::as_ref);
+        let is_ready = handle.is_some_and(|handle| handle.queue.has_stored(handle.first_store));
+        waiter
+            .awaits_first_store
+            .set(waiter.awaits_first_store() || !is_ready);
         is_ready
     }
 
@@ -202,18 +207,19 @@ impl Session {
         if let Some(connection) = self.connection.upgrade() {
             connection.unpark(&(self.clone() as Rc<dyn ParkedRequest>));
         }
-        self.end_wait();
+        self.cancel_wait();
         let rules = sharing.settings(&self.group).rules;
+        // The member may also have locks in partitions that it has removed from the session.
         for queue in sharing.queues_of(&self.group) {
             queue.change(|records| records.release_member(&self.member, &rules));
         }
         self.partitions.take();
     }
 
-    fn end_wait(&self) {
-        let wait = self.wait.borrow();
-        wait.is_cancelled.set(true);
-        wait.wake();
+    fn cancel_wait(&self) {
+        let waiter = self.waiter.borrow();
+        waiter.is_cancelled.set(true);
+        waiter.wake();
     }
 }
 

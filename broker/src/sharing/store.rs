@@ -9,15 +9,27 @@ use klamm_data_plane::peer::{self, Answer, Group, ShareState};
 use klamm_protocol::ErrorCode;
 use tokio::sync::oneshot;
 
-use super::{Queue, ShareQueues, WRITE_TIMEOUT, refusal};
+use super::{Queue, ShareQueues, WRITE_TIMEOUT};
 use crate::coordinator::place_of;
 
 /// The pause before the next attempt, unless a leader becomes known earlier.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Stores a state or, without one, loads it. Tries until the coordinator has decided, or the queue has
-/// ended. The error is the one for the queue's members.
-pub(super) async fn exchange(
+/// Loads the state in a new generation, which fences the stores of all earlier queues.
+pub(super) async fn load(queue: &Queue) -> Result<SharePartitionState, ErrorCode> {
+    Ok(send_with_retries(queue, None).await?.unwrap_or_default())
+}
+
+/// Stores a state. Returns when a majority of the coordinator's replicas has written it.
+pub(super) async fn save(queue: &Queue, state: SharePartitionState) -> Result<(), ErrorCode> {
+    send_with_retries(queue, Some(state)).await.map(drop)
+}
+
+/// Retries until the coordinator has decided, or the queue has ended. As between brokers, a request without a
+/// state is a load. Repeating a store is safe, because the coordinator ignores all but the highest sequence.
+///
+/// The returned error is meant for the queue's members.
+async fn send_with_retries(
     queue: &Queue,
     state: Option<SharePartitionState>,
 ) -> Result<Option<SharePartitionState>, ErrorCode> {
@@ -27,6 +39,8 @@ pub(super) async fn exchange(
         let attempt = tokio::time::timeout(WRITE_TIMEOUT, attempt(queue, state.clone()));
         match attempt.await.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
             Ok(loaded) => return Ok(loaded),
+            // Another leader or an administrator has taken over the state. This error makes members look up the
+            // leader, and their next fetch there uses a queue with the current state.
             Err(ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch) => {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
@@ -37,7 +51,7 @@ pub(super) async fn exchange(
             ) => {
                 return Err(ErrorCode::UnknownTopicOrPartition);
             }
-            Err(_) => sharing.shard.peers.wait_for_change(PAUSE).await,
+            Err(_) => sharing.shard.peers.wait_for_change(RETRY_PAUSE).await,
         }
     }
 }
@@ -60,7 +74,7 @@ async fn attempt(
         topic_id,
         partition,
     }) else {
-        return act(sharing, request, state)
+        return ask_local_coordinator(sharing, request, state)
             .await
             .map_err(|error| code_of(error.code()));
     };
@@ -89,14 +103,21 @@ pub(crate) async fn answer(sharing: &ShareQueues, request: ShareState) -> Answer
     let Ok(state) = state.transpose() else {
         return refusal(ErrorCode::CorruptMessage.code());
     };
-    match act(sharing, request, state).await {
+    match ask_local_coordinator(sharing, request, state).await {
         Ok(Some(loaded)) => Answer::Document(loaded.encode()),
         Ok(None) => Answer::Done,
         Err(error) => refusal(error.code()),
     }
 }
 
-async fn act(
+fn refusal(code: i16) -> Answer {
+    Answer::Refused {
+        code,
+        reason: String::new(),
+    }
+}
+
+async fn ask_local_coordinator(
     sharing: &ShareQueues,
     request: ShareState,
     state: Option<SharePartitionState>,
@@ -105,7 +126,8 @@ async fn act(
     let action = state.map_or(ShareAction::Load(key, request.leader_epoch), |state| {
         ShareAction::Store(key, state)
     });
-    let (group_id, (sender, answer)) = (request.group_id, oneshot::channel());
+    let group_id = request.group_id;
+    let (sender, answer) = oneshot::channel();
     sharing
         .coordinators
         .request(Request::Share { group_id, action }, move |reply| {

@@ -5,7 +5,7 @@
 //!                acquire                accept, or no record
 //!  available ───────────▶ acquired ─────────────────────────▶ finished
 //!      ▲                   │    │                                ▲
-//!      └───────────────────┘    │ reject, or the last delivery   │ copied, or no such topic
+//!      └───────────────────┘    │ reject, or the last delivery   │ written, or no dead-letter topic
 //!   release, timeout,           └──────────▶ dead letter ────────┘
 //!   end of the session
 //! ```
@@ -13,7 +13,8 @@
 //! Records below `start` are finished, and records from `end` on were never delivered. Those in between
 //! are kept as runs with the same state, so a thousand records of one fetch cost as much as one.
 //!
-//! Locks are not stored: after a failover, acquired records are available again.
+//! Locks are not stored, so handing out records needs no write. After a failover, acquired records are
+//! available again, and acknowledgements for them are refused.
 
 mod acquire;
 
@@ -26,12 +27,12 @@ pub use acquire::{AcquireRequest, AcquiredRange, BatchSpan};
 
 use crate::MemberId;
 
-/// What the coordinator stores of a partition.
+/// The state of a share partition that the coordinator stores. Each one replaces the previous one entirely.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SharePartitionState {
-    /// Rises whenever a leader loads the state, or an administrator replaces it.
+    /// Fences old writers. Rises whenever a leader loads the state, or an administrator replaces it.
     pub generation: i64,
-    /// Numbers the states of one generation.
+    /// Orders the states of one generation, so that a delayed one cannot replace a newer one.
     pub sequence: i64,
     /// The epoch of the last leader that has loaded the state.
     pub leader_epoch: Option<LeaderEpoch>,
@@ -46,36 +47,35 @@ pub struct SharePartitionState {
 pub struct StoredRun {
     /// The offset after the last record.
     pub end: Offset,
-    /// What has become of the records.
+    /// The state of the records.
     pub state: RecordState,
     /// The number of deliveries that have ended.
     pub delivery_count: i16,
 }
 
-/// What has become of a record.
+/// The state of a record, apart from its lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordState {
-    /// It has to be delivered, or a member has it.
+    /// The record is available, or acquired if it has a lock.
     Open,
-    /// It is never delivered again.
+    /// The record is never delivered again.
     Finished,
-    /// A member has rejected it, and it waits for its dead letter.
+    /// A member has rejected the record, which waits for its dead letter.
     Rejected,
-    /// Its last delivery has failed, and it waits for its dead letter.
+    /// The record has reached the limit of deliveries, and waits for its dead letter.
     Exhausted,
 }
 
 impl SharePartitionState {
     /// The offset that the group would have reached if it had finished its records in order.
     pub fn progress(&self) -> Option<Offset> {
-        let (mut first, mut progress) = (self.start?.get(), self.start?.get());
+        let mut run_start = self.start?.get();
+        let mut progress = run_start;
         for run in &self.runs {
-            let length = run.end.get() - std::mem::replace(&mut first, run.end.get());
-            progress += if run.state == RecordState::Finished {
-                length
-            } else {
-                0
-            };
+            if run.state == RecordState::Finished {
+                progress += run.end.get() - run_start;
+            }
+            run_start = run.end.get();
         }
         Some(Offset::new(progress))
     }
@@ -94,16 +94,25 @@ pub struct ShareRules {
     pub has_dead_letters: bool,
 }
 
-/// What a member says about records.
+/// A member's acknowledgement of consecutive records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Acknowledgement {
+    /// The offsets of the records.
+    pub offsets: Range<Offset>,
+    /// The result for all of these records.
+    pub ack_type: AcknowledgeType,
+}
+
+/// The result that a member reports for records. The broker's counters depend on the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AcknowledgeType {
-    /// They are processed, or do not exist.
+    /// The records are processed, or do not exist.
     Accept,
-    /// Somebody should try again.
+    /// The records should be delivered again, to any member.
     Release,
-    /// They cannot be processed.
+    /// The records cannot be processed, and are not delivered again.
     Reject,
-    /// The member needs more time.
+    /// The member needs more time, so the lock's duration starts again.
     Renew,
 }
 
@@ -137,6 +146,7 @@ pub struct PendingDeadLetters {
 #[derive(Debug)]
 pub struct SharePartition {
     start: i64,
+    /// The records from `start` on, in order and without gaps.
     runs: Vec<Run>,
     /// Rises with each change that has to be stored.
     version: i64,
@@ -147,10 +157,25 @@ pub struct SharePartition {
 struct Run {
     offsets: Range<i64>,
     state: RecordState,
-    /// The number of deliveries, including one that goes on; 0 for finished records.
+    /// The number of deliveries, including the current one; 0 for finished records.
     delivery_count: i16,
-    /// The member that has the records, and until when.
-    lock: Option<(MemberId, Instant)>,
+    /// `Some` while the records are acquired.
+    lock: Option<AcquisitionLock>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct AcquisitionLock {
+    member: MemberId,
+    expires_at: Instant,
+}
+
+impl AcquisitionLock {
+    fn new(member: &MemberId, rules: &ShareRules, now: Instant) -> Self {
+        Self {
+            member: member.clone(),
+            expires_at: now + rules.lock_duration,
+        }
+    }
 }
 
 impl SharePartition {
@@ -183,6 +208,7 @@ impl SharePartition {
             let stored = StoredRun {
                 end: Offset::new(run.offsets.end),
                 state: run.state,
+                // Acquired records are stored as available, with the count from before this delivery.
                 delivery_count: run.delivery_count - i16::from(run.lock.is_some()),
             };
             runs.pop_if(|last| {
@@ -190,7 +216,7 @@ impl SharePartition {
             });
             runs.push(stored);
         }
-        // These are the same as records that were never delivered.
+        // Such a run at the end means the same as no run: no delivery of its records has ended.
         runs.pop_if(|last| (last.state, last.delivery_count) == (RecordState::Open, 0));
         SharePartitionState {
             sequence: self.version,
@@ -200,56 +226,69 @@ impl SharePartition {
         }
     }
 
-    /// Applies the verdicts of a member, which are sorted and do not overlap.
+    /// Applies all acknowledgements of a member, or none. They must be sorted, and must not overlap.
+    ///
+    /// This changes only memory. The caller has to store a [snapshot](Self::snapshot) before it confirms them.
     pub fn acknowledge(
         &mut self,
         member: &MemberId,
-        acknowledgements: &[(Range<Offset>, AcknowledgeType)],
-        (rules, now): (&ShareRules, Instant),
+        acknowledgements: &[Acknowledgement],
+        rules: &ShareRules,
+        now: Instant,
     ) -> Result<(), AcknowledgeError> {
-        // Records below the start are finished, so a verdict about them changes nothing.
+        // 1. Ignore the records below the start. They are finished, so acknowledging them again changes nothing.
         let start = self.start;
-        let acknowledgements = acknowledgements.iter().map(|(offsets, ack_type)| {
-            (offsets.start.get().max(start)..offsets.end.get(), *ack_type)
-        });
-        let acknowledgements = acknowledgements.filter(|(offsets, _)| !offsets.is_empty());
-        for (offsets, _) in acknowledgements.clone() {
+        let ranges = acknowledgements
+            .iter()
+            .filter_map(|Acknowledgement { offsets, ack_type }| {
+                let offsets = offsets.start.get().max(start)..offsets.end.get();
+                (!offsets.is_empty()).then_some((offsets, *ack_type))
+            });
+
+        // 2. Check that the member has all locks: after an expiry, another member may be processing the record.
+        //    Check everything before the first change, because the response has one error for the whole
+        //    partition.
+        for (offsets, _) in ranges.clone() {
             self.check_acquired_by(member, &offsets)?;
         }
-        for (offsets, ack_type) in acknowledgements {
+
+        // 3. Change the records. A renewal makes no new version, because locks are not stored.
+        for (offsets, ack_type) in ranges {
             self.version += i64::from(ack_type != AcknowledgeType::Renew);
             for run in self.split_out(offsets) {
                 match ack_type {
-                    AcknowledgeType::Accept => run.end_as(RecordState::Finished, rules),
-                    AcknowledgeType::Reject => run.end_as(RecordState::Rejected, rules),
+                    AcknowledgeType::Accept => run.finish(),
+                    AcknowledgeType::Reject => run.give_up(RecordState::Rejected, rules),
                     AcknowledgeType::Release => run.release(rules),
                     AcknowledgeType::Renew => {
-                        run.lock = Some((member.clone(), now + rules.lock_duration))
+                        run.lock = Some(AcquisitionLock::new(member, rules, now))
                     }
                 }
             }
         }
+
+        // 4. Advance the start over finished records, which keeps the stored state small.
         self.normalize();
         Ok(())
     }
 
     /// Releases the records of a member whose session has ended.
     pub fn release_member(&mut self, member: &MemberId, rules: &ShareRules) {
-        self.release_if(rules, |(holder, _)| holder == member);
+        self.release_if(rules, |lock| lock.member == *member);
     }
 
     /// Releases the records whose locks have expired. Returns their number.
     pub fn expire(&mut self, now: Instant, rules: &ShareRules) -> i64 {
-        self.release_if(rules, |(_, until)| *until <= now)
+        self.release_if(rules, |lock| lock.expires_at <= now)
     }
 
     /// When the next lock expires.
     pub fn next_deadline(&self) -> Option<Instant> {
         let locks = self.runs.iter().filter_map(|run| run.lock.as_ref());
-        locks.map(|(_, until)| *until).min()
+        locks.map(|lock| lock.expires_at).min()
     }
 
-    /// The number of records that members have.
+    /// The number of acquired records.
     pub fn acquired(&self) -> i64 {
         let runs = self.runs.iter().filter(|run| run.lock.is_some());
         runs.map(Run::len).sum()
@@ -296,11 +335,12 @@ impl SharePartition {
             .partition_point(|run| run.offsets.end <= offsets.start);
         let runs = self.runs[first..].iter();
         let mut runs = runs.take_while(|run| run.offsets.start < offsets.end);
-        let is_foreign = |run: &&Run| run.lock.as_ref().is_none_or(|(holder, _)| holder != member);
-        let missing = runs.find(is_foreign).map(|run| run.offsets.start);
+        let missing = runs
+            .find(|run| !run.is_acquired_by(member))
+            .map(|run| run.offsets.start);
         match missing.or(self.runs.is_empty().then_some(offsets.start)) {
-            Some(at) => Err(AcknowledgeError::NotAcquired(Offset::new(
-                at.max(offsets.start),
+            Some(offset) => Err(AcknowledgeError::NotAcquired(Offset::new(
+                offset.max(offsets.start),
             ))),
             None if offsets.end > self.end() => {
                 Err(AcknowledgeError::BeyondEnd(Offset::new(self.end())))
@@ -312,13 +352,13 @@ impl SharePartition {
     fn release_if(
         &mut self,
         rules: &ShareRules,
-        ends: impl Fn(&(MemberId, Instant)) -> bool,
+        should_release: impl Fn(&AcquisitionLock) -> bool,
     ) -> i64 {
         let mut released = 0;
         for run in self
             .runs
             .iter_mut()
-            .filter(|run| run.lock.as_ref().is_some_and(&ends))
+            .filter(|run| run.lock.as_ref().is_some_and(&should_release))
         {
             released += run.len();
             run.release(rules);
@@ -328,10 +368,15 @@ impl SharePartition {
         released
     }
 
-    fn finish_if(&mut self, offsets: Range<i64>, is_due: impl Fn(&Run) -> bool) {
+    fn finish_if(&mut self, offsets: Range<i64>, should_finish: impl Fn(&Run) -> bool) {
         let mut has_changed = false;
-        for run in self.split_out(offsets).iter_mut().filter(|run| is_due(run)) {
-            (run.state, run.delivery_count, has_changed) = (RecordState::Finished, 0, true);
+        for run in self
+            .split_out(offsets)
+            .iter_mut()
+            .filter(|run| should_finish(run))
+        {
+            run.finish();
+            has_changed = true;
         }
         self.version += i64::from(has_changed);
         self.normalize();
@@ -351,21 +396,26 @@ impl SharePartition {
 
     /// Splits the runs at both ends of a range, and returns those within it.
     fn split_out(&mut self, offsets: Range<i64>) -> &mut [Run] {
-        let [first, end] = [offsets.start, offsets.end].map(|at| {
-            let place = self.runs.partition_point(|run| run.offsets.end <= at);
-            let Some(run) = self
-                .runs
-                .get_mut(place)
-                .filter(|run| run.offsets.start < at)
-            else {
-                return place;
-            };
-            let mut rest = run.clone();
-            (run.offsets.end, rest.offsets.start) = (at, at);
-            self.runs.insert(place + 1, rest);
-            place + 1
-        });
+        let first = self.split_at(offsets.start);
+        let end = self.split_at(offsets.end);
         &mut self.runs[first..end]
+    }
+
+    /// Splits the run that contains `offset`. Returns the index of the first run at or after `offset`.
+    fn split_at(&mut self, offset: i64) -> usize {
+        let index = self.runs.partition_point(|run| run.offsets.end <= offset);
+        let Some(run) = self
+            .runs
+            .get_mut(index)
+            .filter(|run| run.offsets.start < offset)
+        else {
+            return index;
+        };
+        let mut rest = run.clone();
+        run.offsets.end = offset;
+        rest.offsets.start = offset;
+        self.runs.insert(index + 1, rest);
+        index + 1
     }
 
     /// Joins equal neighbours, and drops the finished records at the start.
@@ -397,21 +447,39 @@ impl Run {
         self.state == RecordState::Open && self.lock.is_none()
     }
 
+    fn is_acquired_by(&self, member: &MemberId) -> bool {
+        self.lock
+            .as_ref()
+            .is_some_and(|lock| lock.member == *member)
+    }
+
     fn awaits_dead_letter(&self) -> bool {
         matches!(self.state, RecordState::Rejected | RecordState::Exhausted)
     }
 
+    /// Makes the records available again, unless this was their last delivery.
     fn release(&mut self, rules: &ShareRules) {
         self.lock = None;
         if self.delivery_count >= rules.delivery_count_max {
-            self.end_as(RecordState::Exhausted, rules);
+            self.give_up(RecordState::Exhausted, rules);
         }
     }
 
-    fn end_as(&mut self, state: RecordState, rules: &ShareRules) {
-        (self.state, self.lock) = (state, None);
-        if state == RecordState::Finished || !rules.has_dead_letters {
-            (self.state, self.delivery_count) = (RecordState::Finished, 0);
+    /// Ends the deliveries of failed records. With a dead-letter topic, they stay unfinished in `state` until
+    /// their dead letters are written. That state is stored, so a new leader writes the missing ones.
+    fn give_up(&mut self, state: RecordState, rules: &ShareRules) {
+        if rules.has_dead_letters {
+            self.state = state;
+            self.lock = None;
+        } else {
+            self.finish();
         }
+    }
+
+    fn finish(&mut self) {
+        self.state = RecordState::Finished;
+        self.lock = None;
+        // With equal counts, adjacent finished runs merge.
+        self.delivery_count = 0;
     }
 }

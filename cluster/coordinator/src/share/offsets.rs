@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_model::{Offset, TopicId};
+use klamm_model::{LeaderEpoch, Offset, TopicId};
 
 use super::ShareGroup;
 use crate::GroupError;
@@ -20,7 +20,7 @@ impl ShareGroup {
         &self.kind.partition_states
     }
 
-    /// Performs an action. A load returns the state.
+    /// Performs an action; a load returns the state. The caller holds the reply until the change is in the log.
     pub(crate) fn act(
         &mut self,
         context: &mut GroupContext<'_>,
@@ -28,27 +28,9 @@ impl ShareGroup {
     ) -> Result<Option<SharePartitionState>, GroupError> {
         match action {
             ShareAction::Load(partition, leader_epoch) => {
-                let state = self.state_mut(partition)?;
-                if state.leader_epoch > Some(leader_epoch) {
-                    return Err(GroupError::FencedLeaderEpoch);
-                }
-                (state.generation, state.sequence) = (state.generation + 1, 0);
-                state.leader_epoch = Some(leader_epoch);
-                let loaded = state.clone();
-                self.note(context, Part::Delivery(partition));
-                return Ok(Some(loaded));
+                return self.load_state(context, partition, leader_epoch).map(Some);
             }
-            ShareAction::Store(partition, new) => {
-                let state = self.state_mut(partition)?;
-                if state.generation != new.generation {
-                    return Err(GroupError::FencedStateEpoch);
-                }
-                // The leader has given up on an earlier state that arrives now.
-                if state.sequence < new.sequence {
-                    *state = new;
-                    self.note(context, Part::Delivery(partition));
-                }
-            }
+            ShareAction::Store(partition, state) => self.store_state(context, partition, state)?,
             _ if !self.members.is_empty() => return Err(GroupError::NonEmptyGroup),
             ShareAction::SetStarts(starts) => {
                 for (partition, start) in starts {
@@ -58,6 +40,46 @@ impl ShareGroup {
             ShareAction::DeleteTopics(topics) => self.forget(context, |one| topics.contains(&one)),
         }
         Ok(None)
+    }
+
+    /// Gives the state to a leader. The new generation keeps earlier leaders from overwriting that leader's stores.
+    fn load_state(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        partition: Partition,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<SharePartitionState, GroupError> {
+        let state = self.state_mut(partition)?;
+        // A late load of an old leader must not fence the current one.
+        if state.leader_epoch > Some(leader_epoch) {
+            return Err(GroupError::FencedLeaderEpoch);
+        }
+        state.generation += 1;
+        state.sequence = 0;
+        state.leader_epoch = Some(leader_epoch);
+        let loaded = state.clone();
+        self.note(context, Part::Delivery(partition));
+        Ok(loaded)
+    }
+
+    fn store_state(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        partition: Partition,
+        new: SharePartitionState,
+    ) -> Result<(), GroupError> {
+        let state = self.state_mut(partition)?;
+        // This check comes first: a leader also sends an unchanged state, to learn whether its copy is still valid.
+        if state.generation != new.generation {
+            return Err(GroupError::FencedStateEpoch);
+        }
+        // A store that has timed out can arrive after a later one. It succeeds without a write, because the
+        // later state includes its changes.
+        if state.sequence < new.sequence {
+            *state = new;
+            self.note(context, Part::Delivery(partition));
+        }
+        Ok(())
     }
 
     /// Gives each subscribed partition a state. A partition that is added to a known topic is read
@@ -104,7 +126,8 @@ impl ShareGroup {
     ) {
         let old = self.kind.partition_states.get(&partition);
         let state = SharePartitionState {
-            // A leader may still have the state of a deleted group with the same id.
+            // The first generation is the time, and not 0, because a leader may still have the state of a
+            // deleted group with the same id.
             generation: old.map_or(context.now.wall.millis(), |old| old.generation + 1),
             leader_epoch: old.and_then(|old| old.leader_epoch),
             start,

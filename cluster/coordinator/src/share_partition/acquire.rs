@@ -4,14 +4,14 @@ use std::ops::Range;
 
 use klamm_model::{Instant, Offset};
 
-use super::{RecordState, Run, SharePartition, ShareRules};
+use super::{AcquisitionLock, RecordState, Run, SharePartition, ShareRules};
 use crate::MemberId;
 
 /// How many runs a partition may have for each record that may be unfinished. Beyond that, only
 /// records that were delivered before are handed out.
 const RUNS_PER_RECORD_MAX: i64 = 4;
 
-/// What a member asks for.
+/// A member's request for records.
 #[derive(Clone, Copy, Debug)]
 pub struct AcquireRequest<'a> {
     /// The member.
@@ -27,7 +27,7 @@ pub struct AcquireRequest<'a> {
 pub struct BatchSpan {
     /// Its offsets.
     pub offsets: Range<Offset>,
-    /// Whether members should get it. Markers, aborted records and empty batches are skipped.
+    /// Whether members should get the batch. Markers, aborted records and empty batches are skipped.
     pub is_deliverable: bool,
 }
 
@@ -46,10 +46,10 @@ impl SharePartition {
     /// Kafka counts all records from the first unfinished one, so one slow record stops the partition.
     pub fn next_offset(&self, rules: &ShareRules) -> Option<Offset> {
         let available = self.runs.iter().find(|run| run.is_available());
-        let fresh = || (self.room(rules) > 0).then(|| self.end());
+        let undelivered = || (self.room(rules) > 0).then(|| self.end());
         available
             .map(|run| run.offsets.start)
-            .or_else(fresh)
+            .or_else(undelivered)
             .map(Offset::new)
     }
 
@@ -57,8 +57,10 @@ impl SharePartition {
     pub fn acquire(
         &mut self,
         mut request: AcquireRequest<'_>,
-        (read, batches): (Range<Offset>, &[BatchSpan]),
-        (rules, now): (&ShareRules, Instant),
+        read: Range<Offset>,
+        batches: &[BatchSpan],
+        rules: &ShareRules,
+        now: Instant,
     ) -> Vec<AcquiredRange> {
         let mut acquisition = Acquisition {
             acquired: Vec::new(),
@@ -67,10 +69,13 @@ impl SharePartition {
             now,
         };
         let mut next = read.start.get().min(self.end());
-        let wanted = batches.iter().filter(|batch| batch.is_deliverable);
-        let wanted = wanted.map(|batch| batch.offsets.start.get()..batch.offsets.end.get());
-        // The empty batch at the end finishes the records before it that are not wanted.
-        for batch in wanted.chain(std::iter::once(read.end.get()..read.end.get())) {
+        let deliverable = batches.iter().filter(|batch| batch.is_deliverable);
+        let deliverable =
+            deliverable.map(|batch| batch.offsets.start.get()..batch.offsets.end.get());
+        // Offsets between deliverable batches are finished at once. An empty batch at the end does the same for
+        // the offsets after the last one.
+        for batch in deliverable.chain(std::iter::once(read.end.get()..read.end.get())) {
+            // A read that begins after the last run says nothing about the offsets in between.
             if read.start.get() > next {
                 break;
             }
@@ -80,7 +85,7 @@ impl SharePartition {
             }
             let rest = batch.start.max(next)..batch.end.max(next);
             next = rest.end;
-            if !self.take(&mut request, rest, &mut acquisition) {
+            if !self.acquire_batch(&mut request, rest, &mut acquisition) {
                 break;
             }
         }
@@ -88,19 +93,19 @@ impl SharePartition {
         acquisition.acquired
     }
 
-    /// Locks the available records of one batch. Returns whether the member takes more.
-    fn take(
+    /// Locks the available records of one batch. Returns whether to continue with the next batch.
+    fn acquire_batch(
         &mut self,
         request: &mut AcquireRequest<'_>,
         batch: Range<i64>,
         acquisition: &mut Acquisition<'_>,
     ) -> bool {
-        let fresh = batch.end - self.end().max(batch.start);
-        if fresh > 0 && acquisition.room > 0 {
+        let undelivered = batch.end - self.end().max(batch.start);
+        if undelivered > 0 && acquisition.room > 0 {
             let count = if request.is_strict {
-                fresh.min(acquisition.room).min(request.records)
+                undelivered.min(acquisition.room).min(request.records)
             } else {
-                fresh
+                undelivered
             };
             self.extend_to(self.end() + count);
             acquisition.room -= count;
@@ -118,6 +123,7 @@ impl SharePartition {
                 delivery_count,
                 acquisition.rules,
             );
+            // Records that have failed often get a response of their own, so that they take no others with them.
             if redelivery_limit.is_some() && !acquisition.acquired.is_empty() {
                 return false;
             }
@@ -128,9 +134,10 @@ impl SharePartition {
             let end = limit.map_or(offsets.end, |limit| offsets.end.min(offsets.start + limit));
             for run in self.split_out(offsets.start..end) {
                 run.delivery_count = run.delivery_count.saturating_add(1);
-                run.lock = Some((
-                    request.member.clone(),
-                    acquisition.now + acquisition.rules.lock_duration,
+                run.lock = Some(AcquisitionLock::new(
+                    request.member,
+                    acquisition.rules,
+                    acquisition.now,
                 ));
                 request.records -= run.len();
                 acquisition.add(run);
@@ -181,8 +188,10 @@ impl Acquisition<'_> {
     }
 }
 
-/// How many of these records a member gets, and no others, if they have failed often: one of them may
-/// crash its reader. The last attempt is for each record alone, so that the good ones get through.
+/// How many of `count` records a member gets at once if they have failed often; otherwise `None`.
+///
+/// One of them may crash its consumer. So the number halves with each delivery, and the last delivery has a
+/// single record. That lets the good records through before they reach the limit.
 fn redelivery_limit(count: i64, delivery_count: i16, rules: &ShareRules) -> Option<i64> {
     let limit = rules.delivery_count_max;
     let halvings = delivery_count - (limit / 2 + limit % 2).max(2) + 1;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use klamm_coordinator::MemberId;
 use klamm_coordinator::share_partition::{
-    AcknowledgeType, AcquireRequest, BatchSpan, RecordState, SharePartition, SharePartitionState,
-    ShareRules,
+    AcknowledgeType, Acknowledgement, AcquireRequest, BatchSpan, RecordState, SharePartition,
+    SharePartitionState, ShareRules,
 };
 use klamm_model::{Instant, Offset};
 use proptest::prelude::*;
@@ -202,8 +202,10 @@ impl Scene {
         };
         let acquired = self.partition.acquire(
             request,
-            (from..Offset::new(end), &batches),
-            (&self.rules, self.now),
+            from..Offset::new(end),
+            &batches,
+            &self.rules,
+            self.now,
         );
         let mut count = 0;
         for range in acquired {
@@ -239,11 +241,15 @@ impl Scene {
             return;
         };
         let end = RECORDS.min(first + count);
-        let acknowledgements = [(Offset::new(first)..Offset::new(end), ack_type)];
+        let acknowledgements = [Acknowledgement {
+            offsets: Offset::new(first)..Offset::new(end),
+            ack_type,
+        }];
         let result = self.partition.acknowledge(
             &member_id(member),
             &acknowledgements,
-            (&self.rules, self.now),
+            &self.rules,
+            self.now,
         );
         let records = &mut self.model[first as usize..end as usize];
         assert_eq!(result.is_ok(), records.iter().all(holds));

@@ -36,7 +36,7 @@ pub(super) type Respond<R> = Box<dyn FnOnce(R)>;
 
 /// The driver of one coordinator.
 pub(super) struct ServedLog<M: Machine> {
-    us: Weak<Self>,
+    weak_self: Weak<Self>,
     shard: Weak<Shard>,
     partition: Rc<Partition>,
     context: M::Context,
@@ -45,9 +45,9 @@ pub(super) struct ServedLog<M: Machine> {
     /// coordinator is active.
     progress: RefCell<Option<Progress<M::Loader>>>,
     /// How often reading was restarted. A piece that was read before a restart is discarded.
-    readings: Cell<u64>,
+    restart_count: Cell<u64>,
     /// Notified when there may be more to read.
-    more: Rc<LoadWaker>,
+    load_waker: Rc<LoadWaker>,
     waiting: RefCell<BTreeMap<Token, WaitingRequest<M::Reply>>>,
     next_token: Cell<u64>,
     /// Events that arrived while another one was being handled.
@@ -68,7 +68,7 @@ pub(super) struct CoordinatorHandle<M: Machine> {
 impl<M: Machine> CoordinatorHandle<M> {
     /// Passes an event to the coordinator, if it is still active.
     pub(super) fn handle(&self, event: M::Event) {
-        if self.goes_on()
+        if self.is_active()
             && let Some(served) = self.served.upgrade()
         {
             served.handle(event);
@@ -87,7 +87,7 @@ impl<M: Machine> CoordinatorHandle<M> {
     }
 
     /// Whether the coordinator is still active.
-    pub(super) fn goes_on(&self) -> bool {
+    pub(super) fn is_active(&self) -> bool {
         let (served, acks) = (self.served.upgrade(), self.acks.upgrade());
         served.is_some_and(|served| acks.is_some_and(|acks| served.is_current(&acks)))
     }
@@ -96,7 +96,7 @@ impl<M: Machine> CoordinatorHandle<M> {
 /// A request that waits for its reply, and the deadline for it, if it has one.
 struct WaitingRequest<R> {
     respond: Respond<R>,
-    late: Option<Ticket>,
+    timeout: Option<Ticket>,
 }
 
 /// The next event.
@@ -133,14 +133,14 @@ impl<M: Machine> ServedLog<M> {
         partition: Rc<Partition>,
         context: M::Context,
     ) -> Rc<Self> {
-        let more = Rc::new(LoadWaker::default());
-        partition.add_waiter(more.clone());
-        let served = Rc::new_cyclic(|us| Self {
-            us: us.clone(),
+        let load_waker = Rc::new(LoadWaker::default());
+        partition.add_waiter(load_waker.clone());
+        let served = Rc::new_cyclic(|weak_self| Self {
+            weak_self: weak_self.clone(),
             shard: Rc::downgrade(shard),
             progress: RefCell::new(Some(Progress::start(&partition))),
-            readings: Cell::new(0),
-            more,
+            restart_count: Cell::new(0),
+            load_waker,
             partition,
             context,
             state: RefCell::new(State::Following),
@@ -159,7 +159,7 @@ impl<M: Machine> ServedLog<M> {
     /// The partition was closed. Waiting clients are told to look for the coordinator again.
     pub(super) fn close(&self) {
         self.closed.set(true);
-        self.more.0.notify_one();
+        self.load_waker.0.notify_one();
         self.resign();
     }
 
@@ -170,14 +170,14 @@ impl<M: Machine> ServedLog<M> {
     }
 
     pub(super) fn request(&self, request: M::Request, respond: Respond<M::Reply>) {
-        self.load_if_away();
+        self.load_if_inactive();
         if let Err(reason) = self.availability() {
             return respond(M::refusal(&request, reason));
         }
         let token = Token(self.next_token.get());
         self.next_token.set(token.0 + 1);
-        let late = self.limit_wait(token, &request);
-        let waiting = WaitingRequest { respond, late };
+        let timeout = self.limit_wait(token, &request);
+        let waiting = WaitingRequest { respond, timeout };
         self.waiting.borrow_mut().insert(token, waiting);
         self.handle(Input::Request { token, request }.into());
     }
@@ -185,13 +185,13 @@ impl<M: Machine> ServedLog<M> {
     fn limit_wait(&self, token: Token, request: &M::Request) -> Option<Ticket> {
         let shard = self.shard.upgrade()?;
         let (limit, reply) = M::time_limit(request, &shard)?;
-        let late = RequestDeadline {
-            owner: self.us.clone(),
+        let timeout = RequestDeadline {
+            owner: self.weak_self.clone(),
             token,
             reply: Cell::new(Some(reply)),
         };
         let deadline = shard.clock.now() + limit;
-        Some(shard.purgatory.insert(deadline, Rc::new(late)))
+        Some(shard.purgatory.insert(deadline, Rc::new(timeout)))
     }
 
     pub(super) fn partition(&self) -> &Rc<Partition> {
@@ -200,7 +200,7 @@ impl<M: Machine> ServedLog<M> {
 
     /// Calls `read` with the coordinator.
     pub(super) fn read<T>(&self, read: impl FnOnce(&M) -> T) -> Result<T, Unavailability> {
-        self.load_if_away();
+        self.load_if_inactive();
         self.availability()?;
         self.peek(read).ok_or(Unavailability::Elsewhere)
     }
@@ -288,10 +288,10 @@ impl<M: Machine> ServedLog<M> {
     /// were never appended.
     fn follow(&self) {
         self.state.replace(State::Following);
-        self.readings.set(self.readings.get() + 1);
+        self.restart_count.set(self.restart_count.get() + 1);
         self.progress
             .replace(Some(Progress::start(&self.partition)));
-        self.more.0.notify_one();
+        self.load_waker.0.notify_one();
     }
 
     fn next_event(&self) -> Option<NextEvent<M::Event>> {
@@ -304,8 +304,9 @@ impl<M: Machine> ServedLog<M> {
                 Output::Reply { token, reply } => {
                     // The request may have got an error already because its time was up.
                     let waiting = self.waiting.borrow_mut().remove(&token);
-                    if let Some(WaitingRequest { respond, late }) = waiting {
-                        late.into_iter()
+                    if let Some(WaitingRequest { respond, timeout }) = waiting {
+                        timeout
+                            .into_iter()
                             .for_each(|ticket| shard.purgatory.remove(ticket));
                         respond(reply);
                     }
@@ -380,7 +381,7 @@ impl<M: Machine> ServedLog<M> {
     fn own_handle(&self) -> Option<CoordinatorHandle<M>> {
         match &*self.state.borrow() {
             State::Serving(serving) => Some(CoordinatorHandle {
-                served: self.us.clone(),
+                served: self.weak_self.clone(),
                 acks: Rc::downgrade(&serving.acks),
             }),
             _ => None,
@@ -428,8 +429,9 @@ impl<M: Machine> ServedLog<M> {
         if let Some(ticket) = self.timer.take() {
             shard.purgatory.remove(ticket);
         }
-        if let (Some(deadline), Some(us)) = (deadline, self.us.upgrade()) {
-            self.timer.set(Some(shard.purgatory.insert(deadline, us)));
+        if let (Some(deadline), Some(weak_self)) = (deadline, self.weak_self.upgrade()) {
+            self.timer
+                .set(Some(shard.purgatory.insert(deadline, weak_self)));
         }
     }
 }

@@ -99,7 +99,7 @@ impl Transactions {
     }
 
     /// The other broker that coordinates a transactional id; `None` if it is this one, or unknown.
-    fn elsewhere(&self, transactional_id: &str) -> Option<BrokerId> {
+    fn remote_coordinator(&self, transactional_id: &str) -> Option<BrokerId> {
         let (topic_id, partition) = place_of(&self.shard, TRANSACTIONS_TOPIC, transactional_id)?;
         let group = Group {
             topic_id,
@@ -319,7 +319,7 @@ async fn take_producer_ids(
 ) {
     const PAUSE: Duration = Duration::from_millis(50);
     let mut ids = Vec::new();
-    while ids.len() < count && coordinator.goes_on() {
+    while ids.len() < count && coordinator.is_active() {
         match controller.producer_ids.next(&controller).await {
             Some(id) => ids.push(id),
             None if !ids.is_empty() => break,

@@ -21,7 +21,7 @@ use klamm_protocol::messages::delete_share_group_offsets_response::{
     DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic as DeletedTopic,
 };
 use klamm_protocol::messages::describe_share_group_offsets_request::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as AskedGroup,
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestedGroup,
 };
 use klamm_protocol::messages::share::{
     DescribeShareGroupOffsetsResponse, GroupOffsets, PartitionOffsets, TopicOffsets,
@@ -34,18 +34,20 @@ use crate::handler::call::Call;
 use crate::operations::lag::{self, EndOffsets};
 
 /// How long leaders may take to name their end offsets. The lag is unknown after that.
-const LAG_TIME: Duration = Duration::from_secs(2);
+const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 /// The first version with lags.
-const LAG_FROM: i16 = 1;
+const LAG_VERSION_MIN: i16 = 1;
 const UNKNOWN: i64 = -1;
 
 pub(crate) fn describe(call: Call, request: DescribeShareGroupOffsetsRequest) {
     tasks::spawn(async move {
-        let is_known = |group: &AskedGroup| {
-            states(&call, &group.group_id, Operation::Describe).is_ok_and(|all| !all.is_empty())
+        let has_states = |group: &RequestedGroup| {
+            states(&call, &group.group_id, Operation::Describe)
+                .is_ok_and(|states| !states.is_empty())
         };
-        let ends = match call.version() >= LAG_FROM && request.groups.iter().any(is_known) {
-            true => lag::end_offsets(&call.broker.operations, LAG_TIME).await,
+        let ends = match call.version() >= LAG_VERSION_MIN && request.groups.iter().any(has_states)
+        {
+            true => lag::end_offsets(&call.broker.operations, LAG_TIMEOUT).await,
             false => EndOffsets::new(),
         };
         let described = request.groups.iter().map(|group| {
@@ -83,19 +85,19 @@ fn states(
         .broker
         .coordinators
         .read(group_id, |one| one.deliveries(group_id).cloned());
-    found.map(Option::unwrap_or_default).map_err(of_group)
+    found.map(Option::unwrap_or_default).map_err(group_failure)
 }
 
 fn described_topics(
     call: &Call,
-    group: &AskedGroup,
+    group: &RequestedGroup,
     ends: &EndOffsets,
 ) -> Result<Vec<TopicOffsets>, Failure> {
     let (states, image) = (
         states(call, &group.group_id, Operation::Describe)?,
         call.broker.shard.image(),
     );
-    let asked: Vec<(&str, Vec<i32>)> = match &group.topics {
+    let requested: Vec<(&str, Vec<i32>)> = match &group.topics {
         Some(topics) => topics
             .iter()
             .map(|one| (one.topic_name.as_str(), one.partitions.clone()))
@@ -108,7 +110,7 @@ fn described_topics(
             .map(|(_, name, numbers)| (name, numbers))
             .collect(),
     };
-    let topics = asked.into_iter().map(|(name, numbers)| {
+    let topics = requested.into_iter().map(|(name, numbers)| {
         let denial = call
             .rights
             .check(Operation::Describe, Resource::topic(name))
@@ -159,7 +161,7 @@ pub(crate) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) {
     }
     let (mut starts, mut topics) = (Vec::new(), Vec::new());
     for topic in request.topics {
-        let found = readable(&call, &topic.topic_name);
+        let found = readable_topic(&call, &topic.topic_name);
         let partitions = topic.partitions.iter().map(|one| {
             let (number, start) = (one.partition_index, one.start_offset);
             let key = found.and_then(|(id, count)| match (0..count).contains(&number) {
@@ -183,7 +185,7 @@ pub(crate) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) {
         );
     }
     let accepted = AlterShareGroupOffsetsResponse::default().with_responses(topics);
-    act(
+    send_action(
         call,
         &request.group_id,
         ShareAction::SetStarts(starts),
@@ -205,10 +207,10 @@ pub(crate) fn delete(call: Call, request: DeleteShareGroupOffsetsRequest) {
     };
     let (mut ids, mut topics) = (Vec::new(), Vec::new());
     for topic in request.topics {
-        let found = readable(&call, &topic.topic_name)
+        let found = readable_topic(&call, &topic.topic_name)
             .map_err(groups::explained)
             .and_then(|(id, _)| {
-                let unread = (
+                let no_offsets = (
                     ErrorCode::UnknownTopicOrPartition.code(),
                     Some(text_of("the group has no offsets in this topic")),
                 );
@@ -216,7 +218,7 @@ pub(crate) fn delete(call: Call, request: DeleteShareGroupOffsetsRequest) {
                     .range((id, 0)..=(id, i32::MAX))
                     .next()
                     .map(|_| id)
-                    .ok_or(unread)
+                    .ok_or(no_offsets)
             });
         ids.extend(found.clone());
         let id = uuid_of(found.clone().unwrap_or(TopicId::ZERO));
@@ -230,7 +232,7 @@ pub(crate) fn delete(call: Call, request: DeleteShareGroupOffsetsRequest) {
         );
     }
     let accepted = DeleteShareGroupOffsetsResponse::default().with_responses(topics);
-    act(
+    send_action(
         call,
         &request.group_id,
         ShareAction::DeleteTopics(ids.into_iter().collect()),
@@ -240,7 +242,7 @@ pub(crate) fn delete(call: Call, request: DeleteShareGroupOffsetsRequest) {
 }
 
 /// The id of a topic that the client may read, and the number of its partitions.
-fn readable(call: &Call, name: &str) -> Result<(TopicId, i32), ErrorCode> {
+fn readable_topic(call: &Call, name: &str) -> Result<(TopicId, i32), ErrorCode> {
     call.rights.check(Operation::Read, Resource::topic(name))?;
     let image = call.broker.shard.image();
     let topic = image
@@ -252,7 +254,7 @@ fn readable(call: &Call, name: &str) -> Result<(TopicId, i32), ErrorCode> {
     ))
 }
 
-fn act(
+fn send_action(
     call: Call,
     group_id: &str,
     action: ShareAction,
@@ -264,13 +266,13 @@ fn act(
         call,
         Request::Share { group_id, action },
         move |call, reply| match reply {
-            Reply::Share(Err(error)) => call.reply(refused(of_group(error))),
+            Reply::Share(Err(error)) => call.reply(refused(group_failure(error))),
             _ => call.reply(accepted),
         },
     );
 }
 
-fn of_group(error: GroupError) -> Failure {
+fn group_failure(error: GroupError) -> Failure {
     let message = match error {
         GroupError::NonEmptyGroup => text_of("the group has members: stop its consumers first"),
         GroupError::GroupIdNotFound => text_of("there is no share group with this id"),

@@ -56,7 +56,7 @@ impl Assignor {
         match self {
             Self::Range => range::assign(counts, members),
             Self::Uniform if members.iter().all(|member| member.topics == first.topics) => {
-                uniform::assign(PreviousTarget::of(counts, members))
+                uniform::assign(PreviousTarget::new(counts, members))
             }
             Self::Uniform => mixed::assign(counts, members),
         }
@@ -73,7 +73,7 @@ struct PreviousTarget {
 
 impl PreviousTarget {
     /// A target that was written only in part can name a partition twice. The first member keeps it.
-    fn of(counts: &PartitionCounts, members: &[Subscriber<'_>]) -> Self {
+    fn new(counts: &PartitionCounts, members: &[Subscriber<'_>]) -> Self {
         let all = counts.iter();
         let all = all.flat_map(|(topic, count)| (0..*count).map(|number| (*topic, number)));
         let mut free: Partitions = all.collect();
@@ -89,15 +89,15 @@ impl PreviousTarget {
     }
 }
 
-/// The subscribers of each topic, as places in `members`, in the given order.
+/// The subscribers of each topic, as indexes into `members`, in the given order.
 fn subscribers(
     members: &[Subscriber<'_>],
     order: impl IntoIterator<Item = usize>,
 ) -> BTreeMap<TopicId, Vec<usize>> {
     let mut subscribers: BTreeMap<TopicId, Vec<usize>> = BTreeMap::new();
-    for place in order {
-        for topic in members[place].topics {
-            subscribers.entry(*topic).or_default().push(place);
+    for index in order {
+        for topic in members[index].topics {
+            subscribers.entry(*topic).or_default().push(index);
         }
     }
     subscribers

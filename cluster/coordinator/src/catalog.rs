@@ -55,9 +55,9 @@ impl Default for Timing {
 
 impl Timing {
     /// The shortest interval of a member that waits for nothing.
-    const CALM_MIN: Duration = Duration::from_secs(1);
+    const STABLE_MIN: Duration = Duration::from_secs(1);
     /// Limits a coordinator to 40 such heartbeats a second, and so 50 coordinators to 2,000.
-    const CALM_PER_MEMBER: Duration = Duration::from_millis(25);
+    const STABLE_PER_MEMBER: Duration = Duration::from_millis(25);
     /// The shortest interval of a member that waits for partitions.
     const WAITING_MIN: Duration = Duration::from_millis(100);
     const WAITING_PER_MEMBER: Duration = Duration::from_millis(1);
@@ -73,7 +73,7 @@ impl Timing {
         }
         let (least, per_member) = match is_waiting {
             true => (Self::WAITING_MIN, Self::WAITING_PER_MEMBER),
-            false => (Self::CALM_MIN, Self::CALM_PER_MEMBER),
+            false => (Self::STABLE_MIN, Self::STABLE_PER_MEMBER),
         };
         let shared = per_member.saturating_mul(u32::try_from(members).unwrap_or(u32::MAX));
         shared.max(least).min(self.heartbeat_interval)

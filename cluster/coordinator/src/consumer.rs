@@ -6,36 +6,36 @@
 //! Invariant: a partition has one owner until that owner reports a list without it, leaves, or times
 //! out.
 
+mod assignor_input;
 mod classic_members;
 mod heartbeat;
 mod migration;
 mod patterns;
 mod reconcile;
-mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use work::partition_work;
+pub(crate) use assignor_input::prepare_partition_assignor;
 
 use self::patterns::Resolution;
 use crate::assign::PartitionCounts;
 use crate::context::GroupContext;
-use crate::modern::{Kind, Member, ModernGroup, Work, hash};
+use crate::modern::{AssignorRun, Kind, Member, ModernGroup, hash};
 use crate::record::modern::{
     MemberAssignment, MemberProfile, Part, PartValue, Partition, Partitions,
 };
 use crate::{Assignor, Catalog, Config, GroupType, MemberId};
 
-pub(crate) type ConsumerGroup = ModernGroup<Consumers>;
+pub(crate) type ConsumerGroup = ModernGroup<ConsumerKind>;
 
 /// What only consumer groups have.
 #[derive(Debug, Default)]
-pub(crate) struct Consumers {
+pub(crate) struct ConsumerKind {
     /// The topics of the members' regular expressions.
     patterns: BTreeMap<String, Resolution>,
 }
 
-impl Kind for Consumers {
+impl Kind for ConsumerKind {
     const TYPE: GroupType = GroupType::Consumer;
     type Unit = Partition;
 
@@ -43,17 +43,20 @@ impl Kind for Consumers {
         config.consumer.max_size
     }
 
-    fn survey(group: &mut ConsumerGroup, context: &mut GroupContext<'_>) -> (i64, Option<usize>) {
+    fn refresh_topics(
+        group: &mut ConsumerGroup,
+        context: &mut GroupContext<'_>,
+    ) -> (i64, Option<usize>) {
         let topics = group.existing_topics(&**context.catalog);
         let partitions = topics.values().map(|count| *count as usize).sum();
         (hash(topics), Some(partitions))
     }
 
-    fn work(group: &ConsumerGroup, context: &GroupContext<'_>) -> Work {
+    fn prepare_assignor(group: &ConsumerGroup, context: &GroupContext<'_>) -> AssignorRun {
         let assignor = group.assignor(context.config);
         let counts = group.existing_topics(&**context.catalog);
         let matched = |pattern: &str| Some(group.kind.patterns.get(pattern)?.topics.clone());
-        partition_work(group, (context, counts), matched, move |counts, members| {
+        prepare_partition_assignor(group, (context, counts), matched, move |counts, members| {
             assignor.assign(counts, members)
         })
     }
@@ -78,7 +81,7 @@ impl Kind for Consumers {
         MemberProfile { pattern, .. }: &MemberProfile,
     ) {
         if !group.members.uses_pattern(pattern) && group.kind.patterns.remove(pattern).is_some() {
-            group.note(context, Part::Pattern(pattern.clone()));
+            group.mark_outdated(context, Part::Pattern(pattern.clone()));
         }
     }
 

@@ -166,7 +166,7 @@ impl GroupCoordinator {
                 let id = heartbeat.member.group_id.clone();
                 let reply =
                     Reply::MemberHeartbeat(self.consumer_heartbeat(now, *heartbeat, effects));
-                self.conclude(now, &id, Some((token, reply)), effects);
+                self.finish_event(now, &id, Some((token, reply)), effects);
             }
             Request::ShareHeartbeat(heartbeat) => {
                 let id = heartbeat.member.group_id.clone();
@@ -220,7 +220,7 @@ impl GroupCoordinator {
             let mut context = self.shared.context(now, effects);
             if let Some(group) = self.groups.get_mut(&group_id) {
                 with_modern!(group, one => one.deadline_reached(&mut context, kind), one => one.deadline_reached(&mut context, kind));
-                self.conclude(now, group_id.as_str(), None, effects);
+                self.finish_event(now, group_id.as_str(), None, effects);
             }
         }
         if self.next_clean_up.is_some_and(|at| at <= now.instant) {

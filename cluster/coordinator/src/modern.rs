@@ -15,11 +15,11 @@
 //! Every change of a [`Part`] is noted for writing.
 
 mod commit;
-mod contact;
+mod connections;
 mod counts;
 mod heartbeat;
+mod members;
 mod persist;
-mod roster;
 mod target;
 
 use std::collections::BTreeSet;
@@ -27,14 +27,14 @@ use std::fmt::Debug;
 
 use klamm_model::Timestamp;
 
-pub use contact::ConnectionId;
+pub use connections::ConnectionId;
 pub(crate) use heartbeat::{SUBSCRIPTION_BYTES_MAX, check_names};
+pub(crate) use members::Member;
 pub(crate) use persist::StoredParts;
-pub(crate) use roster::Member;
+pub(crate) use target::{AssignorRun, hash};
 pub use target::{Target, TargetJob};
-pub(crate) use target::{Work, hash};
 
-use self::roster::Roster;
+use self::members::Members;
 use crate::context::{GroupContext, millis};
 use crate::deadlines::TimerKind;
 use crate::record::modern::{MemberAssignment, MemberProfile, Part, PartValue, Partition};
@@ -57,13 +57,13 @@ pub(crate) trait Kind: Debug + Default {
 
     /// Adapts to changed topics, settings or subscriptions. Returns their hash, and the number of
     /// units in a complete target if each has one owner.
-    fn survey(
+    fn refresh_topics(
         group: &mut ModernGroup<Self>,
         context: &mut GroupContext<'_>,
     ) -> (i64, Option<usize>);
 
     /// Prepares the computation of the next target.
-    fn work(group: &ModernGroup<Self>, context: &GroupContext<'_>) -> Work;
+    fn prepare_assignor(group: &ModernGroup<Self>, context: &GroupContext<'_>) -> AssignorRun;
 
     /// The assignment with which a member continues. `owned` is what it reports, if it does.
     fn next_assignment(
@@ -98,11 +98,11 @@ pub(crate) trait Kind: Debug + Default {
 pub(crate) trait Unit: Clone + Debug + Ord {
     fn target(target: BTreeSet<Self>) -> PartValue;
     fn assignment(assignment: MemberAssignment<Self>) -> PartValue;
-    fn of_target(value: PartValue) -> Option<BTreeSet<Self>>;
-    fn of_assignment(value: PartValue) -> Option<MemberAssignment<Self>>;
+    fn target_from(value: PartValue) -> Option<BTreeSet<Self>>;
+    fn assignment_from(value: PartValue) -> Option<MemberAssignment<Self>>;
 
     /// Whether a member has this unit, perhaps in another role.
-    fn is_with(&self, member: &Member<Self>) -> bool;
+    fn is_owned_by(&self, member: &Member<Self>) -> bool;
 }
 
 /// A consumer, share or streams group.
@@ -120,10 +120,10 @@ pub(crate) struct ModernGroup<K: Kind> {
     assigned_at: Option<Timestamp>,
     /// The number of the job that computes the next targets on another thread.
     computing: Option<u64>,
-    /// The catalog of the last [survey](Kind::survey).
+    /// The catalog of the last [survey](Kind::refresh_topics).
     catalog_version: Option<u64>,
     timing: Timing,
-    pub(crate) members: Roster<K::Unit>,
+    pub(crate) members: Members<K::Unit>,
     pub(crate) kind: K,
 }
 
@@ -145,7 +145,7 @@ impl<K: Kind> ModernGroup<K> {
             computing: None,
             catalog_version: None,
             timing: Timing::default(),
-            members: Roster::default(),
+            members: Members::default(),
             kind: K::default(),
         }
     }
@@ -178,7 +178,7 @@ impl<K: Kind> ModernGroup<K> {
             state
         } else if self.is_assigning() {
             GroupState::Assigning
-        } else if self.members.settled_at(self.target_epoch) < self.members.len() {
+        } else if self.members.reconciled_count(self.target_epoch) < self.members.len() {
             GroupState::Reconciling
         } else {
             GroupState::Stable
@@ -214,7 +214,7 @@ impl<K: Kind> ModernGroup<K> {
             self.restart_session(context, &member_id);
             let member = &self.members[&member_id];
             if member.is_revoking() && !member.is_classic() {
-                self.expect(context, &member_id, Some(MissingRequest::Revocation));
+                self.set_expected_request(context, &member_id, Some(MissingRequest::Revocation));
             }
         }
     }
@@ -244,7 +244,7 @@ impl<K: Kind> ModernGroup<K> {
         instance_id: Option<&str>,
     ) -> Result<MemberId, Refusal> {
         let found = match instance_id {
-            Some(instance_id) => self.members.holder_of(instance_id),
+            Some(instance_id) => self.members.static_member(instance_id),
             None => self.members.id_of(member_id),
         };
         match found {
@@ -266,7 +266,7 @@ impl<K: Kind> ModernGroup<K> {
         member_id: &str,
         instance_id: Option<&str>,
     ) -> Result<(), Refusal> {
-        let holder = instance_id.and_then(|id| self.members.holder_of(id));
+        let holder = instance_id.and_then(|id| self.members.static_member(id));
         let is_known = holder.or_else(|| self.members.id_of(member_id)).is_some();
         let (max, kind) = (K::max_size(config), K::TYPE.as_str());
         if is_known || self.members.len() < max {
@@ -282,7 +282,7 @@ impl<K: Kind> ModernGroup<K> {
     pub(crate) fn add(&mut self, context: &mut GroupContext<'_>, member_id: &MemberId) {
         if self.members.id_of(member_id.as_str()).is_none() {
             self.members.insert(member_id.clone(), Member::default());
-            self.note_member(context, member_id);
+            self.mark_member_outdated(context, member_id);
         }
     }
 
@@ -295,7 +295,7 @@ impl<K: Kind> ModernGroup<K> {
     ) {
         let member = self.take(context, old_id).successor();
         self.members.insert(new_id.clone(), member);
-        self.note_member(context, new_id);
+        self.mark_member_outdated(context, new_id);
         // A running job would assign to the old id.
         self.computing = None;
     }
@@ -310,14 +310,14 @@ impl<K: Kind> ModernGroup<K> {
         if self.members.is_empty() {
             (self.target_epoch, self.assigned_at) = (self.epoch, None);
             self.computing = None;
-            self.note(context, Part::TargetEpoch);
+            self.mark_outdated(context, Part::TargetEpoch);
         }
     }
 
     fn take(&mut self, context: &mut GroupContext<'_>, member_id: &MemberId) -> Member<K::Unit> {
         context.cancel_session(&self.id, member_id);
         context.cancel(&self.id, TimerKind::Rebalance(member_id.clone()));
-        self.note_member(context, member_id);
+        self.mark_member_outdated(context, member_id);
         self.members.remove(member_id)
     }
 
@@ -333,7 +333,7 @@ impl<K: Kind> ModernGroup<K> {
         }
         let old = self.members.set_profile(member_id, profile);
         K::profile_dropped(self, context, &old);
-        self.note(context, Part::Member(member_id.clone()));
+        self.mark_outdated(context, Part::Member(member_id.clone()));
         Some(old)
     }
 
@@ -347,7 +347,7 @@ impl<K: Kind> ModernGroup<K> {
 
     /// Gives a member its rebalance timeout for a step. A step that is expected already keeps its
     /// deadline, and `None` expects nothing.
-    pub(crate) fn expect(
+    pub(crate) fn set_expected_request(
         &mut self,
         context: &mut GroupContext<'_>,
         member_id: &MemberId,
@@ -365,13 +365,15 @@ impl<K: Kind> ModernGroup<K> {
         }
     }
 
-    pub(crate) fn note(&self, context: &mut GroupContext<'_>, part: Part) {
-        context.writes.note(&self.id, Key::Part(K::TYPE, part));
+    pub(crate) fn mark_outdated(&self, context: &mut GroupContext<'_>, part: Part) {
+        context
+            .writes
+            .mark_outdated(&self.id, Key::Part(K::TYPE, part));
     }
 
-    fn note_member(&self, context: &mut GroupContext<'_>, member_id: &MemberId) {
+    fn mark_member_outdated(&self, context: &mut GroupContext<'_>, member_id: &MemberId) {
         for part in persist::parts_of(member_id) {
-            self.note(context, part);
+            self.mark_outdated(context, part);
         }
     }
 }
@@ -380,7 +382,7 @@ impl<K: Kind> ModernGroup<K> {
 macro_rules! unit {
     ($unit:ty, $target:ident, $assignment:ident, $forms:expr) => {
         impl Unit for $unit {
-            fn is_with(&self, member: &Member<Self>) -> bool {
+            fn is_owned_by(&self, member: &Member<Self>) -> bool {
                 $forms(self)
                     .iter()
                     .any(|one| member.owns_since(one).is_some())
@@ -394,14 +396,14 @@ macro_rules! unit {
                 PartValue::$assignment(assignment)
             }
 
-            fn of_target(value: PartValue) -> Option<BTreeSet<Self>> {
+            fn target_from(value: PartValue) -> Option<BTreeSet<Self>> {
                 match value {
                     PartValue::$target(target) => Some(target),
                     _ => None,
                 }
             }
 
-            fn of_assignment(value: PartValue) -> Option<MemberAssignment<Self>> {
+            fn assignment_from(value: PartValue) -> Option<MemberAssignment<Self>> {
                 match value {
                     PartValue::$assignment(assignment) => Some(assignment),
                     _ => None,

@@ -166,7 +166,7 @@ pub struct StreamsMembership {
 }
 
 impl StreamsMembership {
-    pub(crate) fn of(membership: Membership<Task>) -> Self {
+    pub(crate) fn new(membership: Membership<Task>) -> Self {
         Self {
             membership,
             status: Vec::new(),

@@ -10,9 +10,9 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::assign::{PartitionCounts, simple};
-use crate::consumer::partition_work;
+use crate::consumer::prepare_partition_assignor;
 use crate::context::GroupContext;
-use crate::modern::{Kind, Member, ModernGroup, Work, check_names, hash};
+use crate::modern::{AssignorRun, Kind, Member, ModernGroup, check_names, hash};
 use crate::record::modern::{MemberAssignment, Part, PartValue, Partition, Partitions};
 use crate::reply::{Membership, Refusal};
 use crate::request::ShareHeartbeat;
@@ -38,15 +38,18 @@ impl Kind for ShareKind {
         config.share_max_size
     }
 
-    fn survey(group: &mut ShareGroup, context: &mut GroupContext<'_>) -> (i64, Option<usize>) {
+    fn refresh_topics(
+        group: &mut ShareGroup,
+        context: &mut GroupContext<'_>,
+    ) -> (i64, Option<usize>) {
         let topics = group.existing_topics(&**context.catalog);
         group.add_partitions(context, &topics);
         (hash(topics), None)
     }
 
-    fn work(group: &ShareGroup, context: &GroupContext<'_>) -> Work {
+    fn prepare_assignor(group: &ShareGroup, context: &GroupContext<'_>) -> AssignorRun {
         let counts = group.existing_topics(&**context.catalog);
-        partition_work(group, (context, counts), |_| None, simple::assign)
+        prepare_partition_assignor(group, (context, counts), |_| None, simple::assign)
     }
 
     fn next_assignment(
@@ -56,12 +59,15 @@ impl Kind for ShareKind {
         _owned: Option<&Partitions>,
     ) -> MemberAssignment<Partition> {
         let (topics, epoch) = (&member.profile().topics, group.target_epoch());
-        let is_read = |topic| {
+        let is_subscribed = |topic| {
             catalog
                 .topic_name(topic)
                 .is_some_and(|name| topics.contains(name))
         };
-        let assigned = member.target.iter().filter(|(topic, _)| is_read(*topic));
+        let assigned = member
+            .target
+            .iter()
+            .filter(|(topic, _)| is_subscribed(*topic));
         MemberAssignment {
             epoch,
             assigned: assigned.map(|partition| (*partition, epoch)).collect(),
@@ -126,18 +132,19 @@ impl ShareGroup {
         context: &mut GroupContext<'_>,
         mut request: ShareHeartbeat,
     ) -> Result<Membership<Partition>, Refusal> {
-        let visit = match self.receive(context, &request.member)? {
-            ControlFlow::Continue(visit) => visit,
+        let accepted = match self.begin_heartbeat(context, &request.member)? {
+            ControlFlow::Continue(accepted) => accepted,
             ControlFlow::Break(left) => return Ok(left),
         };
         let is_complete = request.topics.is_some();
-        let mut profile = (request.member).applied_to(self.members[&visit.member_id].profile());
+        let mut profile =
+            (request.member).updated_profile(self.members[&accepted.member_id].profile());
         profile.topics = request.topics.map_or(profile.topics, Arc::new);
         let topics = profile.topics.clone();
-        let old = self.set_profile(context, &visit.member_id, profile);
+        let old = self.set_profile(context, &accepted.member_id, profile);
         self.update_epoch(context, old.is_some_and(|old| old.topics != topics));
         self.update_target(context);
-        Ok(self.answer(context, visit, Some(&Partitions::new()), is_complete))
+        Ok(self.finish_heartbeat(context, accepted, Some(&Partitions::new()), is_complete))
     }
 
     fn existing_topics(&self, catalog: &dyn Catalog) -> PartitionCounts {

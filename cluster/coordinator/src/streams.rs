@@ -18,7 +18,7 @@ pub use topology::{CopartitionGroup, InternalTopic, Subtopology, Topology};
 use self::layout::Layout;
 use crate::assign::sticky::{self, TaskCount, Thread};
 use crate::context::GroupContext;
-use crate::modern::{Kind, Member, ModernGroup, Work, hash};
+use crate::modern::{AssignorRun, Kind, Member, ModernGroup, hash};
 use crate::record::modern::{MemberAssignment, MemberProfile, Part, PartValue, Partition};
 use crate::reply::StreamsDetails;
 use crate::{Catalog, Config, GroupState, GroupType, MemberId};
@@ -106,11 +106,11 @@ pub struct TaskOffsets {
     pub end_offsets: Arc<BTreeMap<TaskId, i64>>,
 }
 
-pub(crate) type StreamsGroup = ModernGroup<Streams>;
+pub(crate) type StreamsGroup = ModernGroup<StreamsKind>;
 
 /// What only streams groups have. Only the topology is stored.
 #[derive(Debug, Default)]
-pub(crate) struct Streams {
+pub(crate) struct StreamsKind {
     topology: Arc<Topology>,
     /// `None` until the first survey.
     layout: Option<Layout>,
@@ -124,7 +124,7 @@ pub(crate) struct Streams {
     delayed_until: Option<Instant>,
 }
 
-impl Kind for Streams {
+impl Kind for StreamsKind {
     const TYPE: GroupType = GroupType::Streams;
     type Unit = Task;
 
@@ -132,10 +132,13 @@ impl Kind for Streams {
         config.streams_max_size
     }
 
-    fn survey(group: &mut StreamsGroup, context: &mut GroupContext<'_>) -> (i64, Option<usize>) {
+    fn refresh_topics(
+        group: &mut StreamsGroup,
+        context: &mut GroupContext<'_>,
+    ) -> (i64, Option<usize>) {
         let (catalog, id) = (&**context.catalog, group.id().clone());
         let streams = &mut group.kind;
-        streams.layout = Some(Layout::of(&streams.topology, catalog));
+        streams.layout = Some(Layout::new(&streams.topology, catalog));
         streams.standby_replicas = catalog.standby_replicas(id.as_str());
         let names = streams.topology.required_topics().into_iter();
         let topics = names.filter_map(|name| catalog.topic(name));
@@ -143,7 +146,7 @@ impl Kind for Streams {
         (hash(topics.chain([standbys])), None)
     }
 
-    fn work(group: &StreamsGroup, _: &GroupContext<'_>) -> Work {
+    fn prepare_assignor(group: &StreamsGroup, _: &GroupContext<'_>) -> AssignorRun {
         let streams = &group.kind;
         let tasks: Vec<TaskCount> = streams
             .ready_layout()
@@ -168,7 +171,7 @@ impl Kind for Streams {
                 .map(|((id, _), target)| (id, PartValue::TaskTarget(target)))
                 .collect()
         });
-        Work { weight, run }
+        AssignorRun { weight, run }
     }
 
     fn next_assignment(
@@ -223,7 +226,7 @@ impl Kind for Streams {
     }
 }
 
-impl Streams {
+impl StreamsKind {
     /// The layout, if all topics are there.
     fn ready_layout(&self) -> Option<&Layout> {
         self.layout.as_ref().filter(|one| one.problem.is_none())
@@ -243,7 +246,7 @@ impl StreamsGroup {
     /// The topology with the partition counts that it has now, and the members' offsets.
     pub(crate) fn details(&self, catalog: &dyn Catalog) -> StreamsDetails {
         let mut topology = Topology::clone(&self.kind.topology);
-        let layout = Layout::of(&topology, catalog);
+        let layout = Layout::new(&topology, catalog);
         for subtopology in topology
             .subtopologies
             .iter_mut()

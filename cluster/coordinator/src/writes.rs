@@ -37,7 +37,7 @@ struct GroupWrites {
 
 impl Writes {
     /// Notes that the record with this key has to be written.
-    pub(crate) fn note(&mut self, group_id: &GroupId, key: Key) {
+    pub(crate) fn mark_outdated(&mut self, group_id: &GroupId, key: Key) {
         let group = self.groups.entry(group_id.clone()).or_default();
         group.outdated.insert(key);
     }

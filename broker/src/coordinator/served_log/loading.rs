@@ -28,7 +28,7 @@ impl Waiter for LoadWaker {
 impl<M: Machine> ServedLog<M> {
     /// Loads the coordinator again after it has resigned because of a failed append, or after its
     /// log could not be read. Each request tries this.
-    pub(super) fn load_if_away(&self) {
+    pub(super) fn load_if_inactive(&self) {
         if matches!(*self.state.borrow(), State::Following | State::Broken) {
             self.load();
         }
@@ -48,7 +48,7 @@ impl<M: Machine> ServedLog<M> {
                 .replace(Some(Progress::start(&self.partition)));
         }
         if !self.serve_if_read() {
-            self.more.0.notify_one();
+            self.load_waker.0.notify_one();
         }
     }
 
@@ -58,13 +58,13 @@ impl<M: Machine> ServedLog<M> {
             let Some(mut progress) = self.next_to_read() else {
                 // The last records may have become visible.
                 if !self.serve_if_read() {
-                    self.more.0.notified().await;
+                    self.load_waker.0.notified().await;
                 }
                 continue;
             };
-            let reading = self.readings.get();
+            let restart_count = self.restart_count.get();
             let read = self.read_piece(&mut progress).await;
-            if self.readings.get() != reading {
+            if self.restart_count.get() != restart_count {
                 continue;
             }
             match read {
@@ -150,7 +150,7 @@ impl<M: Machine> ServedLog<M> {
         let mut effects = Vec::new();
         let coordinator = M::begin(loader, &self.context, shard, epoch, &mut effects);
         let acks = Rc::new(Acks {
-            owner: self.us.clone(),
+            owner: self.weak_self.clone(),
             offsets: RefCell::default(),
         });
         let serving = ActiveCoordinator {

@@ -97,7 +97,7 @@ impl Enlistments {
     fn ask(coordinators: Rc<Coordinators>, key: Key, request: Enlist) {
         let Some(broker) = coordinators
             .transactions
-            .elsewhere(&request.transactional_id)
+            .remote_coordinator(&request.transactional_id)
         else {
             let asked = coordinators.clone();
             asked

@@ -72,7 +72,7 @@ impl MarkerTask {
     async fn mark(self, id: TopicPartition) {
         let shard = &self.context.controller.shard;
         let mut pause = PAUSE;
-        while self.transaction.coordinator.goes_on() {
+        while self.transaction.coordinator.is_active() {
             match self.attempt(shard, &id).await {
                 Ok(()) => break,
                 // A later transaction of this producer has ended here, so this one has, too.

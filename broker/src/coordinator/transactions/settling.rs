@@ -29,8 +29,8 @@ use crate::coordinator::Coordinators;
 pub(crate) const INTERVAL: Duration = Duration::from_secs(2);
 /// How long a transaction may stay open before its coordinator is asked. The time doubles after
 /// each question.
-const PATIENCE: Duration = Duration::from_secs(10);
-const PATIENCE_MAX: Duration = Duration::from_secs(600);
+const CHECK_AFTER_MIN: Duration = Duration::from_secs(10);
+const CHECK_AFTER_MAX: Duration = Duration::from_secs(600);
 
 /// The open transactions in partitions that this broker leads.
 #[derive(Default)]
@@ -40,7 +40,7 @@ pub(super) struct TransactionWatch(RefCell<BTreeMap<Key, WatchedTransaction>>);
 type Key = (TopicPartition, Offset);
 
 struct WatchedTransaction {
-    patience: Duration,
+    check_after: Duration,
     ask_at: Instant,
 }
 
@@ -59,8 +59,8 @@ pub(crate) fn look(coordinators: &Rc<Coordinators>) {
         for (first, producer_id) in driver.log().producers().open_transactions() {
             let key = (partition.id().clone(), first);
             let watched = before.remove(&key).unwrap_or(WatchedTransaction {
-                patience: PATIENCE,
-                ask_at: now + PATIENCE,
+                check_after: CHECK_AFTER_MIN,
+                ask_at: now + CHECK_AFTER_MIN,
             });
             let watched = match watched.ask_at <= now {
                 true => {
@@ -69,9 +69,12 @@ pub(crate) fn look(coordinators: &Rc<Coordinators>) {
                         first,
                         producer_id,
                     });
-                    let patience = PATIENCE_MAX.min(watched.patience * 2);
-                    let ask_at = now + patience;
-                    WatchedTransaction { patience, ask_at }
+                    let check_after = CHECK_AFTER_MAX.min(watched.check_after * 2);
+                    let ask_at = now + check_after;
+                    WatchedTransaction {
+                        check_after,
+                        ask_at,
+                    }
                 }
                 false => watched,
             };

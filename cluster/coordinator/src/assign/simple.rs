@@ -13,7 +13,10 @@ pub fn assign(counts: &PartitionCounts, members: &[Subscriber<'_>]) -> Vec<Parti
     let mut targets = vec![Partitions::new(); members.len()];
     let partitions_of = |topic| (0..counts[&topic]).map(move |number| (topic, number));
     let topics = subscribers(members, 0..members.len());
-    if topics.values().all(|places| places.len() == members.len()) {
+    if topics
+        .values()
+        .all(|indexes| indexes.len() == members.len())
+    {
         let pool = topics.keys().copied().flat_map(partitions_of);
         divide(
             pool,
@@ -22,54 +25,57 @@ pub fn assign(counts: &PartitionCounts, members: &[Subscriber<'_>]) -> Vec<Parti
             &mut targets,
         );
     } else {
-        for (topic, places) in topics {
-            divide(partitions_of(topic), members, &places, &mut targets);
+        for (topic, indexes) in topics {
+            divide(partitions_of(topic), members, &indexes, &mut targets);
         }
     }
     targets
 }
 
-/// Divides partitions among the members at `places`, who keep as many as they can.
+/// Divides partitions among the members at `indexes`, who keep as many as they can.
 fn divide(
     pool: impl Iterator<Item = Partition>,
     members: &[Subscriber<'_>],
-    places: &[usize],
+    indexes: &[usize],
     targets: &mut [Partitions],
 ) {
-    let mut vacancies: BTreeMap<Partition, usize> = pool.map(|one| (one, 0)).collect();
-    let (Some((&first, _)), Some((&last, _))) =
-        (vacancies.first_key_value(), vacancies.last_key_value())
-    else {
+    let mut missing_readers: BTreeMap<Partition, usize> = pool.map(|one| (one, 0)).collect();
+    let (Some((&first, _)), Some((&last, _))) = (
+        missing_readers.first_key_value(),
+        missing_readers.last_key_value(),
+    ) else {
         return;
     };
-    let readers = places.len().div_ceil(vacancies.len());
-    vacancies.values_mut().for_each(|count| *count = readers);
-    let total = readers * vacancies.len();
-    let previous = |place: usize| members[place].target.range(first..=last);
+    let readers = indexes.len().div_ceil(missing_readers.len());
+    missing_readers
+        .values_mut()
+        .for_each(|count| *count = readers);
+    let total = readers * missing_readers.len();
+    let previous = |index: usize| members[index].target.range(first..=last);
     // The extra partitions go to the members that have the most.
-    let mut order = places.to_vec();
-    order.sort_by_cached_key(|place| std::cmp::Reverse(previous(*place).count()));
-    let mut wanting = VecDeque::new();
-    for (rank, place) in order.into_iter().enumerate() {
-        let mut quota = total / places.len() + usize::from(rank < total % places.len());
-        for partition in previous(place) {
-            if let Some(vacant @ 1..) = vacancies.get_mut(partition).filter(|_| quota > 0) {
-                (*vacant, quota) = (*vacant - 1, quota - 1);
-                targets[place].insert(*partition);
+    let mut order = indexes.to_vec();
+    order.sort_by_cached_key(|index| std::cmp::Reverse(previous(*index).count()));
+    let mut below_quota = VecDeque::new();
+    for (rank, index) in order.into_iter().enumerate() {
+        let mut quota = total / indexes.len() + usize::from(rank < total % indexes.len());
+        for partition in previous(index) {
+            if let Some(missing @ 1..) = missing_readers.get_mut(partition).filter(|_| quota > 0) {
+                (*missing, quota) = (*missing - 1, quota - 1);
+                targets[index].insert(*partition);
             }
         }
-        wanting.extend((quota > 0).then_some((place, quota)));
+        below_quota.extend((quota > 0).then_some((index, quota)));
     }
-    for (partition, vacant) in vacancies {
-        for _ in 0..vacant {
-            let lacks = |(place, _): &(usize, usize)| !targets[*place].contains(&partition);
-            let found = wanting
+    for (partition, missing) in missing_readers {
+        for _ in 0..missing {
+            let lacks = |(index, _): &(usize, usize)| !targets[*index].contains(&partition);
+            let found = below_quota
                 .iter()
                 .position(lacks)
-                .and_then(|at| wanting.remove(at));
-            let Some((place, quota)) = found else { break };
-            targets[place].insert(partition);
-            wanting.extend((quota > 1).then_some((place, quota - 1)));
+                .and_then(|position| below_quota.remove(position));
+            let Some((index, quota)) = found else { break };
+            targets[index].insert(partition);
+            below_quota.extend((quota > 1).then_some((index, quota - 1)));
         }
     }
 }

@@ -38,36 +38,45 @@ pub struct Thread {
 
 /// The new target of each member, in the order of `threads`.
 pub fn assign(counts: &[TaskCount], standbys: usize, threads: &[Thread]) -> Vec<Tasks> {
-    let tasks_of =
-        |one: &TaskCount| Vec::from_iter((0..one.count).map(|at| (one.subtopology.clone(), at)));
+    let tasks_of = |one: &TaskCount| {
+        Vec::from_iter((0..one.count).map(|partition| (one.subtopology.clone(), partition)))
+    };
     let mut tasks: Vec<TaskId> = counts.iter().flat_map(tasks_of).collect();
     let stateful = counts.iter().filter(|one| one.is_stateful && standbys > 0);
     let mut stateful: Vec<TaskId> = stateful.flat_map(tasks_of).collect();
-    let history = History::of(threads);
+    let history = History::new(threads);
     let mut plan = Plan::new(threads, tasks.len(), stateful.len() * standbys);
 
     // By partition, so that a member that has to give up tasks keeps some of each subtopology.
     tasks.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
-    tasks.retain(|task| !plan.offer(task, Role::Active, history.owners.get(task).copied()));
-    tasks.retain(|task| !plan.offer(task, Role::Active, plan.best_holder(task, &history)));
+    tasks.retain(|task| !plan.try_assign(task, Role::Active, history.owners.get(task).copied()));
+    tasks.retain(|task| {
+        !plan.try_assign(task, Role::Active, plan.best_state_holder(task, &history))
+    });
     tasks.sort();
-    tasks.iter().for_each(|task| plan.place(task, Role::Active));
+    tasks
+        .iter()
+        .for_each(|task| plan.assign_to_least_loaded(task, Role::Active));
 
     stateful.sort_by(|a, b| (b.1, &b.0).cmp(&(a.1, &a.0)));
-    let mut homeless = Vec::new();
+    let mut unplaced = Vec::new();
     for task in stateful {
         let mut keep = || {
-            plan.offer(&task, Role::Standby, history.owners.get(&task).copied())
-                || plan.offer(&task, Role::Standby, plan.best_holder(&task, &history))
+            plan.try_assign(&task, Role::Standby, history.owners.get(&task).copied())
+                || plan.try_assign(
+                    &task,
+                    Role::Standby,
+                    plan.best_state_holder(&task, &history),
+                )
         };
         let kept = (0..standbys).take_while(|_| keep()).count();
-        homeless.extend(std::iter::repeat_n(task, standbys - kept));
+        unplaced.extend(std::iter::repeat_n(task, standbys - kept));
     }
-    homeless.sort();
-    homeless
+    unplaced.sort();
+    unplaced
         .iter()
         .rev()
-        .for_each(|task| plan.place(task, Role::Standby));
+        .for_each(|task| plan.assign_to_least_loaded(task, Role::Standby));
     plan.targets
 }
 
@@ -80,28 +89,28 @@ struct History {
 }
 
 impl History {
-    fn of(threads: &[Thread]) -> Self {
+    fn new(threads: &[Thread]) -> Self {
         let mut history = Self::default();
         let mut copies = BTreeSet::new();
-        for (place, thread) in threads.iter().enumerate() {
+        for (index, thread) in threads.iter().enumerate() {
             let mut reported = BTreeMap::clone(&thread.offsets);
             for task in thread.target.iter() {
                 let id = (task.subtopology.clone(), task.partition);
                 if task.role == Role::Active {
-                    history.owners.insert(id, place);
+                    history.owners.insert(id, index);
                 } else {
                     let offset = reported.remove(&id).unwrap_or(0);
-                    copies.insert((id, Reverse((true, offset)), place));
+                    copies.insert((id, Reverse((true, offset)), index));
                 }
             }
             copies.extend(
                 reported
                     .into_iter()
-                    .map(|(id, offset)| (id, Reverse((false, offset)), place)),
+                    .map(|(id, offset)| (id, Reverse((false, offset)), index)),
             );
         }
-        for (task, _, place) in copies {
-            history.holders.entry(task).or_default().push(place);
+        for (task, _, index) in copies {
+            history.holders.entry(task).or_default().push(index);
         }
         history
     }
@@ -156,18 +165,18 @@ impl Quota {
 
 impl Plan {
     fn new(threads: &[Thread], active: usize, standby: usize) -> Self {
-        let (mut places, mut processes) = (BTreeMap::new(), Vec::<Process>::new());
+        let (mut indexes, mut processes) = (BTreeMap::new(), Vec::<Process>::new());
         let process_of = threads.iter().enumerate().map(|(member, thread)| {
-            let place = *places.entry(&thread.process_id).or_insert(processes.len());
-            processes.resize_with(places.len(), Process::default);
-            processes[place].members.push(member);
-            place
+            let index = *indexes.entry(&thread.process_id).or_insert(processes.len());
+            processes.resize_with(indexes.len(), Process::default);
+            processes[index].members.push(member);
+            index
         });
         let (process_of, members) = (process_of.collect(), threads.len());
         Self {
             targets: vec![Tasks::new(); members],
             process_of,
-            by_load: (0..processes.len()).map(|place| (0, place)).collect(),
+            by_load: (0..processes.len()).map(|index| (0, index)).collect(),
             processes,
             active: Quota {
                 tasks: active,
@@ -181,27 +190,27 @@ impl Plan {
     }
 
     /// Gives a task to a member if its quota allows that. Returns whether it does.
-    fn offer(&mut self, task: &TaskId, role: Role, member: Option<usize>) -> bool {
+    fn try_assign(&mut self, task: &TaskId, role: Role, member: Option<usize>) -> bool {
         let quota = if role == Role::Active {
             &self.active
         } else {
             &self.total
         };
         let fits = |member: &usize| {
-            self.targets[*member].len() < quota.get() && !self.is_near(task, *member)
+            self.targets[*member].len() < quota.get() && !self.process_has_task(task, *member)
         };
         member
             .filter(fits)
-            .map(|member| self.give(task, role, member))
+            .map(|member| self.assign_to(task, role, member))
             .is_some()
     }
 
     /// The first holder of a task's state, unless a later one and its process have less to do.
-    fn best_holder(&self, task: &TaskId, history: &History) -> Option<usize> {
+    fn best_state_holder(&self, task: &TaskId, history: &History) -> Option<usize> {
         let holders = history.holders.get(task)?.iter().copied();
         let load = |member: usize| self.processes[self.process_of[member]].load();
         holders
-            .filter(|member| !self.is_near(task, *member))
+            .filter(|member| !self.process_has_task(task, *member))
             .reduce(|best, next| {
                 let is_better =
                     load(next) < load(best) && self.targets[next].len() < self.targets[best].len();
@@ -210,11 +219,11 @@ impl Plan {
     }
 
     /// Gives a task to the least loaded process that does not have it, if there is one.
-    fn place(&mut self, task: &TaskId, role: Role) {
+    fn assign_to_least_loaded(&mut self, task: &TaskId, role: Role) {
         let mut processes = self
             .by_load
             .iter()
-            .map(|(_, place)| &self.processes[*place]);
+            .map(|(_, index)| &self.processes[*index]);
         let members = processes
             .find(|process| !process.tasks.contains(task))
             .map(|one| &one.members);
@@ -223,21 +232,21 @@ impl Plan {
             .flatten()
             .min_by_key(|member| self.targets[**member].len());
         if let Some(&member) = member {
-            self.give(task, role, member);
+            self.assign_to(task, role, member);
         }
     }
 
     /// Whether the process of a member has a task.
-    fn is_near(&self, task: &TaskId, member: usize) -> bool {
+    fn process_has_task(&self, task: &TaskId, member: usize) -> bool {
         self.processes[self.process_of[member]].tasks.contains(task)
     }
 
-    fn give(&mut self, task: &TaskId, role: Role, member: usize) {
-        let place = self.process_of[member];
-        let process = &mut self.processes[place];
-        self.by_load.remove(&(process.load(), place));
+    fn assign_to(&mut self, task: &TaskId, role: Role, member: usize) {
+        let index = self.process_of[member];
+        let process = &mut self.processes[index];
+        self.by_load.remove(&(process.load(), index));
         process.tasks.insert(task.clone());
-        self.by_load.insert((process.load(), place));
+        self.by_load.insert((process.load(), index));
         self.targets[member].insert(Task::new(task.0.clone(), task.1, role));
         let count = self.targets[member].len();
         if role == Role::Active {

@@ -8,9 +8,9 @@ pub(super) fn assign(PreviousTarget { mut kept, mut free }: PreviousTarget) -> V
     let total = free.len() + kept.iter().map(Vec::len).sum::<usize>();
     let (share, mut extras) = (total / members, total % members);
     let mut quotas = Vec::with_capacity(members);
-    for (place, partitions) in kept.iter_mut().enumerate() {
+    for (index, partitions) in kept.iter_mut().enumerate() {
         // An extra partition goes to a member that has it already, unless too few members are left.
-        let gets_extra = extras > 0 && (partitions.len() > share || members - place <= extras);
+        let gets_extra = extras > 0 && (partitions.len() > share || members - index <= extras);
         extras -= usize::from(gets_extra);
         let quota = share + usize::from(gets_extra);
         free.extend(partitions.drain(quota.min(partitions.len())..));

@@ -182,8 +182,8 @@ impl ClassicGroup {
         if !self.members.is_empty() && !self.elect_leader() {
             // Only static members are left, and none has joined. Wait until one returns or its
             // session expires.
-            let patience = self.rebalance_timeout().max(ABSENCE_CHECK_MIN);
-            context.schedule(&self.id, TimerKind::Join, patience);
+            let timeout = self.rebalance_timeout().max(ABSENCE_CHECK_MIN);
+            context.schedule(&self.id, TimerKind::Join, timeout);
             return None;
         }
         // After the highest number, start again with 0. Members of the old generation 0 are long

@@ -56,7 +56,7 @@ impl ConsumerGroup {
         let owned = by_id(&subscription.owned, &**context.catalog);
         self.reconcile(context, &member_id, Some(&owned));
         self.restart_session(context, &member_id);
-        self.expect(context, &member_id, Some(MissingRequest::SyncGroup));
+        self.set_expected_request(context, &member_id, Some(MissingRequest::SyncGroup));
         Ok(JoinResult {
             member_id: member_id.to_string(),
             generation: self.members[&member_id].epoch().0,
@@ -88,7 +88,7 @@ impl ConsumerGroup {
         if bytes.sum::<usize>() > SUBSCRIPTION_BYTES_MAX / 2 {
             return Err(GroupError::UnknownServerError);
         }
-        let has_shared = protocols.any(|one| self.members.share_protocol(&one.name));
+        let has_shared = protocols.any(|one| self.members.all_support_protocol(&one.name));
         if join.protocol_type != CONSUMER || !has_shared {
             return Err(inconsistent);
         }
@@ -117,7 +117,7 @@ impl ConsumerGroup {
             return Err(JoinRefused::new(error, member_id.as_str()));
         }
         match instance_id
-            .and_then(|id| self.members.holder_of(id))
+            .and_then(|id| self.members.static_member(id))
             .cloned()
         {
             Some(holder) => self.replace(context, &holder, &member_id),
@@ -143,11 +143,11 @@ impl ConsumerGroup {
             return Err(GroupError::InconsistentGroupProtocol);
         }
         if member.epoch() != self.target_epoch() && !member.is_revoking() {
-            self.expect(context, &member_id, Some(MissingRequest::JoinGroup));
+            self.set_expected_request(context, &member_id, Some(MissingRequest::JoinGroup));
             return Err(GroupError::RebalanceInProgress);
         }
         let assignment = embedded_assignment(member, &protocol.metadata, &**context.catalog);
-        self.expect(context, &member_id, None);
+        self.set_expected_request(context, &member_id, None);
         self.restart_session(context, &member_id);
         Ok(SyncResult {
             protocol_type: sync.protocol_type.clone(),
@@ -176,7 +176,7 @@ impl ConsumerGroup {
         if member.epoch() == self.target_epoch() && !can_move {
             return Ok(());
         }
-        self.expect(context, &member_id, Some(MissingRequest::JoinGroup));
+        self.set_expected_request(context, &member_id, Some(MissingRequest::JoinGroup));
         Err(GroupError::RebalanceInProgress)
     }
 
@@ -189,7 +189,7 @@ impl ConsumerGroup {
         let mut found = BTreeSet::new();
         let results = leaving.into_iter().map(|leaving| {
             let instance_id = leaving.instance_id.as_deref();
-            let holder = instance_id.and_then(|id| self.members.holder_of(id));
+            let holder = instance_id.and_then(|id| self.members.static_member(id));
             let member_id = match holder {
                 Some(holder) if leaving.member_id.is_empty() => holder.as_str(),
                 _ => &leaving.member_id,

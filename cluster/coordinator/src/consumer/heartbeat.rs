@@ -51,22 +51,28 @@ impl ConsumerGroup {
         context: &mut GroupContext<'_>,
         mut request: ConsumerHeartbeat,
     ) -> Result<Membership<Partition>, Refusal> {
-        let visit = match self.receive(context, &request.member)? {
-            ControlFlow::Continue(visit) => visit,
+        let accepted = match self.begin_heartbeat(context, &request.member)? {
+            ControlFlow::Continue(accepted) => accepted,
             ControlFlow::Break(left) => return Ok(left),
         };
         // After an error, a client sends all fields.
         let is_complete = (request.topics.is_some() || request.pattern.is_some())
             && request.member.rebalance_timeout_ms.is_some()
             && request.member.owned.is_some();
-        let mut profile = (request.member).applied_to(self.members[&visit.member_id].profile());
+        let mut profile =
+            (request.member).updated_profile(self.members[&accepted.member_id].profile());
         profile.topics = request.topics.map_or(profile.topics, Arc::new);
         profile.pattern = request.pattern.unwrap_or(profile.pattern);
         profile.assignor = request.assignor.or(profile.assignor);
-        let has_changed = self.subscribe(context, &visit.member_id, profile)
+        let has_changed = self.subscribe(context, &accepted.member_id, profile)
             | self.set_resolution(context, request.resolved);
         self.update_epoch(context, has_changed);
         self.update_target(context);
-        Ok(self.answer(context, visit, request.member.owned.as_ref(), is_complete))
+        Ok(self.finish_heartbeat(
+            context,
+            accepted,
+            request.member.owned.as_ref(),
+            is_complete,
+        ))
     }
 }

@@ -96,8 +96,8 @@ impl ConsumerGroup {
         });
         let members = members.collect();
         context.deadlines.cancel_group(self.id());
-        self.note_all_parts(context);
-        context.writes.note(self.id(), Key::Classic);
+        self.mark_all_outdated(context);
+        context.writes.mark_outdated(self.id(), Key::Classic);
         let (id, generation) = (self.id().clone(), first.epoch().0);
         let mut classic = ClassicGroup::downgraded(context, id, generation, members);
         if self.state() != GroupState::Stable {

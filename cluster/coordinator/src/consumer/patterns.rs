@@ -65,7 +65,7 @@ impl ConsumerGroup {
         }
         let has_changed = old.is_none_or(|old| *old.topics != resolved.topics);
         if has_changed {
-            self.note(context, Part::Pattern(resolved.pattern.clone()));
+            self.mark_outdated(context, Part::Pattern(resolved.pattern.clone()));
         }
         let resolution = Resolution {
             topics: Arc::new(resolved.topics),

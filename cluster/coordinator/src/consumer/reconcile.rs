@@ -21,7 +21,7 @@ impl ConsumerGroup {
             let mut partitions = partitions.keys();
             partitions.any(|one| owned.is_none_or(|owned| owned.contains(one)))
         };
-        let is_read = |topic| {
+        let is_subscribed = |topic| {
             let name = catalog.topic_name(topic);
             name.is_some_and(|name| self.reads(member.profile(), name))
         };
@@ -29,7 +29,7 @@ impl ConsumerGroup {
         let is_unconfirmed = may_own(&old.revoking);
         let (mut assigned, mut revoking): (OwnedPartitions, OwnedPartitions) =
             old.assigned.iter().partition(|(one, _)| {
-                is_read(one.0) && (is_unconfirmed || member.target.contains(one))
+                is_subscribed(one.0) && (is_unconfirmed || member.target.contains(one))
             });
         if is_unconfirmed {
             revoking.extend(&old.revoking);
@@ -44,7 +44,7 @@ impl ConsumerGroup {
             };
         }
         let mut is_waiting = false;
-        for partition in member.target.iter().filter(|one| is_read(one.0)) {
+        for partition in member.target.iter().filter(|one| is_subscribed(one.0)) {
             if member.owns_since(partition).is_none() && self.members.is_owned(partition) {
                 is_waiting = true;
             } else {

@@ -99,8 +99,8 @@ impl GroupCoordinator {
         let Some(Group::Classic(group)) = self.groups.get_mut(group_id) else {
             return;
         };
-        let forget = group.creation_ended(append_id, result.is_err());
-        if let (true, Err(error)) = (forget, result) {
+        let delete_topics = group.creation_ended(append_id, result.is_err());
+        if let (true, Err(error)) = (delete_topics, result) {
             group.refuse_waiting_requests(
                 &mut self.shared.context(now, effects),
                 error.group_error(),

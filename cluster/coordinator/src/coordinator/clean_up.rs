@@ -21,7 +21,7 @@ impl GroupCoordinator {
         for group in self.groups.values_mut() {
             if let Group::Share(group) = group {
                 let catalog = context.catalog;
-                group.forget(context, |topic| catalog.topic_name(topic).is_none());
+                group.delete_topics(context, |topic| catalog.topic_name(topic).is_none());
             }
         }
         // After a failed append, a group without requests has nothing else that would try again.

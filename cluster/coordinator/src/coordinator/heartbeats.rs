@@ -37,7 +37,11 @@ impl GroupCoordinator {
             Some(Group::Consumer(group)) => {
                 group.heartbeat(&mut self.shared.context(now, effects), request)
             }
-            other => Err(absent(other.as_deref(), GroupType::Consumer, epoch)),
+            other => Err(group_not_found(
+                other.as_deref(),
+                GroupType::Consumer,
+                epoch,
+            )),
         }
     }
 
@@ -59,7 +63,7 @@ impl GroupCoordinator {
             Some(Group::Share(group)) => {
                 group.heartbeat(&mut self.shared.context(now, effects), request)
             }
-            other => Err(absent(other.as_deref(), GroupType::Share, epoch)),
+            other => Err(group_not_found(other.as_deref(), GroupType::Share, epoch)),
         }
     }
 
@@ -84,7 +88,7 @@ impl GroupCoordinator {
             Some(Group::Streams(group)) => {
                 group.heartbeat(&mut self.shared.context(now, effects), request)
             }
-            other => Err(absent(other.as_deref(), GroupType::Streams, epoch)),
+            other => Err(group_not_found(other.as_deref(), GroupType::Streams, epoch)),
         }
     }
 
@@ -103,7 +107,9 @@ impl GroupCoordinator {
             effects,
         );
         match self.groups.get_mut(group_id) {
-            Some(Group::Share(group)) => group.act(&mut self.shared.context(now, effects), action),
+            Some(Group::Share(group)) => {
+                group.perform(&mut self.shared.context(now, effects), action)
+            }
             _ => Err(GroupError::GroupIdNotFound),
         }
     }
@@ -114,10 +120,10 @@ impl GroupCoordinator {
         let context = &mut self.shared.context(now, effects);
         if let Some(Group::Classic(mut classic)) = self.groups.remove(group.id()) {
             classic.refuse_waiting_requests(context, GroupError::RebalanceInProgress);
-            context.writes.note(group.id(), Key::Classic);
+            context.writes.mark_outdated(group.id(), Key::Classic);
         }
         with_modern!(&mut group, modern => {
-            modern.note_all_parts(context);
+            modern.mark_all_outdated(context);
             modern.resume(context);
         }, _ => unreachable!("the group is modern"));
         self.groups.insert(group.id().clone(), group);
@@ -133,14 +139,14 @@ impl GroupCoordinator {
         let group_id = target.group_id().clone();
         if let Some(group) = self.groups.get_mut(&group_id) {
             let context = &mut self.shared.context(now, effects);
-            with_modern!(group, modern => modern.adopt(context, target), _ => {});
+            with_modern!(group, modern => modern.apply_target(context, target), _ => {});
             self.write(now, group_id.as_str(), effects);
         }
     }
 
     /// Ends an event that has reached a modern group: makes the group classic if only classic members
     /// are left, writes its changes, and replies.
-    pub(super) fn conclude(
+    pub(super) fn finish_event(
         &mut self,
         now: CurrentTime,
         group_id: &str,
@@ -161,7 +167,7 @@ impl GroupCoordinator {
 }
 
 /// The refusal of a heartbeat for a group of type `wanted`, whose id has `found` instead.
-fn absent(found: Option<&Group>, wanted: GroupType, epoch: Epoch) -> Refusal {
+fn group_not_found(found: Option<&Group>, wanted: GroupType, epoch: Epoch) -> Refusal {
     // Kafka answers GROUP_ID_NOT_FOUND, which ends the client. This error makes it join again.
     if epoch > Epoch::JOIN {
         return Refusal::unknown_member();

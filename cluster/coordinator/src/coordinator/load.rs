@@ -8,7 +8,7 @@ use klamm_model::{Offset, ProducerId, Timestamp};
 use super::{GroupCoordinator, SharedState};
 use crate::append::Appends;
 use crate::classic::{ClassicGroup, restore};
-use crate::consumer::Consumers;
+use crate::consumer::ConsumerKind;
 use crate::deadlines::Deadlines;
 use crate::group::{Group, with_modern};
 use crate::member_id::MemberIds;
@@ -17,7 +17,7 @@ use crate::notice::NoticeLimit;
 use crate::offsets::{Change, Offsets};
 use crate::record::{Record, RecordError};
 use crate::share::ShareKind;
-use crate::streams::Streams;
+use crate::streams::StreamsKind;
 use crate::transactions::Producer;
 use crate::writes::{Key, Writes};
 use crate::{Catalog, Config, CurrentTime, Effect, GroupId, GroupState, GroupType};
@@ -159,18 +159,18 @@ impl GroupCoordinator {
             (one.group_type(), one.state()) == (GroupType::Classic, GroupState::Empty)
         }) {
             if other.is_some() {
-                writes.note(&id, Key::Classic);
+                writes.mark_outdated(&id, Key::Classic);
             }
             let group: Group = match group_type {
                 GroupType::Share => stored.restore::<ShareKind>(id.clone()).into(),
-                GroupType::Streams => stored.restore::<Streams>(id.clone()).into(),
-                _ => stored.restore::<Consumers>(id.clone()).into(),
+                GroupType::Streams => stored.restore::<StreamsKind>(id.clone()).into(),
+                _ => stored.restore::<ConsumerKind>(id.clone()).into(),
             };
             unused.retain(|part| group.value_of(part).is_none());
             self.groups.insert(id.clone(), group);
         }
         for part in unused {
-            writes.note(&id, Key::Part(group_type, part));
+            writes.mark_outdated(&id, Key::Part(group_type, part));
         }
     }
 

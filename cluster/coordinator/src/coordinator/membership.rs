@@ -32,14 +32,14 @@ impl GroupCoordinator {
             }
             Some(Group::Consumer(group)) if group.state() != GroupState::Empty => {
                 let reply = Reply::Join(group.classic_join(&mut context, &join));
-                self.conclude(now, &join.group_id, Some((token, reply)), effects);
+                self.finish_event(now, &join.group_id, Some((token, reply)), effects);
             }
             Some(group) if !group.is_unused() => {
                 let refused = JoinRefused::new(GroupError::InconsistentGroupProtocol, "");
                 context.reply(token, Reply::Join(Err(refused)));
             }
             Some(group) => {
-                with_modern!(group, modern => modern.note_all_parts(&mut context), _ => {});
+                with_modern!(group, modern => modern.mark_all_outdated(&mut context), _ => {});
                 self.groups.remove(join.group_id.as_str());
                 self.write(now, &join.group_id, effects);
                 self.create_classic_group(now, token, join, effects);
@@ -107,7 +107,7 @@ impl GroupCoordinator {
             Some(Group::Classic(group)) => group.sync(&mut context, token, sync),
             Some(Group::Consumer(group)) => {
                 let reply = Reply::Sync(group.classic_sync(&mut context, &sync));
-                return self.conclude(now, &sync.group_id, Some((token, reply)), effects);
+                return self.finish_event(now, &sync.group_id, Some((token, reply)), effects);
             }
             _ => Some(Err(GroupError::UnknownMemberId)),
         };
@@ -128,7 +128,7 @@ impl GroupCoordinator {
             Some(Group::Classic(group)) => group.heartbeat(&mut context, heartbeat),
             Some(Group::Consumer(group)) => {
                 let reply = Reply::Heartbeat(group.classic_heartbeat(&mut context, heartbeat));
-                return self.conclude(now, &heartbeat.group_id, Some((token, reply)), effects);
+                return self.finish_event(now, &heartbeat.group_id, Some((token, reply)), effects);
             }
             _ => Err(GroupError::UnknownMemberId),
         };
@@ -147,7 +147,7 @@ impl GroupCoordinator {
             Some(Group::Classic(group)) => group.leave(&mut context, leave.members),
             Some(Group::Consumer(group)) => {
                 let reply = Reply::Leave(Ok(group.classic_leave(&mut context, leave.members)));
-                return self.conclude(now, &leave.group_id, Some((token, reply)), effects);
+                return self.finish_event(now, &leave.group_id, Some((token, reply)), effects);
             }
             _ => (refuse_all(leave), None),
         };

@@ -31,7 +31,7 @@ impl<K: Kind> ModernGroup<K> {
                     .unit_of(&topic.name, (topic.topic_id, one.partition))
             })
         });
-        match is_entitled(member, Epoch(commit.generation), partitions) {
+        match is_epoch_valid_for(member, Epoch(commit.generation), partitions) {
             true => Ok(()),
             false if member.is_classic() || !commit.knows_member_epochs => {
                 Err(GroupError::IllegalGeneration)
@@ -52,7 +52,7 @@ impl<K: Kind> ModernGroup<K> {
         };
         let member = self.members.get(member_id);
         let member = member.ok_or(GroupError::UnknownMemberId)?;
-        let is_entitled = fetch
+        let is_epoch_valid_for = fetch
             .topics
             .as_ref()
             .map_or(*epoch == member.epoch(), |all| {
@@ -65,9 +65,9 @@ impl<K: Kind> ModernGroup<K> {
                         .iter()
                         .map(move |number| self.kind.unit_of(&topic.name, (id, *number)))
                 });
-                is_entitled(member, *epoch, partitions)
+                is_epoch_valid_for(member, *epoch, partitions)
             });
-        match is_entitled {
+        match is_epoch_valid_for {
             true => Ok(()),
             false if member.is_classic() => Err(GroupError::IllegalGeneration),
             false => Err(GroupError::StaleMemberEpoch),
@@ -86,7 +86,7 @@ impl<K: Kind> ModernGroup<K> {
 
 /// Whether a request with this epoch may concern these partitions. An older epoch is enough if the
 /// member has owned all of them since then (KIP-1251).
-fn is_entitled<U: Unit>(
+fn is_epoch_valid_for<U: Unit>(
     member: &Member<U>,
     epoch: Epoch,
     mut partitions: impl Iterator<Item = Option<U>>,

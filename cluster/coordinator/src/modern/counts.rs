@@ -31,7 +31,7 @@ impl<K: Ord + Clone> Counts<K> {
         }
     }
 
-    pub(crate) fn of<Q: Ord + ?Sized>(&self, key: &Q) -> usize
+    pub(crate) fn count<Q: Ord + ?Sized>(&self, key: &Q) -> usize
     where
         K: Borrow<Q>,
     {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use super::contact::Arrival;
+use super::connections::Arrival;
 use super::{Kind, Member, ModernGroup, Unit};
 use crate::context::GroupContext;
 use crate::record::STRING_LENGTH_MAX;
@@ -20,10 +20,10 @@ use crate::{Epoch, GroupError, MemberId, MissingRequest};
 pub(crate) const SUBSCRIPTION_BYTES_MAX: usize = 900_000;
 
 /// A heartbeat of a member that stays, between its first and its last step.
-pub(crate) struct Visit {
+pub(crate) struct AcceptedHeartbeat {
     pub(crate) member_id: MemberId,
     /// Whether the member may have missed the last reply.
-    pub(crate) may_have_missed: bool,
+    pub(crate) may_have_missed_reply: bool,
 }
 
 impl<U> MemberHeartbeat<U> {
@@ -58,7 +58,7 @@ impl<U> MemberHeartbeat<U> {
     }
 
     /// The profile with the fields that the request has.
-    pub(crate) fn applied_to(&mut self, old: &MemberProfile) -> MemberProfile {
+    pub(crate) fn updated_profile(&mut self, old: &MemberProfile) -> MemberProfile {
         MemberProfile {
             instance_id: self.instance_id.take().or_else(|| old.instance_id.clone()),
             rack: self.rack.take().or_else(|| old.rack.clone()),
@@ -84,17 +84,17 @@ pub(crate) fn check_names(topics: Option<&BTreeSet<String>>) -> Result<(), Refus
 
 impl<K: Kind> ModernGroup<K> {
     /// The first step: finds or adds the member. If it leaves, that is the only step.
-    pub(crate) fn receive(
+    pub(crate) fn begin_heartbeat(
         &mut self,
         context: &mut GroupContext<'_>,
         request: &MemberHeartbeat<K::Unit>,
-    ) -> Result<ControlFlow<Membership<K::Unit>, Visit>, Refusal> {
+    ) -> Result<ControlFlow<Membership<K::Unit>, AcceptedHeartbeat>, Refusal> {
         let member_id = match request.epoch {
             Epoch::JOIN => self.admit(context, request)?,
             _ => self.find(&request.member_id, request.instance_id.as_deref())?,
         };
         let member = &mut self.members[&member_id];
-        let arrival = member.contact.arrived(request.connection);
+        let arrival = member.connections.arrived(request.connection);
         if arrival == Arrival::Late {
             return Err(Refusal::new(
                 GroupError::CoordinatorLoadInProgress,
@@ -102,45 +102,45 @@ impl<K: Kind> ModernGroup<K> {
             ));
         }
         if request.epoch < Epoch::JOIN {
-            let left = self.depart(context, member_id, request.epoch);
+            let left = self.leave(context, member_id, request.epoch);
             return Ok(ControlFlow::Break(left));
         }
         check_epoch(member, request)?;
-        Ok(ControlFlow::Continue(Visit {
-            may_have_missed: arrival == Arrival::AfterGap || request.epoch != member.epoch(),
+        Ok(ControlFlow::Continue(AcceptedHeartbeat {
+            may_have_missed_reply: arrival == Arrival::AfterGap || request.epoch != member.epoch(),
             member_id,
         }))
     }
 
     /// The last step: moves the member towards its target, and restarts its timers. A request that
     /// `is_complete` gets the assignment even if it has not changed.
-    pub(crate) fn answer(
+    pub(crate) fn finish_heartbeat(
         &mut self,
         context: &mut GroupContext<'_>,
-        visit: Visit,
+        accepted: AcceptedHeartbeat,
         owned: Option<&BTreeSet<K::Unit>>,
         is_complete: bool,
     ) -> Membership<K::Unit> {
-        let member_id = visit.member_id;
+        let member_id = accepted.member_id;
         // A member must learn of a partition before it is asked to give it up: a client confirms a
         // revocation only if its assignment has changed.
-        let may_move = !visit.may_have_missed || owned.is_some();
+        let may_move = !accepted.may_have_missed_reply || owned.is_some();
         let has_moved = may_move && self.reconcile(context, &member_id, owned);
         if has_moved {
             // Each revocation has the whole timeout.
-            self.expect(context, &member_id, None);
+            self.set_expected_request(context, &member_id, None);
         }
         let step = (self.members[&member_id].is_revoking()).then_some(MissingRequest::Revocation);
-        self.expect(context, &member_id, step);
+        self.set_expected_request(context, &member_id, step);
         self.restart_session(context, &member_id);
 
         let member = &self.members[&member_id];
-        let is_behind = member.epoch() != self.epoch || !member.is_settled();
+        let is_behind = member.epoch() != self.epoch || !member.is_reconciled();
         let is_waiting = is_behind && !member.is_revoking();
         // Each member has a timer, and there are few others.
         let members = context.deadlines.len();
         let assigned = member.assignment().assigned.keys().cloned();
-        let sends_assignment = visit.may_have_missed || is_complete || has_moved;
+        let sends_assignment = accepted.may_have_missed_reply || is_complete || has_moved;
         Membership {
             epoch: member.epoch(),
             heartbeat_interval: self.timing.next_heartbeat(members, is_waiting),
@@ -159,7 +159,7 @@ impl<K: Kind> ModernGroup<K> {
     ) -> bool {
         let member = &self.members[member_id];
         // While the target is outdated, it may have topics that the member no longer reads.
-        if member.epoch() == self.target_epoch && member.is_settled() && !self.is_assigning() {
+        if member.epoch() == self.target_epoch && member.is_reconciled() && !self.is_assigning() {
             return false;
         }
         let old = member.assignment();
@@ -182,7 +182,7 @@ impl<K: Kind> ModernGroup<K> {
     /// The reply to a member was replaced by an error.
     pub(crate) fn reply_lost(&mut self, member_id: &MemberId) {
         if self.members.id_of(member_id.as_str()).is_some() {
-            self.members[member_id].contact.reply_lost();
+            self.members[member_id].connections.reply_lost();
         }
     }
 
@@ -193,7 +193,7 @@ impl<K: Kind> ModernGroup<K> {
         assignment: MemberAssignment<K::Unit>,
     ) {
         self.members.set_assignment(member_id, assignment);
-        self.note(context, Part::Assignment(member_id.clone()));
+        self.mark_outdated(context, Part::Assignment(member_id.clone()));
     }
 
     /// Lets a member join. A member that is known has lost the reply, or has given up all it had.
@@ -209,7 +209,7 @@ impl<K: Kind> ModernGroup<K> {
             chosen => MemberId::new(chosen),
         };
         let Some(holder) = instance_id
-            .and_then(|id| self.members.holder_of(id))
+            .and_then(|id| self.members.static_member(id))
             .cloned()
         else {
             self.add(context, &member_id);
@@ -232,7 +232,7 @@ impl<K: Kind> ModernGroup<K> {
     }
 
     /// Removes a member, or reserves the assignment of a static one until its session expires.
-    fn depart(
+    fn leave(
         &mut self,
         context: &mut GroupContext<'_>,
         member_id: MemberId,
@@ -248,7 +248,7 @@ impl<K: Kind> ModernGroup<K> {
                 ..*old
             };
             self.set_assignment(context, &member_id, away);
-            self.expect(context, &member_id, None);
+            self.set_expected_request(context, &member_id, None);
         } else {
             self.remove_all(context, std::slice::from_ref(&member_id));
         }
@@ -264,7 +264,7 @@ impl<K: Kind> ModernGroup<K> {
 fn check_epoch<U: Unit>(member: &Member<U>, request: &MemberHeartbeat<U>) -> Result<(), Refusal> {
     let (sent, known) = (request.epoch, member.epoch());
     let mut owned = request.owned.iter().flatten();
-    let may_be_behind = sent < known && owned.all(|one| one.is_with(member));
+    let may_be_behind = sent < known && owned.all(|one| one.is_owned_by(member));
     if sent == Epoch::JOIN || sent == known || may_be_behind {
         return Ok(());
     }

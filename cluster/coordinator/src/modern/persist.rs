@@ -76,12 +76,12 @@ impl<K: Kind> ModernGroup<K> {
             }
             (Part::Target(id), value) => {
                 self.members.id_of(id.as_str())?;
-                self.members[&id].target = K::Unit::of_target(value)?.into();
+                self.members[&id].target = K::Unit::target_from(value)?.into();
             }
             (Part::Assignment(id), value) => {
                 self.members.id_of(id.as_str())?;
                 self.members
-                    .set_assignment(&id, K::Unit::of_assignment(value)?);
+                    .set_assignment(&id, K::Unit::assignment_from(value)?);
             }
             other => return Some(other),
         }
@@ -108,9 +108,9 @@ impl<K: Kind> ModernGroup<K> {
     }
 
     /// Notes that the group is created or deleted as a whole.
-    pub(crate) fn note_all_parts(&self, context: &mut GroupContext<'_>) {
+    pub(crate) fn mark_all_outdated(&self, context: &mut GroupContext<'_>) {
         for part in self.parts() {
-            self.note(context, part);
+            self.mark_outdated(context, part);
         }
     }
 

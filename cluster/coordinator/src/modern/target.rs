@@ -19,7 +19,7 @@ const INLINE_WEIGHT_MAX: usize = 1_000;
 type Changes = Vec<(MemberId, PartValue)>;
 
 /// An assignor with its input. It needs nothing else, so any thread can run it.
-pub(crate) struct Work {
+pub(crate) struct AssignorRun {
     /// The size of the input, counted in members, their topics, and all partitions or tasks.
     pub(crate) weight: usize,
     pub(crate) run: Box<dyn FnOnce() -> Changes + Send>,
@@ -29,14 +29,14 @@ pub(crate) struct Work {
 pub struct TargetJob {
     /// The result, without its changes.
     target: Target,
-    work: Work,
+    assignor: AssignorRun,
 }
 
 impl TargetJob {
     /// Runs the assignor.
     pub fn run(self) -> Target {
         Target {
-            changes: (self.work.run)(),
+            changes: (self.assignor.run)(),
             ..self.target
         }
     }
@@ -73,7 +73,7 @@ impl<K: Kind> ModernGroup<K> {
         } else if !has_changed {
             return;
         }
-        let (hash, units) = K::survey(self, context);
+        let (hash, units) = K::refresh_topics(self, context);
         // A target has gaps if the log ended within it, or if it comes from a classic group.
         let has_gaps = |units: usize| {
             let targets = self.members.iter().map(|(_, member)| member.target.len());
@@ -82,7 +82,7 @@ impl<K: Kind> ModernGroup<K> {
         if has_changed || hash != self.metadata_hash || units.is_some_and(has_gaps) {
             (self.epoch, self.metadata_hash) = (self.epoch.next(), hash);
             self.epoch_since = Some(context.now.wall);
-            self.note(context, Part::Epoch);
+            self.mark_outdated(context, Part::Epoch);
         }
     }
 
@@ -111,29 +111,29 @@ impl<K: Kind> ModernGroup<K> {
                 epoch: self.epoch,
                 changes: Vec::new(),
             },
-            work: K::work(self, context),
+            assignor: K::prepare_assignor(self, context),
         };
-        match job.work.weight {
-            ..=INLINE_WEIGHT_MAX => self.adopt(context, job.run()),
+        match job.assignor.weight {
+            ..=INLINE_WEIGHT_MAX => self.apply_target(context, job.run()),
             _ => context.effects.push(Effect::Compute(job)),
         }
     }
 
     /// Makes a computed target the current one, unless its job was given up.
-    pub(crate) fn adopt(&mut self, context: &mut GroupContext<'_>, target: Target) {
+    pub(crate) fn apply_target(&mut self, context: &mut GroupContext<'_>, target: Target) {
         if self.computing.take_if(|job| *job == target.job).is_none() {
             return;
         }
         for (member_id, value) in target.changes {
             // A member that has left meanwhile has begun another epoch.
             if self.members.id_of(member_id.as_str()).is_some() {
-                let target = K::Unit::of_target(value).expect("the job is this group's");
+                let target = K::Unit::target_from(value).expect("the job is this group's");
                 self.members[&member_id].target = Arc::new(target);
-                self.note(context, Part::Target(member_id));
+                self.mark_outdated(context, Part::Target(member_id));
             }
         }
         (self.target_epoch, self.assigned_at) = (target.epoch, Some(context.now.wall));
-        self.note(context, Part::TargetEpoch);
+        self.mark_outdated(context, Part::TargetEpoch);
         context.notice(Notice::GroupAssigned {
             group: self.id.clone(),
             epoch: self.target_epoch,

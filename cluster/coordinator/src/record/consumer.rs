@@ -14,7 +14,8 @@ use crate::Epoch;
 use crate::request::Protocol;
 
 pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Result<PartValue, RecordError> {
-    let partitions = |reader: &mut Reader<'_>, epoch| decode_numbers(reader, |it| it.uuid(), epoch);
+    let partitions =
+        |reader: &mut Reader<'_>, epoch| decode_numbers(reader, |reader| reader.uuid(), epoch);
     Ok(match part {
         Part::Pattern(_) => {
             let topics = Arc::new(reader.compact_array(Reader::compact_string)?);
@@ -42,10 +43,14 @@ pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Result<PartValue, 
             PartValue::Target(target.map(|(partition, _)| partition).collect())
         }
         Part::Assignment(_) => {
-            let mut own = MemberAssignment::decode_head(reader, 0)?;
-            own.assigned.extend(partitions(reader, own.epoch)?);
-            own.revoking.extend(partitions(reader, own.epoch)?);
-            PartValue::Assignment(own)
+            let mut assignment = MemberAssignment::decode_head(reader, 0)?;
+            assignment
+                .assigned
+                .extend(partitions(reader, assignment.epoch)?);
+            assignment
+                .revoking
+                .extend(partitions(reader, assignment.epoch)?);
+            PartValue::Assignment(assignment)
         }
         _ => PartValue::PartitionCounts,
     })
@@ -76,9 +81,9 @@ pub(super) fn encode(value: &PartValue, writer: &mut Writer) {
         PartValue::Target(target) => {
             encode_numbers(writer, Writer::uuid, target.iter().map(|one| (*one, None)));
         }
-        PartValue::Assignment(own) => {
-            own.encode_head(writer, 0);
-            for partitions in [&own.assigned, &own.revoking] {
+        PartValue::Assignment(assignment) => {
+            assignment.encode_head(writer, 0);
+            for partitions in [&assignment.assigned, &assignment.revoking] {
                 let partitions = partitions.iter().map(|(one, epoch)| (*one, Some(*epoch)));
                 encode_numbers(writer, Writer::uuid, partitions);
             }

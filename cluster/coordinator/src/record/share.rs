@@ -30,9 +30,13 @@ pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Result<PartValue, 
             ..MemberProfile::default()
         })),
         Part::Assignment(_) => {
-            let mut own = MemberAssignment::decode_head(reader, 0)?;
-            (own.assigned).extend(decode_numbers(reader, |it| it.uuid(), own.epoch)?);
-            PartValue::Assignment(own)
+            let mut assignment = MemberAssignment::decode_head(reader, 0)?;
+            (assignment.assigned).extend(decode_numbers(
+                reader,
+                |reader| reader.uuid(),
+                assignment.epoch,
+            )?);
+            PartValue::Assignment(assignment)
         }
         Part::Delivery(_) => PartValue::Delivery(SharePartitionState::read(reader)?),
         _ => consumer::decode(part, reader)?,
@@ -47,12 +51,12 @@ pub(super) fn encode(value: &PartValue, writer: &mut Writer) {
             writer.compact_string(&profile.client_host);
             writer.compact_strings(profile.topics.iter());
         }
-        PartValue::Assignment(own) => {
-            own.encode_head(writer, 0);
+        PartValue::Assignment(assignment) => {
+            assignment.encode_head(writer, 0);
             encode_numbers(
                 writer,
                 Writer::uuid,
-                own.assigned.keys().map(|one| (*one, None)),
+                assignment.assigned.keys().map(|one| (*one, None)),
             );
         }
         PartValue::Delivery(state) => state.write(writer),
@@ -89,7 +93,7 @@ impl SharePartitionState {
                 .ok_or(RecordError::Malformed)?;
             let state = usize::try_from(reader.i8()?)
                 .ok()
-                .and_then(|at| RECORD_STATES.get(at));
+                .and_then(|index| RECORD_STATES.get(index));
             Ok(StoredRun {
                 end: Offset::new(end),
                 state: *state.ok_or(RecordError::Malformed)?,

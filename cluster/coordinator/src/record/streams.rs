@@ -36,10 +36,10 @@ pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Result<PartValue, 
             PartValue::TaskTarget(decode_tasks(reader, Epoch::JOIN)?.into_keys().collect())
         }
         Part::Assignment(_) => {
-            let mut own = MemberAssignment::decode_head(reader, 1)?;
-            own.assigned = decode_tasks(reader, own.epoch)?;
-            own.revoking = decode_tasks(reader, own.epoch)?;
-            PartValue::TaskAssignment(own)
+            let mut assignment = MemberAssignment::decode_head(reader, 1)?;
+            assignment.assigned = decode_tasks(reader, assignment.epoch)?;
+            assignment.revoking = decode_tasks(reader, assignment.epoch)?;
+            PartValue::TaskAssignment(assignment)
         }
         _ => PartValue::Topology(Arc::new(Topology {
             epoch: reader.i32()?,
@@ -66,9 +66,9 @@ pub(super) fn encode(value: &PartValue, writer: &mut Writer) {
             encode_pairs(writer, &instance.tags);
         }
         PartValue::TaskTarget(target) => encode_tasks(writer, target.iter().map(|one| (one, None))),
-        PartValue::TaskAssignment(own) => {
-            own.encode_head(writer, 1);
-            for tasks in [&own.assigned, &own.revoking] {
+        PartValue::TaskAssignment(assignment) => {
+            assignment.encode_head(writer, 1);
+            for tasks in [&assignment.assigned, &assignment.revoking] {
                 encode_tasks(writer, tasks.iter().map(|(one, epoch)| (one, Some(*epoch))));
             }
         }
@@ -137,8 +137,8 @@ fn encode_subtopology(writer: &mut Writer, subtopology: &Subtopology) {
     writer.compact_strings(subtopology.repartition_sinks.iter());
     writer.structures(subtopology.repartition_sources.iter(), encode_topic);
     writer.structures(subtopology.copartition_groups.iter(), |writer, group| {
-        for places in [&group.sources[..], &[], &group.repartition_sources] {
-            writer.compact_array(places.iter().copied(), Writer::i16);
+        for indexes in [&group.sources[..], &[], &group.repartition_sources] {
+            writer.compact_array(indexes.iter().copied(), Writer::i16);
         }
     });
 }

@@ -21,7 +21,7 @@ impl ShareGroup {
     }
 
     /// Performs an action; a load returns the state. The caller holds the reply until the change is in the log.
-    pub(crate) fn act(
+    pub(crate) fn perform(
         &mut self,
         context: &mut GroupContext<'_>,
         action: ShareAction,
@@ -37,7 +37,9 @@ impl ShareGroup {
                     self.start_at(context, partition, start);
                 }
             }
-            ShareAction::DeleteTopics(topics) => self.forget(context, |one| topics.contains(&one)),
+            ShareAction::DeleteTopics(topics) => {
+                self.delete_topics(context, |one| topics.contains(&one))
+            }
         }
         Ok(None)
     }
@@ -58,7 +60,7 @@ impl ShareGroup {
         state.sequence = 0;
         state.leader_epoch = Some(leader_epoch);
         let loaded = state.clone();
-        self.note(context, Part::Delivery(partition));
+        self.mark_outdated(context, Part::Delivery(partition));
         Ok(loaded)
     }
 
@@ -77,7 +79,7 @@ impl ShareGroup {
         // later state includes its changes.
         if state.sequence < new.sequence {
             *state = new;
-            self.note(context, Part::Delivery(partition));
+            self.mark_outdated(context, Part::Delivery(partition));
         }
         Ok(())
     }
@@ -106,7 +108,7 @@ impl ShareGroup {
     }
 
     /// Deletes the states of the topics that `is_gone` names.
-    pub(crate) fn forget(
+    pub(crate) fn delete_topics(
         &mut self,
         context: &mut GroupContext<'_>,
         is_gone: impl Fn(TopicId) -> bool,
@@ -114,7 +116,7 @@ impl ShareGroup {
         let partitions = self.kind.partition_states.keys().copied();
         for partition in Vec::from_iter(partitions.filter(|(topic, _)| is_gone(*topic))) {
             self.kind.partition_states.remove(&partition);
-            self.note(context, Part::Delivery(partition));
+            self.mark_outdated(context, Part::Delivery(partition));
         }
     }
 
@@ -134,7 +136,7 @@ impl ShareGroup {
             ..SharePartitionState::default()
         };
         self.kind.partition_states.insert(partition, state);
-        self.note(context, Part::Delivery(partition));
+        self.mark_outdated(context, Part::Delivery(partition));
     }
 
     fn state_mut(&mut self, partition: Partition) -> Result<&mut SharePartitionState, GroupError> {

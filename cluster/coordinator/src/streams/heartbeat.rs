@@ -42,8 +42,8 @@ impl StreamsHeartbeat {
     }
 
     /// The profile with the fields that the request has.
-    fn applied_to(&mut self, old: &MemberProfile) -> MemberProfile {
-        let mut profile = self.member.applied_to(old);
+    fn updated_profile(&mut self, old: &MemberProfile) -> MemberProfile {
+        let mut profile = self.member.updated_profile(old);
         let old = profile.streams.take().unwrap_or_default();
         let joins = self.member.epoch == Epoch::JOIN;
         profile.streams = Some(Instance {
@@ -71,17 +71,18 @@ impl StreamsGroup {
         if let Some(topology) = &request.topology {
             self.accept_topology(context, topology)?;
         }
-        let received = self.receive(context, &request.member)?;
+        let received = self.begin_heartbeat(context, &request.member)?;
         if request.shuts_down && !self.members.is_empty() {
             let member_id = MemberId::new(&request.member.member_id);
             self.kind.shutdown_by.get_or_insert(member_id);
         }
-        let visit = match received {
-            ControlFlow::Continue(visit) => visit,
-            ControlFlow::Break(left) => return Ok(StreamsMembership::of(left)),
+        let accepted = match received {
+            ControlFlow::Continue(accepted) => accepted,
+            ControlFlow::Break(left) => return Ok(StreamsMembership::new(left)),
         };
-        let (member_id, may_have_missed) = (visit.member_id.clone(), visit.may_have_missed);
-        let has_changed = self.introduce(context, &member_id, &mut request);
+        let (member_id, may_have_missed_reply) =
+            (accepted.member_id.clone(), accepted.may_have_missed_reply);
+        let has_changed = self.update_profile(context, &member_id, &mut request);
         self.update_epoch(context, has_changed);
         if is_first {
             self.kind.delayed_until = Some(context.now.instant + self.timing().initial_delay);
@@ -94,16 +95,17 @@ impl StreamsGroup {
             self.update_target(context);
         }
         let before = self.members[&member_id].assignment().assigned.clone();
-        let membership = self.answer(context, visit, request.member.owned.as_ref(), false);
+        let membership =
+            self.finish_heartbeat(context, accepted, request.member.owned.as_ref(), false);
         let member = &self.members[&member_id];
         if endpoint_of(member).is_some() && member.assignment().assigned != before {
             self.kind.endpoints_changed();
         }
-        let mut reply = StreamsMembership::of(membership);
+        let mut reply = StreamsMembership::new(membership);
         reply.endpoint_epoch = self.kind.endpoint_epoch;
         // The epoch begins again with each coordinator, so it may be equal by chance.
         let is_outdated = request.endpoint_epoch != reply.endpoint_epoch
-            || (may_have_missed && request.member.epoch != Epoch::JOIN);
+            || (may_have_missed_reply && request.member.epoch != Epoch::JOIN);
         reply.endpoints = is_outdated.then(|| self.endpoints(&**context.catalog));
         self.add_status(&member_id, &mut reply);
         Ok(reply)
@@ -151,7 +153,7 @@ impl StreamsGroup {
         let current = &*self.kind.topology;
         if self.members.is_empty() {
             self.kind.topology = Arc::new(topology.clone());
-            self.note(context, Part::Topology);
+            self.mark_outdated(context, Part::Topology);
         } else if topology.epoch >= current.epoch && topology != current {
             return Err(Refusal::invalid(
                 "the group has another topology: stop all instances of the old application first",
@@ -161,13 +163,13 @@ impl StreamsGroup {
     }
 
     /// Stores what a member has said about itself. Returns whether that needs a new target.
-    fn introduce(
+    fn update_profile(
         &mut self,
         context: &mut GroupContext<'_>,
         member_id: &MemberId,
         request: &mut StreamsHeartbeat,
     ) -> bool {
-        let profile = request.applied_to(self.members[member_id].profile());
+        let profile = request.updated_profile(self.members[member_id].profile());
         let old = self.set_profile(context, member_id, profile);
         if request.offsets.is_some() || request.end_offsets.is_some() {
             let known = self.kind.offsets.entry(member_id.clone()).or_default();
@@ -188,14 +190,14 @@ impl StreamsGroup {
             self.kind.endpoints_changed();
         }
         // A static member may return on another host.
-        let essence = |profile: &MemberProfile| {
+        let assignor_input = |profile: &MemberProfile| {
             let instance = profile.streams.clone().map(|one| Instance {
                 endpoint: None,
                 ..one
             });
             (profile.rack.clone(), instance)
         };
-        old.instance_id.is_none() || essence(&old) != essence(member.profile())
+        old.instance_id.is_none() || assignor_input(&old) != assignor_input(member.profile())
     }
 
     fn add_status(&self, member_id: &MemberId, reply: &mut StreamsMembership) {

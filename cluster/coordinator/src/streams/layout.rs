@@ -18,7 +18,7 @@ pub(super) struct Layout {
 }
 
 impl Layout {
-    pub(super) fn of(topology: &Topology, catalog: &dyn Catalog) -> Self {
+    pub(super) fn new(topology: &Topology, catalog: &dyn Catalog) -> Self {
         let existing = |name: &str| catalog.topic(name).map(|(_, count)| count);
         derive(topology, existing).unwrap_or_else(|problem| Self {
             problem: Some(problem),
@@ -102,10 +102,10 @@ fn copartition<'a>(
     let sources = group
         .sources
         .iter()
-        .filter_map(|at| subtopology.sources.get(*at as usize));
+        .filter_map(|index| subtopology.sources.get(*index as usize));
     let repartitioned = group.repartition_sources.iter();
     let repartitioned =
-        repartitioned.filter_map(|at| subtopology.repartition_sources.get(*at as usize));
+        repartitioned.filter_map(|index| subtopology.repartition_sources.get(*index as usize));
     let count_of = |name: &'a String| {
         let count = existing(name).or(counts.get(name.as_str()).copied());
         (name, count.unwrap_or(0))
@@ -115,9 +115,10 @@ fn copartition<'a>(
         .chain(fixed.map(|topic| &topic.name))
         .map(count_of)
         .collect();
-    if let Some([(a, of_a), (b, of_b)]) = fixed.windows(2).find(|pair| pair[0].1 != pair[1].1) {
+    if let Some([(a, a_count), (b, b_count)]) = fixed.windows(2).find(|pair| pair[0].1 != pair[1].1)
+    {
         return Err(Code::IncorrectlyPartitionedTopics.with(format!(
-            "{a} has {of_a} partitions and {b} has {of_b}, but they are joined: repartition one of them"
+            "{a} has {a_count} partitions and {b} has {b_count}, but they are joined: repartition one of them"
         )));
     }
     let largest = repartitioned

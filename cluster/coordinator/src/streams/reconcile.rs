@@ -53,7 +53,7 @@ impl StreamsGroup {
             if new.assigned.contains_key(task) {
                 continue;
             }
-            if self.is_taken(member_id, member, task) {
+            if self.is_held_by_another(member_id, member, task) {
                 new.is_waiting = true;
                 continue;
             }
@@ -66,12 +66,12 @@ impl StreamsGroup {
     }
 
     /// Whether another member has to give up a task before this one can have it.
-    fn is_taken(&self, member_id: &MemberId, member: &Member<Task>, task: &Task) -> bool {
+    fn is_held_by_another(&self, member_id: &MemberId, member: &Member<Task>, task: &Task) -> bool {
         let is_active_elsewhere = task.role == Role::Active
             && self.members.is_owned(task)
             && member.owns_since(task).is_none();
         let roles = task.in_all_roles();
-        let neighbours = self.members.of_process(process_of(member.profile()));
+        let neighbours = self.members.in_process(process_of(member.profile()));
         let mut neighbours = neighbours
             .filter(|id| *id != member_id)
             .map(|id| &self.members[id]);

@@ -52,12 +52,12 @@ pub struct InternalTopic {
     pub configs: BTreeMap<String, String>,
 }
 
-/// Sources of a subtopology, as places in its two lists.
+/// Sources of a subtopology, as indexes into its two lists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CopartitionGroup {
-    /// Places in [`Subtopology::sources`].
+    /// Indexes into [`Subtopology::sources`].
     pub sources: Vec<i16>,
-    /// Places in [`Subtopology::repartition_sources`].
+    /// Indexes into [`Subtopology::repartition_sources`].
     pub repartition_sources: Vec<i16>,
 }
 
@@ -119,7 +119,7 @@ impl Topology {
     /// the subtopology that writes them.
     pub(super) fn repartition_counts(
         &self,
-        of_source: impl Fn(&str) -> i32,
+        source_partitions: impl Fn(&str) -> i32,
     ) -> BTreeMap<&str, i32> {
         let sources = self
             .subtopologies
@@ -129,15 +129,15 @@ impl Topology {
         let mut counts: BTreeMap<_, _> = fixed
             .map(|one| (one.name.as_str(), one.partitions))
             .collect();
-        let mut open: Vec<_> = self.subtopologies.iter().collect();
+        let mut unresolved: Vec<_> = self.subtopologies.iter().collect();
         loop {
-            let before = open.len();
-            open.retain(|subtopology| {
+            let before = unresolved.len();
+            unresolved.retain(|subtopology| {
                 let repartitioned = subtopology.repartition_sources.iter();
                 let repartitioned =
                     repartitioned.filter_map(|one| counts.get(one.name.as_str()).copied());
                 let largest = repartitioned
-                    .chain(subtopology.sources.iter().map(|one| of_source(one)))
+                    .chain(subtopology.sources.iter().map(|one| source_partitions(one)))
                     .max();
                 for (sink, count) in subtopology
                     .repartition_sinks
@@ -148,7 +148,7 @@ impl Topology {
                 }
                 largest.is_none()
             });
-            if open.len() == before {
+            if unresolved.len() == before {
                 return counts;
             }
         }
@@ -172,10 +172,10 @@ impl Subtopology {
                 "has a topic whose name is invalid or reserved: {name:.300}"
             ));
         }
-        let is_within = |places: &[i16], length: usize| {
-            places
+        let is_within = |indexes: &[i16], length: usize| {
+            indexes
                 .iter()
-                .all(|place| usize::try_from(*place).is_ok_and(|at| at < length))
+                .all(|index| usize::try_from(*index).is_ok_and(|index| index < length))
         };
         let are_within = self.copartition_groups.iter().all(|group| {
             is_within(&group.sources, self.sources.len())

@@ -8,7 +8,7 @@ use klamm_model::TopicId;
 use crate::MemberId;
 use crate::assign::{PartitionCounts, Subscriber};
 use crate::context::GroupContext;
-use crate::modern::{Kind, ModernGroup, Work};
+use crate::modern::{AssignorRun, Kind, ModernGroup};
 use crate::record::modern::{PartValue, Partition, Partitions, TopicNames};
 
 /// A member, as far as it can be copied cheaply.
@@ -21,12 +21,12 @@ struct MemberCopy {
 }
 
 /// The work of `assign` for a group with these topics. `matched` returns those of a regular expression.
-pub(crate) fn partition_work<K: Kind<Unit = Partition>>(
+pub(crate) fn prepare_partition_assignor<K: Kind<Unit = Partition>>(
     group: &ModernGroup<K>,
     (context, counts): (&GroupContext<'_>, PartitionCounts),
     matched: impl Fn(&str) -> Option<TopicNames>,
     assign: impl FnOnce(&PartitionCounts, &[Subscriber<'_>]) -> Vec<Partitions> + Send + 'static,
-) -> Work {
+) -> AssignorRun {
     let members = group.members.iter().map(|(id, member)| {
         let profile = member.profile();
         MemberCopy {
@@ -63,5 +63,5 @@ pub(crate) fn partition_work<K: Kind<Unit = Partition>>(
             changes.map(|(member, target)| (member.id.clone(), PartValue::Target(target)));
         changes.collect()
     });
-    Work { weight, run }
+    AssignorRun { weight, run }
 }

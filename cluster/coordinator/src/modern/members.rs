@@ -5,19 +5,19 @@ use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
 use super::Unit;
-use super::contact::Contact;
+use super::connections::ConnectionTracker;
 use super::counts::{Counts, Step};
 use crate::record::modern::{MemberAssignment, MemberProfile};
 use crate::{Epoch, MemberId, MissingRequest};
 
-/// A member. Its profile and assignment are counted, so only the [`Roster`] changes them.
+/// A member. Its profile and assignment are counted, so only the [`Members`] changes them.
 #[derive(Debug)]
 pub(crate) struct Member<U> {
     profile: MemberProfile,
     assignment: MemberAssignment<U>,
     /// What the member should have. Shared with the job that computes the next target.
     pub(crate) target: Arc<BTreeSet<U>>,
-    pub(super) contact: Contact,
+    pub(super) connections: ConnectionTracker,
     /// The step for which the member's rebalance timeout runs.
     pub(super) expected: Option<MissingRequest>,
 }
@@ -28,7 +28,7 @@ impl<U> Default for Member<U> {
             profile: MemberProfile::default(),
             assignment: MemberAssignment::default(),
             target: Arc::default(),
-            contact: Contact::default(),
+            connections: ConnectionTracker::default(),
             expected: None,
         }
     }
@@ -84,7 +84,7 @@ impl<U: Unit> Member<U> {
     }
 
     /// Whether the member has exactly the target of its epoch.
-    pub(crate) fn is_settled(&self) -> bool {
+    pub(crate) fn is_reconciled(&self) -> bool {
         !self.is_revoking() && !self.assignment.is_waiting
     }
 
@@ -99,14 +99,14 @@ impl<U: Unit> Member<U> {
 
 /// The members of a group. Indexing with the id of a stranger panics.
 #[derive(Debug)]
-pub(crate) struct Roster<U> {
+pub(crate) struct Members<U> {
     members: BTreeMap<MemberId, Member<U>>,
-    sums: Sums<U>,
+    indexes: MemberIndexes<U>,
 }
 
 #[derive(Debug)]
-struct Sums<U> {
-    holders: BTreeMap<String, MemberId>,
+struct MemberIndexes<U> {
+    static_members: BTreeMap<String, MemberId>,
     topics: Counts<String>,
     patterns: Counts<String>,
     assignors: Counts<String>,
@@ -114,30 +114,30 @@ struct Sums<U> {
     classic_protocols: Counts<String>,
     /// The number of members that have each unit.
     owners: Counts<U>,
-    settled: Counts<Epoch>,
+    reconciled: Counts<Epoch>,
     /// The members of each process of Kafka Streams.
     processes: BTreeMap<String, BTreeSet<MemberId>>,
 }
 
-impl<U> Default for Roster<U> {
+impl<U> Default for Members<U> {
     fn default() -> Self {
-        let sums = Sums {
-            holders: BTreeMap::new(),
+        let indexes = MemberIndexes {
+            static_members: BTreeMap::new(),
             topics: Counts::default(),
             patterns: Counts::default(),
             assignors: Counts::default(),
             classic_members: 0,
             classic_protocols: Counts::default(),
             owners: Counts::default(),
-            settled: Counts::default(),
+            reconciled: Counts::default(),
             processes: BTreeMap::new(),
         };
         let members = BTreeMap::new();
-        Self { members, sums }
+        Self { members, indexes }
     }
 }
 
-impl<U: Unit> Roster<U> {
+impl<U: Unit> Members<U> {
     pub(crate) fn len(&self) -> usize {
         self.members.len()
     }
@@ -163,80 +163,81 @@ impl<U: Unit> Roster<U> {
     }
 
     /// The member with this instance id.
-    pub(crate) fn holder_of(&self, instance_id: &str) -> Option<&MemberId> {
-        self.sums.holders.get(instance_id)
+    pub(crate) fn static_member(&self, instance_id: &str) -> Option<&MemberId> {
+        self.indexes.static_members.get(instance_id)
     }
 
     /// The topics that members subscribe to by name.
     pub(crate) fn named_topics(&self) -> impl Iterator<Item = &String> {
-        self.sums.topics.keys()
+        self.indexes.topics.keys()
     }
 
     pub(crate) fn names_topic(&self, topic: &str) -> bool {
-        self.sums.topics.of(topic) > 0
+        self.indexes.topics.count(topic) > 0
     }
 
     pub(crate) fn uses_pattern(&self, pattern: &str) -> bool {
-        self.sums.patterns.of(pattern) > 0
+        self.indexes.patterns.count(pattern) > 0
     }
 
     pub(crate) fn votes_for(&self, assignor: &str) -> usize {
-        self.sums.assignors.of(assignor)
+        self.indexes.assignors.count(assignor)
     }
 
     pub(crate) fn are_all_classic(&self) -> bool {
-        self.sums.classic_members == self.len()
+        self.indexes.classic_members == self.len()
     }
 
     /// Whether all classic members support a protocol.
-    pub(crate) fn share_protocol(&self, name: &str) -> bool {
-        self.sums.classic_protocols.of(name) == self.sums.classic_members
+    pub(crate) fn all_support_protocol(&self, name: &str) -> bool {
+        self.indexes.classic_protocols.count(name) == self.indexes.classic_members
     }
 
-    pub(crate) fn of_process(&self, process_id: &str) -> impl Iterator<Item = &MemberId> {
-        self.sums.processes.get(process_id).into_iter().flatten()
+    pub(crate) fn in_process(&self, process_id: &str) -> impl Iterator<Item = &MemberId> {
+        self.indexes.processes.get(process_id).into_iter().flatten()
     }
 
     pub(crate) fn is_owned(&self, unit: &U) -> bool {
-        self.sums.owners.of(unit) > 0
+        self.indexes.owners.count(unit) > 0
     }
 
     /// The number of members that have exactly the target of this epoch.
-    pub(crate) fn settled_at(&self, epoch: Epoch) -> usize {
-        self.sums.settled.of(&epoch)
+    pub(crate) fn reconciled_count(&self, epoch: Epoch) -> usize {
+        self.indexes.reconciled.count(&epoch)
     }
 
     pub(crate) fn insert(&mut self, member_id: MemberId, member: Member<U>) {
-        self.sums.profile(&member_id, &member.profile, Step::Add);
-        self.sums.assignment(&member, Step::Add);
+        self.indexes.profile(&member_id, &member.profile, Step::Add);
+        self.indexes.assignment(&member, Step::Add);
         let replaced = self.members.insert(member_id, member);
         assert!(replaced.is_none(), "a member is added once");
     }
 
     pub(crate) fn remove(&mut self, member_id: &MemberId) -> Member<U> {
         let member = self.members.remove(member_id).expect("it is a member");
-        self.sums.profile(member_id, &member.profile, Step::Remove);
-        self.sums.assignment(&member, Step::Remove);
+        self.indexes
+            .profile(member_id, &member.profile, Step::Remove);
+        self.indexes.assignment(&member, Step::Remove);
         member
     }
 
     /// Returns the old profile.
     pub(crate) fn set_profile(&mut self, id: &MemberId, profile: MemberProfile) -> MemberProfile {
         let member = self.members.get_mut(id).expect("it is a member");
-        self.sums.profile(id, &member.profile, Step::Remove);
-        self.sums.profile(id, &profile, Step::Add);
+        self.indexes.profile(id, &member.profile, Step::Remove);
+        self.indexes.profile(id, &profile, Step::Add);
         std::mem::replace(&mut member.profile, profile)
     }
 
     pub(crate) fn set_assignment(&mut self, id: &MemberId, assignment: MemberAssignment<U>) {
         let member = self.members.get_mut(id).expect("it is a member");
-        self.sums.assignment(member, Step::Remove);
+        self.indexes.assignment(member, Step::Remove);
         member.assignment = assignment;
-        self.sums.assignment(member, Step::Add);
+        self.indexes.assignment(member, Step::Add);
     }
 }
 
-impl<U> Index<&MemberId> for Roster<U> {
+impl<U> Index<&MemberId> for Members<U> {
     type Output = Member<U>;
 
     fn index(&self, member_id: &MemberId) -> &Member<U> {
@@ -244,19 +245,20 @@ impl<U> Index<&MemberId> for Roster<U> {
     }
 }
 
-impl<U> IndexMut<&MemberId> for Roster<U> {
+impl<U> IndexMut<&MemberId> for Members<U> {
     fn index_mut(&mut self, member_id: &MemberId) -> &mut Member<U> {
         self.members.get_mut(member_id).expect("it is a member")
     }
 }
 
-impl<U: Unit> Sums<U> {
+impl<U: Unit> MemberIndexes<U> {
     fn profile(&mut self, member_id: &MemberId, profile: &MemberProfile, step: Step) {
         if let Some(instance_id) = &profile.instance_id {
             if step == Step::Add {
-                self.holders.insert(instance_id.clone(), member_id.clone());
-            } else if self.holders.get(instance_id) == Some(member_id) {
-                self.holders.remove(instance_id);
+                self.static_members
+                    .insert(instance_id.clone(), member_id.clone());
+            } else if self.static_members.get(instance_id) == Some(member_id) {
+                self.static_members.remove(instance_id);
             }
         }
         for topic in profile.topics.iter() {
@@ -297,8 +299,8 @@ impl<U: Unit> Sums<U> {
         for unit in assigned.keys().chain(revoking.keys()) {
             self.owners.step(unit, step);
         }
-        if member.is_settled() {
-            self.settled.step(&member.epoch(), step);
+        if member.is_reconciled() {
+            self.reconciled.step(&member.epoch(), step);
         }
     }
 }

@@ -8,10 +8,10 @@ pub struct ConnectionId(pub u64);
 
 /// What is known about the delivery of a member's heartbeats. It is not stored.
 #[derive(Debug, Default)]
-pub(crate) struct Contact {
+pub(crate) struct ConnectionTracker {
     connection: Option<ConnectionId>,
     /// The older connection whose heartbeat was last taken to be late.
-    doubted: Option<ConnectionId>,
+    last_late: Option<ConnectionId>,
     /// Whether the last reply was replaced by an error.
     is_reply_lost: bool,
 }
@@ -27,12 +27,12 @@ pub(crate) enum Arrival {
     Late,
 }
 
-impl Contact {
+impl ConnectionTracker {
     /// Notes a heartbeat. A second one on an older connection is not late: a proxy may have moved
     /// the member there.
     pub(crate) fn arrived(&mut self, connection: ConnectionId) -> Arrival {
         let arrived = Some(connection);
-        if arrived < self.connection && self.doubted.replace(connection) != arrived {
+        if arrived < self.connection && self.last_late.replace(connection) != arrived {
             return Arrival::Late;
         }
         let has_moved = std::mem::replace(&mut self.connection, arrived) != arrived;

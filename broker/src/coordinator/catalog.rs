@@ -1,4 +1,4 @@
-//! Shows the coordinators of groups the topics and the settings of groups.
+//! Gives group coordinators a view of the topics, and of the settings of groups.
 
 use std::cell::Cell;
 use std::fmt;

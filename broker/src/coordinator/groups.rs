@@ -38,8 +38,15 @@ impl Machine for GroupCoordinator {
         _epoch: LeaderEpoch,
         effects: &mut Vec<Effect>,
     ) -> Self {
-        let config = (config_of(&shard.config()), catalogs.current(shard));
-        loader.finish(config, entropy::random_bytes(), now(shard), effects)
+        let config = config_of(&shard.config());
+        let catalog = catalogs.current(shard);
+        loader.finish(
+            config,
+            catalog,
+            entropy::random_bytes(),
+            now(shard),
+            effects,
+        )
     }
 
     fn handle(&mut self, now: CurrentTime, event: Event, effects: &mut Vec<Effect>) {

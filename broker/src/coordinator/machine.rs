@@ -1,4 +1,4 @@
-//! What the coordinators of groups and transactions have in common: pure state machines whose state
+//! The common interface of the coordinators of groups and transactions: pure state machines whose state
 //! is in the log of one partition.
 
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::served_log::CoordinatorHandle;
 
 /// A pure coordinator.
 pub(super) trait Machine: Sized + 'static {
-    /// What it coordinates, for messages in the broker's log.
+    /// The things that the coordinator manages, for messages in the broker's log.
     const SUBJECT: &'static str;
 
     /// Builds the state from the log.
@@ -25,7 +25,7 @@ pub(super) trait Machine: Sized + 'static {
     type Effect;
     /// The effects that other coordinators do not have.
     type Special;
-    /// What it needs to perform them.
+    /// The broker's services that the special effects need.
     type Context: Clone + 'static;
 
     /// Starts the coordinator after the whole log was read. `epoch` is the leader epoch.

@@ -1,4 +1,4 @@
-//! Logs and counts what coordinators have to tell the operator.
+//! Logs and counts the notices of coordinators.
 
 use klamm_coordinator::{MissingRequest, Notice};
 use klamm_data_plane::counters::Counters;

@@ -324,7 +324,7 @@ impl<M: Machine> ServedLog<M> {
                     records,
                     producer,
                     when,
-                } => self.append(shard, (append_id, producer), &records, when),
+                } => self.append(shard, append_id, producer, &records, when),
             }
         }
     }
@@ -332,7 +332,8 @@ impl<M: Machine> ServedLog<M> {
     fn append(
         &self,
         shard: &Shard,
-        (append_id, producer): (AppendId, Option<Producer>),
+        append_id: AppendId,
+        producer: Option<Producer>,
         records: &[LogRecord],
         when: AckWhen,
     ) {
@@ -437,7 +438,7 @@ impl<M: Machine> ServedLog<M> {
 }
 
 impl<M: Machine> DelayedRequest for ServedLog<M> {
-    /// Lets requests go first that have arrived already: a heartbeat that is here is not late.
+    /// Handles requests that have already arrived first, so that a waiting heartbeat does not count as missed.
     fn expire(self: Rc<Self>) {
         self.timer.set(None);
         tasks::spawn(async move {

@@ -44,7 +44,7 @@ pub(crate) struct Transactions {
     settling: TransactionWatch,
 }
 
-/// What the coordinators need to perform their effects.
+/// The broker's services that the coordinators' effects need.
 #[derive(Clone)]
 pub(super) struct Context {
     controller: Rc<Controller>,

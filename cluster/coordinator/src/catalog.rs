@@ -1,4 +1,4 @@
-//! What a coordinator has to know of the cluster's metadata.
+//! A coordinator's view of the cluster's metadata.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub struct Timing {
     pub session_timeout: Duration,
     /// How often members send heartbeats.
     pub heartbeat_interval: Duration,
-    /// Whether somebody has set that interval. Otherwise the coordinator may ask for shorter ones.
+    /// Whether that interval was set explicitly. Otherwise the coordinator may ask for shorter ones.
     pub is_interval_fixed: bool,
     /// The shortest time between two target assignments.
     pub assignment_interval: Duration,

@@ -20,7 +20,7 @@ pub(crate) use assignor_input::prepare_partition_assignor;
 use self::patterns::Resolution;
 use crate::assign::PartitionCounts;
 use crate::context::GroupContext;
-use crate::modern::{AssignorRun, Kind, Member, ModernGroup, hash};
+use crate::modern::{AssignorRun, Kind, Member, ModernGroup, TopicSummary, hash};
 use crate::record::modern::{
     MemberAssignment, MemberProfile, Part, PartValue, Partition, Partitions,
 };
@@ -28,7 +28,7 @@ use crate::{Assignor, Catalog, Config, GroupType, MemberId};
 
 pub(crate) type ConsumerGroup = ModernGroup<ConsumerKind>;
 
-/// What only consumer groups have.
+/// The state that only consumer groups have.
 #[derive(Debug, Default)]
 pub(crate) struct ConsumerKind {
     /// The topics of the members' regular expressions.
@@ -43,20 +43,20 @@ impl Kind for ConsumerKind {
         config.consumer.max_size
     }
 
-    fn refresh_topics(
-        group: &mut ConsumerGroup,
-        context: &mut GroupContext<'_>,
-    ) -> (i64, Option<usize>) {
+    fn refresh_topics(group: &mut ConsumerGroup, context: &mut GroupContext<'_>) -> TopicSummary {
         let topics = group.existing_topics(&**context.catalog);
         let partitions = topics.values().map(|count| *count as usize).sum();
-        (hash(topics), Some(partitions))
+        TopicSummary {
+            hash: hash(topics),
+            unit_count: Some(partitions),
+        }
     }
 
     fn prepare_assignor(group: &ConsumerGroup, context: &GroupContext<'_>) -> AssignorRun {
         let assignor = group.assignor(context.config);
         let counts = group.existing_topics(&**context.catalog);
         let matched = |pattern: &str| Some(group.kind.patterns.get(pattern)?.topics.clone());
-        prepare_partition_assignor(group, (context, counts), matched, move |counts, members| {
+        prepare_partition_assignor(group, context, counts, matched, move |counts, members| {
             assignor.assign(counts, members)
         })
     }
@@ -64,7 +64,8 @@ impl Kind for ConsumerKind {
     fn next_assignment(
         group: &ConsumerGroup,
         catalog: &dyn Catalog,
-        (_, member): (&MemberId, &Member<Partition>),
+        _: &MemberId,
+        member: &Member<Partition>,
         owned: Option<&Partitions>,
     ) -> MemberAssignment<Partition> {
         group.next_assignment(catalog, member, owned)
@@ -132,7 +133,7 @@ impl ConsumerGroup {
         preferred.expect("the settings name an assignor")
     }
 
-    /// Stores what a member has said about itself. Returns whether that needs a new target.
+    /// Stores a member's profile. Returns whether that needs a new target.
     fn subscribe(
         &mut self,
         context: &mut GroupContext<'_>,

@@ -171,17 +171,17 @@ impl GroupCoordinator {
             Request::ShareHeartbeat(heartbeat) => {
                 let id = heartbeat.member.group_id.clone();
                 let reply = Reply::MemberHeartbeat(self.share_heartbeat(now, *heartbeat, effects));
-                self.write_and_reply(now, &id, (token, reply), effects);
+                self.write_and_reply(now, &id, token, reply, effects);
             }
             Request::StreamsHeartbeat(heartbeat) => {
                 let id = heartbeat.member.group_id.clone();
                 let reply =
                     Reply::StreamsHeartbeat(self.streams_heartbeat(now, *heartbeat, effects));
-                self.write_and_reply(now, &id, (token, reply), effects);
+                self.write_and_reply(now, &id, token, reply, effects);
             }
             Request::Share { group_id, action } => {
-                let reply = Reply::Share(self.share_action(now, (&group_id, action), effects));
-                self.write_and_reply(now, &group_id, (token, reply), effects);
+                let reply = Reply::Share(self.share_action(now, &group_id, action, effects));
+                self.write_and_reply(now, &group_id, token, reply, effects);
             }
             Request::OffsetCommit(commit) => self.commit_offsets(now, token, commit, None, effects),
             Request::TxnOffsetCommit(TxnOffsetCommit { producer, commit }) => {
@@ -219,7 +219,9 @@ impl GroupCoordinator {
             let Timer { group_id, kind } = timer;
             let mut context = self.shared.context(now, effects);
             if let Some(group) = self.groups.get_mut(&group_id) {
-                with_modern!(group, one => one.deadline_reached(&mut context, kind), one => one.deadline_reached(&mut context, kind));
+                with_modern!(group,
+                    modern => modern.deadline_reached(&mut context, kind),
+                    classic => classic.deadline_reached(&mut context, kind));
                 self.finish_event(now, group_id.as_str(), None, effects);
             }
         }

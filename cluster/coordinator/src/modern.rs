@@ -1,4 +1,4 @@
-//! What consumer, share and streams groups have in common: the coordinator assigns partitions or
+//! The state machine of consumer, share and streams groups. The coordinator assigns partitions or
 //! tasks, and each member moves to its part of that target on its own. Members whose part stays are
 //! never interrupted.
 //!
@@ -12,7 +12,7 @@
 //! Members learn of all this in the replies to their heartbeats. Each type of group is a `Kind`,
 //! which adds its own state, its assignor, and its rules for steps 3 and 4.
 //!
-//! Every change of a [`Part`] is noted for writing.
+//! Every change of a [`Part`] marks its record as outdated, and the coordinator writes it after the event.
 
 mod commit;
 mod connections;
@@ -28,10 +28,12 @@ use std::fmt::Debug;
 use klamm_model::Timestamp;
 
 pub use connections::ConnectionId;
-pub(crate) use heartbeat::{SUBSCRIPTION_BYTES_MAX, check_names};
+pub(crate) use heartbeat::{
+    AcceptedHeartbeat, HeartbeatStart, Ownership, SUBSCRIPTION_BYTES_MAX, check_names,
+};
 pub(crate) use members::Member;
 pub(crate) use persist::StoredParts;
-pub(crate) use target::{AssignorRun, hash};
+pub(crate) use target::{AssignorRun, MemberChange, hash};
 pub use target::{Target, TargetJob};
 
 use self::members::Members;
@@ -49,37 +51,37 @@ use crate::{
 /// The state and the rules of one type of group.
 pub(crate) trait Kind: Debug + Default {
     const TYPE: GroupType;
-    /// What members are assigned.
+    /// The unit of assignment: a partition or a task.
     type Unit: Unit;
 
     /// The maximum number of members.
     fn max_size(config: &Config) -> usize;
 
-    /// Adapts to changed topics, settings or subscriptions. Returns their hash, and the number of
-    /// units in a complete target if each has one owner.
+    /// Adapts the group to changed topics, settings or subscriptions.
     fn refresh_topics(
         group: &mut ModernGroup<Self>,
         context: &mut GroupContext<'_>,
-    ) -> (i64, Option<usize>);
+    ) -> TopicSummary;
 
     /// Prepares the computation of the next target.
     fn prepare_assignor(group: &ModernGroup<Self>, context: &GroupContext<'_>) -> AssignorRun;
 
-    /// The assignment with which a member continues. `owned` is what it reports, if it does.
+    /// The assignment with which a member continues. `owned` are the units that its request reports, if any.
     fn next_assignment(
         group: &ModernGroup<Self>,
         catalog: &dyn Catalog,
-        member: (&MemberId, &Member<Self::Unit>),
+        member_id: &MemberId,
+        member: &Member<Self::Unit>,
         owned: Option<&BTreeSet<Self::Unit>>,
     ) -> MemberAssignment<Self::Unit>;
 
     /// The unit whose owner may commit the offset of a partition.
     fn unit_of(&self, topic: &str, partition: Partition) -> Option<Self::Unit>;
 
-    /// A member no longer has this profile, or is gone.
+    /// Called after a member has replaced this profile, or was removed.
     fn profile_dropped(_: &mut ModernGroup<Self>, _: &mut GroupContext<'_>, _: &MemberProfile) {}
 
-    /// The state of a group with members, if it is not that of its epochs.
+    /// Overrides the state that a group with members would derive from its epochs.
     fn state(&self) -> Option<GroupState> {
         None
     }
@@ -87,11 +89,19 @@ pub(crate) trait Kind: Debug + Default {
     /// The parts that only this type has.
     fn parts(&self) -> Vec<Part>;
 
-    /// The value of such a part.
+    /// The value of one of these [parts](Self::parts).
     fn value_of(&self, part: &Part) -> Option<PartValue>;
 
-    /// Restores such a part, after all members.
+    /// Restores one of these [parts](Self::parts). All members are restored first.
     fn restore(group: &mut ModernGroup<Self>, part: Part, value: PartValue);
+}
+
+/// The facts about a group's topics that decide whether it needs a new target.
+pub(crate) struct TopicSummary {
+    /// The hash of the topics, and of the settings that the assignor uses.
+    pub(crate) hash: i64,
+    /// The number of units in a complete target; `None` if a unit can be assigned to several members.
+    pub(crate) unit_count: Option<usize>,
 }
 
 /// A partition or a task, with the conversions for its records.
@@ -116,11 +126,11 @@ pub(crate) struct ModernGroup<K: Kind> {
     epoch_since: Option<Timestamp>,
     /// The epoch for which the members' targets were computed.
     target_epoch: Epoch,
-    /// When they were computed; `None` if the next ones need not wait.
+    /// When the targets were computed; `None` if the next ones need not wait.
     assigned_at: Option<Timestamp>,
     /// The number of the job that computes the next targets on another thread.
     computing: Option<u64>,
-    /// The catalog of the last [survey](Kind::refresh_topics).
+    /// The catalog of the last [refresh](Kind::refresh_topics).
     catalog_version: Option<u64>,
     timing: Timing,
     pub(crate) members: Members<K::Unit>,
@@ -219,7 +229,7 @@ impl<K: Kind> ModernGroup<K> {
         }
     }
 
-    /// Handles a deadline of a member, which is removed.
+    /// Removes a member that has missed a deadline.
     pub(crate) fn deadline_reached(&mut self, context: &mut GroupContext<'_>, kind: TimerKind) {
         let (member, missing) = match kind {
             TimerKind::Session(member) => (member, MissingRequest::Heartbeat),
@@ -300,13 +310,13 @@ impl<K: Kind> ModernGroup<K> {
         self.computing = None;
     }
 
-    /// Removes members. What they own is free at once.
+    /// Removes members. Their units are free at once.
     pub(crate) fn remove_all(&mut self, context: &mut GroupContext<'_>, member_ids: &[MemberId]) {
         for member_id in member_ids {
             let member = self.take(context, member_id);
             K::profile_dropped(self, context, member.profile());
         }
-        self.update_epoch(context, true);
+        self.update_epoch(context, MemberChange::NeedsNewTarget);
         if self.members.is_empty() {
             (self.target_epoch, self.assigned_at) = (self.epoch, None);
             self.computing = None;
@@ -321,7 +331,7 @@ impl<K: Kind> ModernGroup<K> {
         self.members.remove(member_id)
     }
 
-    /// Stores what a member has said about itself. Returns the old profile if it was different.
+    /// Stores a member's profile. Returns the old profile if it was different.
     pub(crate) fn set_profile(
         &mut self,
         context: &mut GroupContext<'_>,
@@ -345,21 +355,21 @@ impl<K: Kind> ModernGroup<K> {
         context.schedule(&self.id, TimerKind::Session(member_id.clone()), timeout);
     }
 
-    /// Gives a member its rebalance timeout for a step. A step that is expected already keeps its
-    /// deadline, and `None` expects nothing.
+    /// Starts the member's rebalance timeout for a request; `None` cancels it. If the same request is expected
+    /// already, its deadline stays.
     pub(crate) fn set_expected_request(
         &mut self,
         context: &mut GroupContext<'_>,
         member_id: &MemberId,
-        step: Option<MissingRequest>,
+        request: Option<MissingRequest>,
     ) {
         let member = &mut self.members[member_id];
-        if std::mem::replace(&mut member.expected, step) == step {
+        if std::mem::replace(&mut member.expected, request) == request {
             return;
         }
         let timer = TimerKind::Rebalance(member_id.clone());
         let timeout = millis(member.profile().rebalance_timeout_ms);
-        match step {
+        match request {
             Some(_) => context.schedule(&self.id, timer, timeout),
             None => context.cancel(&self.id, timer),
         }

@@ -137,7 +137,7 @@ pub struct LeaveResult {
     pub error: Option<GroupError>,
 }
 
-/// The place of a member in its modern group.
+/// A member's epoch and assignment in its modern group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership<U> {
     /// The member id.
@@ -150,12 +150,12 @@ pub struct Membership<U> {
     pub assignment: Option<BTreeSet<U>>,
 }
 
-/// The place of a member in its streams group.
+/// A member's epoch and assignment in its streams group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamsMembership {
     /// The member's epoch and tasks.
     pub membership: Membership<Task>,
-    /// What keeps the group from working.
+    /// The problems that keep the group from working.
     pub status: Vec<StreamsStatus>,
     /// The internal topics that the driver has to create.
     pub missing_topics: Vec<InternalTopic>,
@@ -177,7 +177,7 @@ impl StreamsMembership {
     }
 }
 
-/// Something that a member of a streams group has to know.
+/// A condition of a streams group that is reported to its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamsStatus {
     /// The kind.
@@ -226,7 +226,7 @@ pub struct EndpointPartitions {
 pub struct Refusal {
     /// The error.
     pub error: GroupError,
-    /// What has happened, and what to do.
+    /// The cause, and advice for the user.
     pub message: String,
 }
 
@@ -309,7 +309,7 @@ pub struct DescribedModernGroup<U, D> {
     pub target_epoch: Epoch,
     /// The members, sorted by member id.
     pub members: Vec<DescribedModernMember<U>>,
-    /// What only this type has.
+    /// The state that only this type has.
     pub details: D,
 }
 
@@ -320,13 +320,13 @@ pub struct DescribedModernMember<U> {
     pub member_id: MemberId,
     /// The member's epoch.
     pub epoch: Epoch,
-    /// What the member has said about itself.
+    /// The member's client, subscription and settings.
     pub profile: MemberProfile,
-    /// What the member may work on.
+    /// The units that the member may work on.
     pub assigned: BTreeSet<U>,
-    /// What it is giving up.
+    /// The units that the member is giving up.
     pub revoking: BTreeSet<U>,
-    /// What it should have.
+    /// The units that the member should have.
     pub target: BTreeSet<U>,
 }
 

@@ -34,7 +34,7 @@ pub enum Request {
     Share {
         /// The id of the group.
         group_id: String,
-        /// What to do.
+        /// The action.
         action: ShareAction,
     },
     /// Commits offsets.
@@ -181,7 +181,7 @@ pub struct LeavingMember {
     pub instance_id: Option<String>,
 }
 
-/// What the heartbeats of all modern groups have. Fields that are `None` have not changed since the
+/// The common fields of modern groups' heartbeats. Fields that are `None` have not changed since the
 /// last one.
 #[derive(Clone, Debug)]
 pub struct MemberHeartbeat<U> {

@@ -6,13 +6,15 @@
 mod offsets;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::assign::{PartitionCounts, simple};
 use crate::consumer::prepare_partition_assignor;
 use crate::context::GroupContext;
-use crate::modern::{AssignorRun, Kind, Member, ModernGroup, check_names, hash};
+use crate::modern::{
+    AssignorRun, HeartbeatStart, Kind, Member, MemberChange, ModernGroup, Ownership, TopicSummary,
+    check_names, hash,
+};
 use crate::record::modern::{MemberAssignment, Part, PartValue, Partition, Partitions};
 use crate::reply::{Membership, Refusal};
 use crate::request::ShareHeartbeat;
@@ -24,7 +26,7 @@ pub const ASSIGNOR: &str = "simple";
 
 pub(crate) type ShareGroup = ModernGroup<ShareKind>;
 
-/// What only share groups have.
+/// The state that only share groups have.
 #[derive(Debug, Default)]
 pub(crate) struct ShareKind {
     partition_states: BTreeMap<Partition, SharePartitionState>,
@@ -38,24 +40,25 @@ impl Kind for ShareKind {
         config.share_max_size
     }
 
-    fn refresh_topics(
-        group: &mut ShareGroup,
-        context: &mut GroupContext<'_>,
-    ) -> (i64, Option<usize>) {
+    fn refresh_topics(group: &mut ShareGroup, context: &mut GroupContext<'_>) -> TopicSummary {
         let topics = group.existing_topics(&**context.catalog);
         group.add_partitions(context, &topics);
-        (hash(topics), None)
+        TopicSummary {
+            hash: hash(topics),
+            unit_count: None,
+        }
     }
 
     fn prepare_assignor(group: &ShareGroup, context: &GroupContext<'_>) -> AssignorRun {
         let counts = group.existing_topics(&**context.catalog);
-        prepare_partition_assignor(group, (context, counts), |_| None, simple::assign)
+        prepare_partition_assignor(group, context, counts, |_| None, simple::assign)
     }
 
     fn next_assignment(
         group: &ShareGroup,
         catalog: &dyn Catalog,
-        (_, member): (&MemberId, &Member<Partition>),
+        _: &MemberId,
+        member: &Member<Partition>,
         _owned: Option<&Partitions>,
     ) -> MemberAssignment<Partition> {
         let (topics, epoch) = (&member.profile().topics, group.target_epoch());
@@ -93,9 +96,9 @@ impl Kind for ShareKind {
 
     fn value_of(&self, part: &Part) -> Option<PartValue> {
         match part {
-            Part::Delivery(one) => self
+            Part::Delivery(partition) => self
                 .partition_states
-                .get(one)
+                .get(partition)
                 .cloned()
                 .map(PartValue::Delivery),
             _ => None,
@@ -110,9 +113,9 @@ impl Kind for ShareKind {
 }
 
 impl ShareHeartbeat {
-    /// Checks what does not depend on the group.
+    /// Validates the request by itself, before its group is looked up.
     pub(crate) fn check(&self) -> Result<(), Refusal> {
-        self.member.check(false)?;
+        self.member.check(Ownership::Shared)?;
         check_names(self.topics.as_ref())?;
         match self.member.epoch == Epoch::JOIN
             && self.topics.as_ref().is_none_or(BTreeSet::is_empty)
@@ -132,19 +135,20 @@ impl ShareGroup {
         context: &mut GroupContext<'_>,
         mut request: ShareHeartbeat,
     ) -> Result<Membership<Partition>, Refusal> {
-        let accepted = match self.begin_heartbeat(context, &request.member)? {
-            ControlFlow::Continue(accepted) => accepted,
-            ControlFlow::Break(left) => return Ok(left),
+        let mut accepted = match self.begin_heartbeat(context, &request.member)? {
+            HeartbeatStart::Stays(accepted) => accepted,
+            HeartbeatStart::Left(left) => return Ok(left),
         };
-        let is_complete = request.topics.is_some();
+        accepted.is_full_request = request.topics.is_some();
         let mut profile =
             (request.member).updated_profile(self.members[&accepted.member_id].profile());
         profile.topics = request.topics.map_or(profile.topics, Arc::new);
         let topics = profile.topics.clone();
         let old = self.set_profile(context, &accepted.member_id, profile);
-        self.update_epoch(context, old.is_some_and(|old| old.topics != topics));
+        let has_changed = old.is_some_and(|old| old.topics != topics);
+        self.update_epoch(context, MemberChange::needs_target_if(has_changed));
         self.update_target(context);
-        Ok(self.finish_heartbeat(context, accepted, Some(&Partitions::new()), is_complete))
+        Ok(self.finish_heartbeat(context, accepted, Some(&Partitions::new())))
     }
 
     fn existing_topics(&self, catalog: &dyn Catalog) -> PartitionCounts {

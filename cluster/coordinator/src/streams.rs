@@ -18,7 +18,7 @@ pub use topology::{CopartitionGroup, InternalTopic, Subtopology, Topology};
 use self::layout::Layout;
 use crate::assign::sticky::{self, TaskCount, Thread};
 use crate::context::GroupContext;
-use crate::modern::{AssignorRun, Kind, Member, ModernGroup, hash};
+use crate::modern::{AssignorRun, Kind, Member, ModernGroup, TopicSummary, hash};
 use crate::record::modern::{MemberAssignment, MemberProfile, Part, PartValue, Partition};
 use crate::reply::StreamsDetails;
 use crate::{Catalog, Config, GroupState, GroupType, MemberId};
@@ -36,21 +36,21 @@ pub struct Task {
     pub subtopology: Arc<str>,
     /// The partition of the subtopology's sources.
     pub partition: i32,
-    /// What the member does with the task.
+    /// The member's role for the task.
     pub role: Role,
 }
 
 /// A set of tasks.
 pub type Tasks = BTreeSet<Task>;
 
-/// What a member does with a task.
+/// The role in which a member has a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// It processes the records.
+    /// The member processes the records.
     Active,
-    /// It keeps a copy of the state.
+    /// The member keeps a copy of the state.
     Standby,
-    /// It builds the state before it takes over. No assignor of Kafka 4.4 uses this.
+    /// The member builds the state before it takes over. No assignor of Kafka 4.4 uses this.
     Warmup,
 }
 
@@ -75,7 +75,7 @@ impl Task {
     }
 }
 
-/// What a member says about the instance of the application that it belongs to.
+/// The instance of the application that a member belongs to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Instance {
     /// The epoch of the member's topology.
@@ -108,11 +108,11 @@ pub struct TaskOffsets {
 
 pub(crate) type StreamsGroup = ModernGroup<StreamsKind>;
 
-/// What only streams groups have. Only the topology is stored.
+/// The state that only streams groups have. Only the topology is stored.
 #[derive(Debug, Default)]
 pub(crate) struct StreamsKind {
     topology: Arc<Topology>,
-    /// `None` until the first survey.
+    /// `None` until the topics are first refreshed.
     layout: Option<Layout>,
     standby_replicas: usize,
     offsets: BTreeMap<MemberId, TaskOffsets>,
@@ -132,18 +132,19 @@ impl Kind for StreamsKind {
         config.streams_max_size
     }
 
-    fn refresh_topics(
-        group: &mut StreamsGroup,
-        context: &mut GroupContext<'_>,
-    ) -> (i64, Option<usize>) {
+    fn refresh_topics(group: &mut StreamsGroup, context: &mut GroupContext<'_>) -> TopicSummary {
         let (catalog, id) = (&**context.catalog, group.id().clone());
         let streams = &mut group.kind;
         streams.layout = Some(Layout::new(&streams.topology, catalog));
         streams.standby_replicas = catalog.standby_replicas(id.as_str());
         let names = streams.topology.required_topics().into_iter();
         let topics = names.filter_map(|name| catalog.topic(name));
+        // The number of standbys is hashed like a topic, so that changing it causes a new target.
         let standbys = (TopicId::ZERO, streams.standby_replicas as i32);
-        (hash(topics.chain([standbys])), None)
+        TopicSummary {
+            hash: hash(topics.chain([standbys])),
+            unit_count: None,
+        }
     }
 
     fn prepare_assignor(group: &StreamsGroup, _: &GroupContext<'_>) -> AssignorRun {
@@ -177,10 +178,11 @@ impl Kind for StreamsKind {
     fn next_assignment(
         group: &StreamsGroup,
         _: &dyn Catalog,
-        member: (&MemberId, &Member<Task>),
+        member_id: &MemberId,
+        member: &Member<Task>,
         owned: Option<&Tasks>,
     ) -> MemberAssignment<Task> {
-        group.next_assignment(member, owned)
+        group.next_assignment(member_id, member, owned)
     }
 
     fn unit_of(&self, topic: &str, (_, number): Partition) -> Option<Task> {

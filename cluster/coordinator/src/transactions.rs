@@ -140,7 +140,7 @@ impl TransactionContext<'_> {
     }
 }
 
-/// What to do with a request that was not refused.
+/// The next step for a request that was not refused.
 enum Answer {
     /// Reply at once.
     Now(Reply),

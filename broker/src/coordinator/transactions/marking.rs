@@ -115,7 +115,7 @@ impl MarkerTask {
             known => known,
         };
         let Some(topic_id) = known else {
-            return Ok(()); // It was deleted.
+            return Ok(()); // The topic was deleted.
         };
         let mark = Mark {
             group: Group {

@@ -1,4 +1,4 @@
-//! Ends transactions that nobody would end any more.
+//! Ends hanging transactions, for which no coordinator would send a marker.
 //!
 //! If a majority of a partition's replicas loses power, the partition can lose the marker of a
 //! transaction that its coordinator has completed, and `__transaction_state` can lose a partition

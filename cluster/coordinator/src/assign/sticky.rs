@@ -41,33 +41,37 @@ pub fn assign(counts: &[TaskCount], standbys: usize, threads: &[Thread]) -> Vec<
     let tasks_of = |one: &TaskCount| {
         Vec::from_iter((0..one.count).map(|partition| (one.subtopology.clone(), partition)))
     };
-    let mut tasks: Vec<TaskId> = counts.iter().flat_map(tasks_of).collect();
+    let tasks: Vec<TaskId> = counts.iter().flat_map(tasks_of).collect();
     let stateful = counts.iter().filter(|one| one.is_stateful && standbys > 0);
-    let mut stateful: Vec<TaskId> = stateful.flat_map(tasks_of).collect();
+    let stateful: Vec<TaskId> = stateful.flat_map(tasks_of).collect();
     let history = History::new(threads);
     let mut plan = Plan::new(threads, tasks.len(), stateful.len() * standbys);
 
+    // Active tasks come first, because a standby must not be in the process that has the active task.
+    assign_active(&mut plan, &history, tasks);
+    assign_standbys(&mut plan, &history, stateful, standbys);
+    plan.targets
+}
+
+fn assign_active(plan: &mut Plan, history: &History, mut tasks: Vec<TaskId>) {
     // By partition, so that a member that has to give up tasks keeps some of each subtopology.
     tasks.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
     tasks.retain(|task| !plan.try_assign(task, Role::Active, history.owners.get(task).copied()));
-    tasks.retain(|task| {
-        !plan.try_assign(task, Role::Active, plan.best_state_holder(task, &history))
-    });
+    tasks
+        .retain(|task| !plan.try_assign(task, Role::Active, plan.best_state_holder(task, history)));
     tasks.sort();
     tasks
         .iter()
         .for_each(|task| plan.assign_to_least_loaded(task, Role::Active));
+}
 
+fn assign_standbys(plan: &mut Plan, history: &History, mut stateful: Vec<TaskId>, standbys: usize) {
     stateful.sort_by(|a, b| (b.1, &b.0).cmp(&(a.1, &a.0)));
     let mut unplaced = Vec::new();
     for task in stateful {
         let mut keep = || {
             plan.try_assign(&task, Role::Standby, history.owners.get(&task).copied())
-                || plan.try_assign(
-                    &task,
-                    Role::Standby,
-                    plan.best_state_holder(&task, &history),
-                )
+                || plan.try_assign(&task, Role::Standby, plan.best_state_holder(&task, history))
         };
         let kept = (0..standbys).take_while(|_| keep()).count();
         unplaced.extend(std::iter::repeat_n(task, standbys - kept));
@@ -77,7 +81,6 @@ pub fn assign(counts: &[TaskCount], standbys: usize, threads: &[Thread]) -> Vec<
         .iter()
         .rev()
         .for_each(|task| plan.assign_to_least_loaded(task, Role::Standby));
-    plan.targets
 }
 
 /// Where the state of each task is.
@@ -155,7 +158,7 @@ impl Quota {
         }
     }
 
-    /// A member has this many tasks now.
+    /// Notes that a member has `count` tasks. If that fills its quota, the other members divide the rest.
     fn reached(&mut self, count: usize) {
         if count == self.get() {
             (self.tasks, self.members) = (self.tasks - count, self.members - 1);

@@ -10,7 +10,7 @@ use crate::record::group_record;
 use crate::request::Protocol;
 use crate::{GroupId, LogRecord, MemberId};
 
-/// What a classic member keeps when its group changes its type.
+/// The state that a classic member keeps when its group changes its type.
 #[derive(Debug)]
 pub(crate) struct MigratingMember {
     pub(crate) id: MemberId,

@@ -11,7 +11,7 @@ use crate::context::GroupContext;
 use crate::modern::{AssignorRun, Kind, ModernGroup};
 use crate::record::modern::{PartValue, Partition, Partitions, TopicNames};
 
-/// A member, as far as it can be copied cheaply.
+/// The fields of a member that an assignor needs. They are cheap to copy for another thread.
 struct MemberCopy {
     id: MemberId,
     instance_id: Option<String>,
@@ -20,10 +20,11 @@ struct MemberCopy {
     target: Arc<Partitions>,
 }
 
-/// The work of `assign` for a group with these topics. `matched` returns those of a regular expression.
+/// Binds `assign` to a copy of the group's members. `matched` returns the topics of a regular expression.
 pub(crate) fn prepare_partition_assignor<K: Kind<Unit = Partition>>(
     group: &ModernGroup<K>,
-    (context, counts): (&GroupContext<'_>, PartitionCounts),
+    context: &GroupContext<'_>,
+    counts: PartitionCounts,
     matched: impl Fn(&str) -> Option<TopicNames>,
     assign: impl FnOnce(&PartitionCounts, &[Subscriber<'_>]) -> Vec<Partitions> + Send + 'static,
 ) -> AssignorRun {

@@ -18,7 +18,7 @@ use klamm_model::TopicId;
 use super::ConsumerGroup;
 use crate::classic::{copy_protocols, rebalance_timeout_ms};
 use crate::context::GroupContext;
-use crate::modern::{Member, SUBSCRIPTION_BYTES_MAX};
+use crate::modern::{Member, MemberChange, SUBSCRIPTION_BYTES_MAX};
 use crate::record::embedded::{Assignment, CONSUMER, NamedPartitions, Subscription};
 use crate::record::modern::{ClassicProfile, MemberProfile, Partition, Partitions};
 use crate::reply::{JoinRefused, JoinResult, LeaveResult, SyncResult};
@@ -51,7 +51,7 @@ impl ConsumerGroup {
             }),
         };
         let has_changed = self.subscribe(context, &member_id, profile);
-        self.update_epoch(context, has_changed);
+        self.update_epoch(context, MemberChange::needs_target_if(has_changed));
         self.update_target(context);
         let owned = by_id(&subscription.owned, &**context.catalog);
         self.reconcile(context, &member_id, Some(&owned));
@@ -165,7 +165,7 @@ impl ConsumerGroup {
         let (instance_id, generation) = (heartbeat.instance_id.as_deref(), heartbeat.generation);
         let member_id = self.find_classic(&heartbeat.member_id, instance_id, generation)?;
         self.restart_session(context, &member_id);
-        self.update_epoch(context, false);
+        self.update_epoch(context, MemberChange::None);
         self.update_target(context);
         let member = &self.members[&member_id];
         // Each rebalance interrupts an eager member, so it waits until all its partitions are free.

@@ -1,11 +1,10 @@
 //! Handles ConsumerGroupHeartbeat.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use super::ConsumerGroup;
 use crate::context::GroupContext;
-use crate::modern::check_names;
+use crate::modern::{HeartbeatStart, MemberChange, Ownership, check_names};
 use crate::record::STRING_LENGTH_MAX;
 use crate::record::modern::Partition;
 use crate::reply::{Membership, Refusal};
@@ -13,9 +12,9 @@ use crate::request::ConsumerHeartbeat;
 use crate::{Config, Epoch, GroupError};
 
 impl ConsumerHeartbeat {
-    /// Checks what does not depend on the group.
+    /// Validates the request by itself, before its group is looked up.
     pub(crate) fn check(&self, config: &Config) -> Result<(), Refusal> {
-        self.member.check(true)?;
+        self.member.check(Ownership::Exclusive)?;
         check_names(self.topics.as_ref())?;
         if self.member.epoch == Epoch::JOIN && self.topics.is_none() && self.pattern.is_none() {
             let fault = "a member that joins must send topic names or a regular expression";
@@ -51,12 +50,12 @@ impl ConsumerGroup {
         context: &mut GroupContext<'_>,
         mut request: ConsumerHeartbeat,
     ) -> Result<Membership<Partition>, Refusal> {
-        let accepted = match self.begin_heartbeat(context, &request.member)? {
-            ControlFlow::Continue(accepted) => accepted,
-            ControlFlow::Break(left) => return Ok(left),
+        let mut accepted = match self.begin_heartbeat(context, &request.member)? {
+            HeartbeatStart::Stays(accepted) => accepted,
+            HeartbeatStart::Left(left) => return Ok(left),
         };
         // After an error, a client sends all fields.
-        let is_complete = (request.topics.is_some() || request.pattern.is_some())
+        accepted.is_full_request = (request.topics.is_some() || request.pattern.is_some())
             && request.member.rebalance_timeout_ms.is_some()
             && request.member.owned.is_some();
         let mut profile =
@@ -64,15 +63,12 @@ impl ConsumerGroup {
         profile.topics = request.topics.map_or(profile.topics, Arc::new);
         profile.pattern = request.pattern.unwrap_or(profile.pattern);
         profile.assignor = request.assignor.or(profile.assignor);
-        let has_changed = self.subscribe(context, &accepted.member_id, profile)
-            | self.set_resolution(context, request.resolved);
-        self.update_epoch(context, has_changed);
+        // The profile comes first, because a resolution is kept only for an expression that some member has.
+        let has_new_subscription = self.subscribe(context, &accepted.member_id, profile);
+        let has_new_matches = self.set_resolution(context, request.resolved);
+        let has_changed = has_new_subscription || has_new_matches;
+        self.update_epoch(context, MemberChange::needs_target_if(has_changed));
         self.update_target(context);
-        Ok(self.finish_heartbeat(
-            context,
-            accepted,
-            request.member.owned.as_ref(),
-            is_complete,
-        ))
+        Ok(self.finish_heartbeat(context, accepted, request.member.owned.as_ref()))
     }
 }

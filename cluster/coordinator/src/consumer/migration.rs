@@ -47,7 +47,7 @@ impl ConsumerGroup {
         let mut group = Self::at(classic.id().clone(), epoch.max(Epoch::FIRST));
         for member in classic.migrating_members() {
             let id = member.id.clone();
-            let member = upgraded(member, epoch, catalog).map_err(refused)?;
+            let member = upgrade_member(member, epoch, catalog).map_err(refused)?;
             group.members.insert(id, member);
         }
         if group.members.len() > context.config.consumer.max_size {
@@ -75,7 +75,7 @@ impl ConsumerGroup {
             && self
                 .members
                 .iter()
-                .all(|(_, one)| one.epoch() == first.epoch());
+                .all(|(_, member)| member.epoch() == first.epoch());
         if !is_possible {
             return None;
         }
@@ -107,8 +107,8 @@ impl ConsumerGroup {
     }
 }
 
-/// A classic member with the partitions that it has. The error is the reason why it cannot stay.
-fn upgraded(
+/// Converts a classic member, which keeps its partitions. The error says why that is impossible.
+fn upgrade_member(
     member: MigratingMember,
     epoch: Epoch,
     catalog: &dyn Catalog,

@@ -28,7 +28,8 @@ impl ConsumerGroup {
     pub(crate) fn pattern_to_resolve<'a>(
         &'a self,
         request: &'a ConsumerHeartbeat,
-        (catalog, config): (&dyn Catalog, &Config),
+        catalog: &dyn Catalog,
+        config: &Config,
         now: Timestamp,
     ) -> Option<&'a str> {
         let pattern = match &request.pattern {

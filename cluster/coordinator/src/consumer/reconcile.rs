@@ -17,23 +17,29 @@ impl ConsumerGroup {
         owned: Option<&Partitions>,
     ) -> MemberAssignment<Partition> {
         let old = member.assignment();
+        // A heartbeat without a list of partitions confirms no revocation.
         let may_own = |partitions: &OwnedPartitions| {
             let mut partitions = partitions.keys();
-            partitions.any(|one| owned.is_none_or(|owned| owned.contains(one)))
+            partitions.any(|partition| owned.is_none_or(|owned| owned.contains(partition)))
         };
         let is_subscribed = |topic| {
             let name = catalog.topic_name(topic);
             name.is_some_and(|name| self.reads(member.profile(), name))
         };
-        // An unconfirmed revocation grows only by topics that the member no longer reads.
+
+        // 1. Find the partitions to revoke. While an earlier revocation is unconfirmed, it grows only by topics
+        //    that the member no longer reads.
         let is_unconfirmed = may_own(&old.revoking);
         let (mut assigned, mut revoking): (OwnedPartitions, OwnedPartitions) =
-            old.assigned.iter().partition(|(one, _)| {
-                is_subscribed(one.0) && (is_unconfirmed || member.target.contains(one))
+            old.assigned.iter().partition(|(partition, _)| {
+                is_subscribed(partition.0) && (is_unconfirmed || member.target.contains(partition))
             });
         if is_unconfirmed {
             revoking.extend(&old.revoking);
         }
+
+        // 2. The member keeps its epoch, and stays the owner, until it reports a list without these partitions.
+        //    So it can still commit their offsets, and no other member reads them yet.
         if may_own(&revoking) {
             return MemberAssignment {
                 epoch: old.epoch,
@@ -43,8 +49,15 @@ impl ConsumerGroup {
                 revoking,
             };
         }
+
+        // 3. Move to the target's epoch, and add the partitions that no other member owns. The rest follows in
+        //    later heartbeats.
         let mut is_waiting = false;
-        for partition in member.target.iter().filter(|one| is_subscribed(one.0)) {
+        for partition in member
+            .target
+            .iter()
+            .filter(|partition| is_subscribed(partition.0))
+        {
             if member.owns_since(partition).is_none() && self.members.is_owned(partition) {
                 is_waiting = true;
             } else {

@@ -70,7 +70,7 @@ impl GroupCoordinator {
                 }
             }
             Purpose::Changes { group_id, keys } => {
-                self.changes_appended((&group_id, keys), append_id, outcome, effects);
+                self.changes_appended(&group_id, keys, append_id, outcome, effects);
             }
             Purpose::Offsets {
                 group_id,
@@ -99,8 +99,8 @@ impl GroupCoordinator {
         let Some(Group::Classic(group)) = self.groups.get_mut(group_id) else {
             return;
         };
-        let delete_topics = group.creation_ended(append_id, result.is_err());
-        if let (true, Err(error)) = (delete_topics, result) {
+        let should_remove = group.creation_ended(append_id, result.is_err());
+        if should_remove && let Err(error) = result {
             group.refuse_waiting_requests(
                 &mut self.shared.context(now, effects),
                 error.group_error(),

@@ -31,7 +31,9 @@ impl GroupCoordinator {
                 }
                 Some(_) => None,
             };
-            self.install(now, new.map(Group::from), effects);
+            if let Some(group) = new {
+                self.install(now, group.into(), effects);
+            }
         }
         match self.groups.get_mut(&id) {
             Some(Group::Consumer(group)) => {
@@ -54,11 +56,9 @@ impl GroupCoordinator {
         request.check()?;
         let (id, epoch) = (GroupId::new(&request.member.group_id), request.member.epoch);
         let is_new = epoch == Epoch::JOIN && !self.groups.contains_key(&id);
-        self.install(
-            now,
-            is_new.then(|| ShareGroup::new(id.clone()).into()),
-            effects,
-        );
+        if is_new {
+            self.install(now, ShareGroup::new(id.clone()).into(), effects);
+        }
         match self.groups.get_mut(&id) {
             Some(Group::Share(group)) => {
                 group.heartbeat(&mut self.shared.context(now, effects), request)
@@ -79,11 +79,9 @@ impl GroupCoordinator {
             (group.group_type(), group.state()) == (GroupType::Classic, GroupState::Empty)
         };
         let is_new = epoch == Epoch::JOIN && self.groups.get(&id).is_none_or(is_replaced);
-        self.install(
-            now,
-            is_new.then(|| StreamsGroup::new(id.clone()).into()),
-            effects,
-        );
+        if is_new {
+            self.install(now, StreamsGroup::new(id.clone()).into(), effects);
+        }
         match self.groups.get_mut(&id) {
             Some(Group::Streams(group)) => {
                 group.heartbeat(&mut self.shared.context(now, effects), request)
@@ -96,16 +94,15 @@ impl GroupCoordinator {
     pub(super) fn share_action(
         &mut self,
         now: CurrentTime,
-        (group_id, action): (&str, ShareAction),
+        group_id: &str,
+        action: ShareAction,
         effects: &mut Vec<Effect>,
     ) -> Result<Option<SharePartitionState>, GroupError> {
         let is_new =
             matches!(action, ShareAction::SetStarts(_)) && !self.groups.contains_key(group_id);
-        self.install(
-            now,
-            is_new.then(|| ShareGroup::new(GroupId::new(group_id)).into()),
-            effects,
-        );
+        if is_new {
+            self.install(now, ShareGroup::new(GroupId::new(group_id)).into(), effects);
+        }
         match self.groups.get_mut(group_id) {
             Some(Group::Share(group)) => {
                 group.perform(&mut self.shared.context(now, effects), action)
@@ -115,8 +112,7 @@ impl GroupCoordinator {
     }
 
     /// Adds a modern group. It replaces the classic one with its id, if there is one.
-    fn install(&mut self, now: CurrentTime, group: Option<Group>, effects: &mut Vec<Effect>) {
-        let Some(mut group) = group else { return };
+    fn install(&mut self, now: CurrentTime, mut group: Group, effects: &mut Vec<Effect>) {
         let context = &mut self.shared.context(now, effects);
         if let Some(Group::Classic(mut classic)) = self.groups.remove(group.id()) {
             classic.refuse_waiting_requests(context, GroupError::RebalanceInProgress);
@@ -129,7 +125,7 @@ impl GroupCoordinator {
         self.groups.insert(group.id().clone(), group);
     }
 
-    /// A target assignment was computed on another thread.
+    /// Applies a target assignment that was computed on another thread.
     pub(super) fn target_computed(
         &mut self,
         now: CurrentTime,
@@ -160,13 +156,13 @@ impl GroupCoordinator {
             *group = classic.into();
         }
         match reply {
-            Some(reply) => self.write_and_reply(now, group_id, reply, effects),
+            Some((token, reply)) => self.write_and_reply(now, group_id, token, reply, effects),
             None => self.write(now, group_id, effects),
         }
     }
 }
 
-/// The refusal of a heartbeat for a group of type `wanted`, whose id has `found` instead.
+/// The refusal of a heartbeat for a group of type `wanted`, if its id belongs to `found` or to no group.
 fn group_not_found(found: Option<&Group>, wanted: GroupType, epoch: Epoch) -> Refusal {
     // Kafka answers GROUP_ID_NOT_FOUND, which ends the client. This error makes it join again.
     if epoch > Epoch::JOIN {

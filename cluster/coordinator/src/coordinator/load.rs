@@ -106,12 +106,16 @@ impl Loader {
     /// determines the ids of new members, and must never repeat.
     pub fn finish(
         self,
-        (config, catalog): (Config, Arc<dyn Catalog>),
+        config: Config,
+        catalog: Arc<dyn Catalog>,
         seed: [u8; 32],
         now: CurrentTime,
         effects: &mut Vec<Effect>,
     ) -> GroupCoordinator {
-        let groups = self.groups.into_iter().map(|(id, one)| (id, one.into()));
+        let groups = self
+            .groups
+            .into_iter()
+            .map(|(id, group)| (id, group.into()));
         let mut coordinator = GroupCoordinator {
             groups: groups.collect(),
             offsets: self.offsets,
@@ -127,14 +131,14 @@ impl Loader {
             },
             next_clean_up: None,
         };
-        for (key, parts) in self.parts {
-            coordinator.restore_modern_group(key, parts);
+        for ((id, group_type), parts) in self.parts {
+            coordinator.restore_modern_group(id, group_type, parts);
         }
         coordinator.create_missing_groups();
         coordinator.schedule_clean_up(now);
         for group in coordinator.groups.values_mut() {
             let context = &mut coordinator.shared.context(now, effects);
-            with_modern!(group, one => one.resume(context), one => one.resume(context));
+            with_modern!(group, modern => modern.resume(context), classic => classic.resume(context));
         }
         for group_id in coordinator.shared.writes.group_ids() {
             coordinator.write(now, group_id.as_str(), effects);
@@ -148,15 +152,11 @@ impl GroupCoordinator {
     ///
     /// If the log ends within a change of protocol, it has both types. The classic one is then
     /// complete, because it has only one record.
-    fn restore_modern_group(
-        &mut self,
-        (id, group_type): (GroupId, GroupType),
-        stored: StoredParts,
-    ) {
+    fn restore_modern_group(&mut self, id: GroupId, group_type: GroupType, stored: StoredParts) {
         let (mut unused, writes) = (stored.parts(), &mut self.shared.writes);
         let other = self.groups.get(&id);
-        if other.is_none_or(|one| {
-            (one.group_type(), one.state()) == (GroupType::Classic, GroupState::Empty)
+        if other.is_none_or(|group| {
+            (group.group_type(), group.state()) == (GroupType::Classic, GroupState::Empty)
         }) {
             if other.is_some() {
                 writes.mark_outdated(&id, Key::Classic);

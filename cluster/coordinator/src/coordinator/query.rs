@@ -114,10 +114,12 @@ impl GroupCoordinator {
         request: &ConsumerHeartbeat,
         now: Timestamp,
     ) -> Option<String> {
-        let shared = (&*self.shared.catalog, &self.shared.config);
+        let catalog = &*self.shared.catalog;
         let pattern = match self.groups.get(request.member.group_id.as_str()) {
             _ if request.member.epoch < Epoch::JOIN => None,
-            Some(Group::Consumer(group)) => group.pattern_to_resolve(request, shared, now),
+            Some(Group::Consumer(group)) => {
+                group.pattern_to_resolve(request, catalog, &self.shared.config, now)
+            }
             _ => request.pattern.as_deref(),
         };
         // A longer one is refused with the heartbeat.
@@ -174,7 +176,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// An offset for each partition of each share group that `offset_of` finds one for.
+    /// The offsets of all share groups. `offset_of` derives a partition's offset from its state, or leaves it out.
     pub fn share_offsets(
         &self,
         offset_of: impl Fn(&SharePartitionState) -> Option<Offset>,
@@ -185,8 +187,9 @@ impl GroupCoordinator {
             for states in states.chunk_by(|(a, _), (b, _)| a.0 == b.0) {
                 let offsets = states
                     .iter()
-                    .filter_map(|((_, at), state)| Some((*at, offset_of(state)?.get())));
-                let (offsets, ((topic, _), _)) = (Vec::from_iter(offsets), states[0]);
+                    .filter_map(|((_, index), state)| Some((*index, offset_of(state)?.get())));
+                let offsets = Vec::from_iter(offsets);
+                let ((topic, _), _) = states[0];
                 if let Some(topic) = self
                     .shared
                     .catalog

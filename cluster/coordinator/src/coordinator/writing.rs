@@ -14,12 +14,13 @@ const APPEND_BYTES_MAX: usize = 512 << 10;
 const RECORD_OVERHEAD_BYTES: usize = 16;
 
 impl GroupCoordinator {
-    /// Writes what has changed in a group, and replies once all of its changes are committed.
+    /// Writes a group's outdated records, and replies once all of its changes are committed.
     pub(super) fn write_and_reply(
         &mut self,
         now: CurrentTime,
         group_id: &str,
-        (token, reply): (Token, Reply),
+        token: Token,
+        reply: Reply,
         effects: &mut Vec<Effect>,
     ) {
         self.write(now, group_id, effects);
@@ -28,7 +29,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Writes what has changed in a group.
+    /// Writes a group's outdated records.
     pub(super) fn write(&mut self, now: CurrentTime, group_id: &str, effects: &mut Vec<Effect>) {
         let Some((group_id, keys)) = self.shared.writes.take_outdated(group_id) else {
             return;
@@ -52,7 +53,8 @@ impl GroupCoordinator {
 
     pub(super) fn changes_appended(
         &mut self,
-        (group_id, keys): (&GroupId, Vec<Key>),
+        group_id: &GroupId,
+        keys: Vec<Key>,
         append_id: AppendId,
         result: Result<(), AppendError>,
         effects: &mut Vec<Effect>,
@@ -85,7 +87,7 @@ fn record_of(group_id: &GroupId, group: Option<&Group>, key: &Key) -> LogRecord 
         (Key::Part(group_type, part), _) => {
             let group = group.filter(|group| group.group_type() == *group_type);
             let value = group.and_then(|group| group.value_of(part));
-            part_record((*group_type, group_id.as_str()), part, value.as_ref())
+            part_record(*group_type, group_id.as_str(), part, value.as_ref())
         }
     }
 }

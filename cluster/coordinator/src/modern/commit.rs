@@ -52,11 +52,11 @@ impl<K: Kind> ModernGroup<K> {
         };
         let member = self.members.get(member_id);
         let member = member.ok_or(GroupError::UnknownMemberId)?;
-        let is_epoch_valid_for = fetch
+        let is_valid = fetch
             .topics
             .as_ref()
-            .map_or(*epoch == member.epoch(), |all| {
-                let partitions = all.iter().flat_map(|topic| {
+            .map_or(*epoch == member.epoch(), |topics| {
+                let partitions = topics.iter().flat_map(|topic| {
                     let id = catalog
                         .topic(&topic.name)
                         .map_or(TopicId::ZERO, |(id, _)| id);
@@ -67,7 +67,7 @@ impl<K: Kind> ModernGroup<K> {
                 });
                 is_epoch_valid_for(member, *epoch, partitions)
             });
-        match is_epoch_valid_for {
+        match is_valid {
             true => Ok(()),
             false if member.is_classic() => Err(GroupError::IllegalGeneration),
             false => Err(GroupError::StaleMemberEpoch),
@@ -93,7 +93,7 @@ fn is_epoch_valid_for<U: Unit>(
 ) -> bool {
     let has_kept = |unit: Option<U>| {
         unit.and_then(|one| member.owns_since(&one))
-            .is_some_and(|at| at <= epoch)
+            .is_some_and(|since| since <= epoch)
     };
     epoch == member.epoch() || (epoch < member.epoch() && partitions.all(has_kept))
 }

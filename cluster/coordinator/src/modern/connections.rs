@@ -1,4 +1,4 @@
-//! Tells lost replies and late requests from the connections on which a member's heartbeats arrive.
+//! Detects lost replies and late requests by the connections on which a member's heartbeats arrive.
 //!
 //! A client that gets no reply closes its connection, and repeats the heartbeat on a new one.
 
@@ -6,7 +6,7 @@
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConnectionId(pub u64);
 
-/// What is known about the delivery of a member's heartbeats. It is not stored.
+/// The connections of a member's recent heartbeats. This state is not stored.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectionTracker {
     connection: Option<ConnectionId>,

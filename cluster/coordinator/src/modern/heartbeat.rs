@@ -1,10 +1,15 @@
 //! The steps of a heartbeat, with which a member joins, stays and leaves.
 //!
+//! Each type of group calls these in order, since each step uses the result of the one before:
+//!
+//! 1. `begin_heartbeat` finds the member, and refuses late or fenced requests.
+//! 2. `set_profile` stores the member's subscription.
+//! 3. `update_epoch` begins a new epoch if subscriptions or topics have changed.
+//! 4. `update_target` computes the target for that epoch.
+//! 5. `finish_heartbeat` moves the member towards that target, and builds the reply.
+//!
 //! Kafka fences a member that repeats a heartbeat after a lost reply, unless the request is complete
 //! and only one epoch behind. Klamm fences it only if it claims something that it does not own.
-
-use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 
 use super::connections::Arrival;
 use super::{Kind, Member, ModernGroup, Unit};
@@ -14,21 +19,38 @@ use crate::record::modern::{MemberAssignment, MemberProfile, Part};
 use crate::reply::{Membership, Refusal};
 use crate::request::MemberHeartbeat;
 use crate::{Epoch, GroupError, MemberId, MissingRequest};
+use std::collections::BTreeSet;
 
 /// Limit for the topic names, classic protocols or topology of a member. Its record has to fit into
 /// the smallest segment.
 pub(crate) const SUBSCRIPTION_BYTES_MAX: usize = 900_000;
 
+/// Whether a group's members own their units, and so have to confirm revocations.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ownership {
+    Exclusive,
+    Shared,
+}
+
+/// The result of a heartbeat's first step.
+pub(crate) enum HeartbeatStart<U> {
+    Stays(AcceptedHeartbeat),
+    /// The member has left, and gets this reply.
+    Left(Membership<U>),
+}
+
 /// A heartbeat of a member that stays, between its first and its last step.
 pub(crate) struct AcceptedHeartbeat {
     pub(crate) member_id: MemberId,
-    /// Whether the member may have missed the last reply.
     pub(crate) may_have_missed_reply: bool,
+    /// Whether the request has all optional fields. It then gets the assignment even if that has not changed.
+    pub(crate) is_full_request: bool,
 }
 
 impl<U> MemberHeartbeat<U> {
-    /// Checks what does not depend on the group. `can_own` says whether members own what they get.
-    pub(crate) fn check(&self, can_own: bool) -> Result<(), Refusal> {
+    /// Validates the request by itself, before its group is looked up.
+    pub(crate) fn check(&self, ownership: Ownership) -> Result<(), Refusal> {
+        let can_own = ownership == Ownership::Exclusive;
         let is_blank = |text: &str| text.trim().is_empty();
         let joins = self.epoch == Epoch::JOIN;
         let texts = [&self.instance_id, &self.rack].into_iter().flatten();
@@ -88,13 +110,14 @@ impl<K: Kind> ModernGroup<K> {
         &mut self,
         context: &mut GroupContext<'_>,
         request: &MemberHeartbeat<K::Unit>,
-    ) -> Result<ControlFlow<Membership<K::Unit>, AcceptedHeartbeat>, Refusal> {
+    ) -> Result<HeartbeatStart<K::Unit>, Refusal> {
         let member_id = match request.epoch {
             Epoch::JOIN => self.admit(context, request)?,
             _ => self.find(&request.member_id, request.instance_id.as_deref())?,
         };
         let member = &mut self.members[&member_id];
         let arrival = member.connections.arrived(request.connection);
+        // A late heartbeat has an old list of units, which could confirm a revocation that the member never saw.
         if arrival == Arrival::Late {
             return Err(Refusal::new(
                 GroupError::CoordinatorLoadInProgress,
@@ -103,23 +126,22 @@ impl<K: Kind> ModernGroup<K> {
         }
         if request.epoch < Epoch::JOIN {
             let left = self.leave(context, member_id, request.epoch);
-            return Ok(ControlFlow::Break(left));
+            return Ok(HeartbeatStart::Left(left));
         }
         check_epoch(member, request)?;
-        Ok(ControlFlow::Continue(AcceptedHeartbeat {
+        Ok(HeartbeatStart::Stays(AcceptedHeartbeat {
             may_have_missed_reply: arrival == Arrival::AfterGap || request.epoch != member.epoch(),
+            is_full_request: false,
             member_id,
         }))
     }
 
-    /// The last step: moves the member towards its target, and restarts its timers. A request that
-    /// `is_complete` gets the assignment even if it has not changed.
+    /// The last step: moves the member towards its target, and restarts its timers.
     pub(crate) fn finish_heartbeat(
         &mut self,
         context: &mut GroupContext<'_>,
         accepted: AcceptedHeartbeat,
         owned: Option<&BTreeSet<K::Unit>>,
-        is_complete: bool,
     ) -> Membership<K::Unit> {
         let member_id = accepted.member_id;
         // A member must learn of a partition before it is asked to give it up: a client confirms a
@@ -130,17 +152,19 @@ impl<K: Kind> ModernGroup<K> {
             // Each revocation has the whole timeout.
             self.set_expected_request(context, &member_id, None);
         }
-        let step = (self.members[&member_id].is_revoking()).then_some(MissingRequest::Revocation);
-        self.set_expected_request(context, &member_id, step);
+        let expected =
+            (self.members[&member_id].is_revoking()).then_some(MissingRequest::Revocation);
+        self.set_expected_request(context, &member_id, expected);
         self.restart_session(context, &member_id);
 
         let member = &self.members[&member_id];
         let is_behind = member.epoch() != self.epoch || !member.is_reconciled();
         let is_waiting = is_behind && !member.is_revoking();
-        // Each member has a timer, and there are few others.
+        // This estimates the members of all groups: each has a timer, and there are few other timers.
         let members = context.deadlines.len();
         let assigned = member.assignment().assigned.keys().cloned();
-        let sends_assignment = accepted.may_have_missed_reply || is_complete || has_moved;
+        let sends_assignment =
+            accepted.may_have_missed_reply || accepted.is_full_request || has_moved;
         Membership {
             epoch: member.epoch(),
             heartbeat_interval: self.timing.next_heartbeat(members, is_waiting),
@@ -149,8 +173,7 @@ impl<K: Kind> ModernGroup<K> {
         }
     }
 
-    /// Takes a member as far towards its target as it can go now. Returns whether it is assigned
-    /// something else.
+    /// Moves a member as far towards its target as possible. Returns whether its assigned units have changed.
     pub(crate) fn reconcile(
         &mut self,
         context: &mut GroupContext<'_>,
@@ -163,7 +186,7 @@ impl<K: Kind> ModernGroup<K> {
             return false;
         }
         let old = member.assignment();
-        let new = K::next_assignment(self, &**context.catalog, (member_id, member), owned);
+        let new = K::next_assignment(self, &**context.catalog, member_id, member, owned);
         let has_moved = !new.assigned.keys().eq(old.assigned.keys());
         if has_moved
             || (new.epoch, new.is_waiting) != (old.epoch, old.is_waiting)
@@ -179,7 +202,7 @@ impl<K: Kind> ModernGroup<K> {
         has_moved
     }
 
-    /// The reply to a member was replaced by an error.
+    /// Notes that a member got an error instead of its reply, so that the next reply repeats the assignment.
     pub(crate) fn reply_lost(&mut self, member_id: &MemberId) {
         if self.members.id_of(member_id.as_str()).is_some() {
             self.members[member_id].connections.reply_lost();
@@ -196,7 +219,7 @@ impl<K: Kind> ModernGroup<K> {
         self.mark_outdated(context, Part::Assignment(member_id.clone()));
     }
 
-    /// Lets a member join. A member that is known has lost the reply, or has given up all it had.
+    /// Lets a member join. A known member joins again after a lost reply, or after giving up all its units.
     fn admit(
         &mut self,
         context: &mut GroupContext<'_>,

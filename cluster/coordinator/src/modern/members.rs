@@ -1,4 +1,4 @@
-//! The members of a modern group, and the sums over them that requests need.
+//! The members of a modern group, with indexes so that no request has to scan all members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
@@ -15,10 +15,10 @@ use crate::{Epoch, MemberId, MissingRequest};
 pub(crate) struct Member<U> {
     profile: MemberProfile,
     assignment: MemberAssignment<U>,
-    /// What the member should have. Shared with the job that computes the next target.
+    /// The units that the member should have. Shared with the job that computes the next target.
     pub(crate) target: Arc<BTreeSet<U>>,
     pub(super) connections: ConnectionTracker,
-    /// The step for which the member's rebalance timeout runs.
+    /// The request for which the member's rebalance timeout runs.
     pub(super) expected: Option<MissingRequest>,
 }
 
@@ -97,7 +97,7 @@ impl<U: Unit> Member<U> {
     }
 }
 
-/// The members of a group. Indexing with the id of a stranger panics.
+/// The members of a group. Indexing with an unknown id panics.
 #[derive(Debug)]
 pub(crate) struct Members<U> {
     members: BTreeMap<MemberId, Member<U>>,
@@ -207,8 +207,9 @@ impl<U: Unit> Members<U> {
     }
 
     pub(crate) fn insert(&mut self, member_id: MemberId, member: Member<U>) {
-        self.indexes.profile(&member_id, &member.profile, Step::Add);
-        self.indexes.assignment(&member, Step::Add);
+        self.indexes
+            .update_profile(&member_id, &member.profile, Step::Add);
+        self.indexes.update_assignment(&member, Step::Add);
         let replaced = self.members.insert(member_id, member);
         assert!(replaced.is_none(), "a member is added once");
     }
@@ -216,24 +217,25 @@ impl<U: Unit> Members<U> {
     pub(crate) fn remove(&mut self, member_id: &MemberId) -> Member<U> {
         let member = self.members.remove(member_id).expect("it is a member");
         self.indexes
-            .profile(member_id, &member.profile, Step::Remove);
-        self.indexes.assignment(&member, Step::Remove);
+            .update_profile(member_id, &member.profile, Step::Remove);
+        self.indexes.update_assignment(&member, Step::Remove);
         member
     }
 
     /// Returns the old profile.
     pub(crate) fn set_profile(&mut self, id: &MemberId, profile: MemberProfile) -> MemberProfile {
         let member = self.members.get_mut(id).expect("it is a member");
-        self.indexes.profile(id, &member.profile, Step::Remove);
-        self.indexes.profile(id, &profile, Step::Add);
+        self.indexes
+            .update_profile(id, &member.profile, Step::Remove);
+        self.indexes.update_profile(id, &profile, Step::Add);
         std::mem::replace(&mut member.profile, profile)
     }
 
     pub(crate) fn set_assignment(&mut self, id: &MemberId, assignment: MemberAssignment<U>) {
         let member = self.members.get_mut(id).expect("it is a member");
-        self.indexes.assignment(member, Step::Remove);
+        self.indexes.update_assignment(member, Step::Remove);
         member.assignment = assignment;
-        self.indexes.assignment(member, Step::Add);
+        self.indexes.update_assignment(member, Step::Add);
     }
 }
 
@@ -252,7 +254,7 @@ impl<U> IndexMut<&MemberId> for Members<U> {
 }
 
 impl<U: Unit> MemberIndexes<U> {
-    fn profile(&mut self, member_id: &MemberId, profile: &MemberProfile, step: Step) {
+    fn update_profile(&mut self, member_id: &MemberId, profile: &MemberProfile, step: Step) {
         if let Some(instance_id) = &profile.instance_id {
             if step == Step::Add {
                 self.static_members
@@ -292,7 +294,7 @@ impl<U: Unit> MemberIndexes<U> {
         }
     }
 
-    fn assignment(&mut self, member: &Member<U>, step: Step) {
+    fn update_assignment(&mut self, member: &Member<U>, step: Step) {
         let MemberAssignment {
             assigned, revoking, ..
         } = &member.assignment;

@@ -66,7 +66,10 @@ impl<K: Kind> ModernGroup<K> {
                     epoch,
                     metadata_hash,
                 },
-            ) => (self.epoch, self.metadata_hash) = (epoch, metadata_hash),
+            ) => {
+                self.epoch = epoch;
+                self.metadata_hash = metadata_hash;
+            }
             (_, PartValue::TargetEpoch { epoch, assigned_at }) => {
                 (self.target_epoch, self.assigned_at) = (epoch.max(Epoch::FIRST), assigned_at);
             }
@@ -107,7 +110,7 @@ impl<K: Kind> ModernGroup<K> {
         })
     }
 
-    /// Notes that the group is created or deleted as a whole.
+    /// Marks all records as outdated, because the group is created or deleted as a whole.
     pub(crate) fn mark_all_outdated(&self, context: &mut GroupContext<'_>) {
         for part in self.parts() {
             self.mark_outdated(context, part);
@@ -117,7 +120,7 @@ impl<K: Kind> ModernGroup<K> {
     /// The records that delete the group.
     pub(crate) fn tombstones(&self) -> Vec<LogRecord> {
         let parts = self.parts().into_iter().rev();
-        let tombstones = parts.map(|part| part_record((K::TYPE, self.id.as_str()), &part, None));
+        let tombstones = parts.map(|part| part_record(K::TYPE, self.id.as_str(), &part, None));
         tombstones.collect()
     }
 

@@ -1,13 +1,13 @@
 //! Keeps the epoch of a group and its target assignment up to date.
 //!
-//! Both follow at the next heartbeat of any member, so a group without heartbeats costs nothing.
+//! Both are updated at the next heartbeat of any member, so a group without heartbeats costs nothing.
 
 use std::fmt;
 use std::sync::Arc;
 
 use klamm_model::TopicId;
 
-use super::{Kind, ModernGroup, Unit};
+use super::{Kind, ModernGroup, TopicSummary, Unit};
 use crate::context::GroupContext;
 use crate::record::modern::{Part, PartValue};
 use crate::{Effect, Epoch, GroupId, MemberId, Notice};
@@ -17,6 +17,24 @@ const INLINE_WEIGHT_MAX: usize = 1_000;
 
 /// The members whose targets differ from their previous ones.
 type Changes = Vec<(MemberId, PartValue)>;
+
+/// The effect of an event on a group's members, as far as it concerns the assignor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MemberChange {
+    None,
+    /// A member has joined, left, or changed its subscription.
+    NeedsNewTarget,
+}
+
+impl MemberChange {
+    pub(crate) fn needs_target_if(has_changed: bool) -> Self {
+        if has_changed {
+            Self::NeedsNewTarget
+        } else {
+            Self::None
+        }
+    }
+}
 
 /// An assignor with its input. It needs nothing else, so any thread can run it.
 pub(crate) struct AssignorRun {
@@ -64,8 +82,9 @@ impl Target {
 }
 
 impl<K: Kind> ModernGroup<K> {
-    /// Begins a new epoch if a member `has_changed`, or if topics or settings have.
-    pub(crate) fn update_epoch(&mut self, context: &mut GroupContext<'_>, has_changed: bool) {
+    /// Begins a new epoch if members, topics or settings have changed.
+    pub(crate) fn update_epoch(&mut self, context: &mut GroupContext<'_>, change: MemberChange) {
+        let has_changed = change == MemberChange::NeedsNewTarget;
         let version = Some(context.catalog.version());
         let is_new_catalog = std::mem::replace(&mut self.catalog_version, version) != version;
         if is_new_catalog {
@@ -73,13 +92,13 @@ impl<K: Kind> ModernGroup<K> {
         } else if !has_changed {
             return;
         }
-        let (hash, units) = K::refresh_topics(self, context);
+        let TopicSummary { hash, unit_count } = K::refresh_topics(self, context);
         // A target has gaps if the log ended within it, or if it comes from a classic group.
-        let has_gaps = |units: usize| {
+        let has_gaps = |unit_count: usize| {
             let targets = self.members.iter().map(|(_, member)| member.target.len());
-            !self.is_assigning() && targets.sum::<usize>() != units
+            !self.is_assigning() && targets.sum::<usize>() != unit_count
         };
-        if has_changed || hash != self.metadata_hash || units.is_some_and(has_gaps) {
+        if has_changed || hash != self.metadata_hash || unit_count.is_some_and(has_gaps) {
             (self.epoch, self.metadata_hash) = (self.epoch.next(), hash);
             self.epoch_since = Some(context.now.wall);
             self.mark_outdated(context, Part::Epoch);
@@ -119,7 +138,7 @@ impl<K: Kind> ModernGroup<K> {
         }
     }
 
-    /// Makes a computed target the current one, unless its job was given up.
+    /// Makes a computed target the current one, unless its job was cancelled.
     pub(crate) fn apply_target(&mut self, context: &mut GroupContext<'_>, target: Target) {
         if self.computing.take_if(|job| *job == target.job).is_none() {
             return;

@@ -79,12 +79,18 @@ pub(super) fn encode(value: &PartValue, writer: &mut Writer) {
             return writer.first_tag(profile.classic.as_ref(), encode_classic);
         }
         PartValue::Target(target) => {
-            encode_numbers(writer, Writer::uuid, target.iter().map(|one| (*one, None)));
+            encode_numbers(
+                writer,
+                Writer::uuid,
+                target.iter().map(|partition| (*partition, None)),
+            );
         }
         PartValue::Assignment(assignment) => {
             assignment.encode_head(writer, 0);
             for partitions in [&assignment.assigned, &assignment.revoking] {
-                let partitions = partitions.iter().map(|(one, epoch)| (*one, Some(*epoch)));
+                let partitions = partitions
+                    .iter()
+                    .map(|(partition, epoch)| (*partition, Some(*epoch)));
                 encode_numbers(writer, Writer::uuid, partitions);
             }
         }

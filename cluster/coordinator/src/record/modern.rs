@@ -36,9 +36,9 @@ pub enum Part {
     Pattern(String),
     /// The topology of a streams group.
     Topology,
-    /// The records of a partition that a share group has finished.
+    /// The state of a share partition.
     Delivery(Partition),
-    /// What a member has said about itself.
+    /// A member's client, subscription and settings.
     Member(MemberId),
     /// The epoch of the target assignment.
     TargetEpoch,
@@ -69,9 +69,9 @@ pub enum PartValue {
     },
     /// The topology of a streams group.
     Topology(Arc<Topology>),
-    /// The records of a partition that a share group has finished.
+    /// The state of a share partition.
     Delivery(SharePartitionState),
-    /// What a member has said about itself.
+    /// A member's client, subscription and settings.
     Member(Box<MemberProfile>),
     /// The epoch of the target assignment.
     TargetEpoch {
@@ -90,7 +90,7 @@ pub enum PartValue {
     TaskAssignment(MemberAssignment<Task>),
 }
 
-/// What a member has said about itself. Each type of group uses some of the fields.
+/// A member's client, subscription and settings. Each type of group uses some of the fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberProfile {
     /// The instance id of a static member.
@@ -133,9 +133,9 @@ pub struct MemberAssignment<U> {
     pub previous_epoch: Epoch,
     /// Whether the member waits for a part of its target that others still own.
     pub is_waiting: bool,
-    /// What the member may work on.
+    /// The units that the member may work on.
     pub assigned: BTreeMap<U, Epoch>,
-    /// What the member has to give up. It remains the owner until it confirms that.
+    /// The units that the member has to give up. It remains the owner until it confirms that.
     pub revoking: BTreeMap<U, Epoch>,
 }
 
@@ -153,7 +153,7 @@ impl<U> Default for MemberAssignment<U> {
 
 /// The kinds of parts, without their ids.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum PartKind {
     Epoch,
     PartitionCounts,
     Pattern,
@@ -166,26 +166,26 @@ enum Kind {
 }
 
 /// The numbers with which keys begin. They are Kafka's, except for the last one.
-const KEYS: [(i16, GroupType, Kind); 19] = [
-    (3, GroupType::Consumer, Kind::Epoch),
-    (4, GroupType::Consumer, Kind::PartitionCounts),
-    (5, GroupType::Consumer, Kind::Member),
-    (6, GroupType::Consumer, Kind::TargetEpoch),
-    (7, GroupType::Consumer, Kind::Target),
-    (8, GroupType::Consumer, Kind::Assignment),
-    (10, GroupType::Share, Kind::Member),
-    (11, GroupType::Share, Kind::Epoch),
-    (12, GroupType::Share, Kind::TargetEpoch),
-    (13, GroupType::Share, Kind::Target),
-    (14, GroupType::Share, Kind::Assignment),
-    (16, GroupType::Consumer, Kind::Pattern),
-    (17, GroupType::Streams, Kind::Epoch),
-    (19, GroupType::Streams, Kind::Member),
-    (20, GroupType::Streams, Kind::TargetEpoch),
-    (21, GroupType::Streams, Kind::Target),
-    (22, GroupType::Streams, Kind::Assignment),
-    (23, GroupType::Streams, Kind::Topology),
-    (1000, GroupType::Share, Kind::Delivery),
+const KEYS: [(i16, GroupType, PartKind); 19] = [
+    (3, GroupType::Consumer, PartKind::Epoch),
+    (4, GroupType::Consumer, PartKind::PartitionCounts),
+    (5, GroupType::Consumer, PartKind::Member),
+    (6, GroupType::Consumer, PartKind::TargetEpoch),
+    (7, GroupType::Consumer, PartKind::Target),
+    (8, GroupType::Consumer, PartKind::Assignment),
+    (10, GroupType::Share, PartKind::Member),
+    (11, GroupType::Share, PartKind::Epoch),
+    (12, GroupType::Share, PartKind::TargetEpoch),
+    (13, GroupType::Share, PartKind::Target),
+    (14, GroupType::Share, PartKind::Assignment),
+    (16, GroupType::Consumer, PartKind::Pattern),
+    (17, GroupType::Streams, PartKind::Epoch),
+    (19, GroupType::Streams, PartKind::Member),
+    (20, GroupType::Streams, PartKind::TargetEpoch),
+    (21, GroupType::Streams, PartKind::Target),
+    (22, GroupType::Streams, PartKind::Assignment),
+    (23, GroupType::Streams, PartKind::Topology),
+    (1000, GroupType::Share, PartKind::Delivery),
 ];
 
 impl Part {
@@ -199,15 +199,15 @@ impl Part {
         };
         let group_id = key.string()?;
         let part = match kind {
-            Kind::Epoch => Self::Epoch,
-            Kind::PartitionCounts => Self::PartitionCounts,
-            Kind::Pattern => Self::Pattern(key.string()?),
-            Kind::Topology => Self::Topology,
-            Kind::Delivery => Self::Delivery((key.uuid()?, key.i32()?)),
-            Kind::Member => Self::Member(MemberId::new(&key.string()?)),
-            Kind::TargetEpoch => Self::TargetEpoch,
-            Kind::Target => Self::Target(MemberId::new(&key.string()?)),
-            Kind::Assignment => Self::Assignment(MemberId::new(&key.string()?)),
+            PartKind::Epoch => Self::Epoch,
+            PartKind::PartitionCounts => Self::PartitionCounts,
+            PartKind::Pattern => Self::Pattern(key.string()?),
+            PartKind::Topology => Self::Topology,
+            PartKind::Delivery => Self::Delivery((key.uuid()?, key.i32()?)),
+            PartKind::Member => Self::Member(MemberId::new(&key.string()?)),
+            PartKind::TargetEpoch => Self::TargetEpoch,
+            PartKind::Target => Self::Target(MemberId::new(&key.string()?)),
+            PartKind::Assignment => Self::Assignment(MemberId::new(&key.string()?)),
         };
         Ok(Some((*group_type, group_id, part)))
     }
@@ -215,18 +215,21 @@ impl Part {
     /// The number with which the key of this part begins.
     fn number(&self, group_type: GroupType) -> i16 {
         let kind = match self {
-            Self::Epoch => Kind::Epoch,
-            Self::PartitionCounts => Kind::PartitionCounts,
-            Self::Pattern(_) => Kind::Pattern,
-            Self::Topology => Kind::Topology,
-            Self::Delivery(_) => Kind::Delivery,
-            Self::Member(_) => Kind::Member,
-            Self::TargetEpoch => Kind::TargetEpoch,
-            Self::Target(_) => Kind::Target,
-            Self::Assignment(_) => Kind::Assignment,
+            Self::Epoch => PartKind::Epoch,
+            Self::PartitionCounts => PartKind::PartitionCounts,
+            Self::Pattern(_) => PartKind::Pattern,
+            Self::Topology => PartKind::Topology,
+            Self::Delivery(_) => PartKind::Delivery,
+            Self::Member(_) => PartKind::Member,
+            Self::TargetEpoch => PartKind::TargetEpoch,
+            Self::Target(_) => PartKind::Target,
+            Self::Assignment(_) => PartKind::Assignment,
         };
-        let found = KEYS.iter().find(|key| (key.1, key.2) == (group_type, kind));
-        found.expect("a group has only the parts of its type").0
+        let found = KEYS
+            .iter()
+            .find(|(_, key_type, key_kind)| *key_type == group_type && *key_kind == kind);
+        let (number, ..) = found.expect("a group has only the parts of its type");
+        *number
     }
 
     pub(super) fn decode_value(
@@ -261,7 +264,8 @@ impl Part {
 ///
 /// Panics if an id or a regular expression exceeds [`super::STRING_LENGTH_MAX`].
 pub fn part_record(
-    (group_type, group_id): (GroupType, &str),
+    group_type: GroupType,
+    group_id: &str,
     part: &Part,
     value: Option<&PartValue>,
 ) -> LogRecord {
@@ -312,11 +316,14 @@ fn encode(group_type: GroupType, value: &PartValue, writer: &mut Writer) {
 }
 
 impl<U> MemberAssignment<U> {
-    /// Reads the epochs and the state. Streams groups count their states from 1, others from 0.
-    pub(super) fn decode_head(reader: &mut Reader<'_>, stable: i8) -> Result<Self, RecordError> {
+    /// Reads the epochs and the state. `stable_code` is the first state's number: 1 in streams groups, else 0.
+    pub(super) fn decode_head(
+        reader: &mut Reader<'_>,
+        stable_code: i8,
+    ) -> Result<Self, RecordError> {
         let (epoch, previous_epoch) = (Epoch(reader.i32()?), Epoch(reader.i32()?));
         // A member in an unknown state is reconciled again, like one that waits.
-        let is_waiting = !(stable..=stable + 1).contains(&reader.i8()?);
+        let is_waiting = !(stable_code..=stable_code + 1).contains(&reader.i8()?);
         Ok(Self {
             epoch,
             previous_epoch,
@@ -325,13 +332,13 @@ impl<U> MemberAssignment<U> {
         })
     }
 
-    pub(super) fn encode_head(&self, writer: &mut Writer, stable: i8) {
+    pub(super) fn encode_head(&self, writer: &mut Writer, stable_code: i8) {
         writer.i32(self.epoch.0);
         writer.i32(self.previous_epoch.0);
         writer.i8(match (self.revoking.is_empty(), self.is_waiting) {
-            (true, false) => stable,
-            (false, _) => stable + 1,
-            (true, true) => stable + 2,
+            (true, false) => stable_code,
+            (false, _) => stable_code + 1,
+            (true, true) => stable_code + 2,
         });
     }
 }

@@ -65,11 +65,16 @@ pub(super) fn encode(value: &PartValue, writer: &mut Writer) {
             });
             encode_pairs(writer, &instance.tags);
         }
-        PartValue::TaskTarget(target) => encode_tasks(writer, target.iter().map(|one| (one, None))),
+        PartValue::TaskTarget(target) => {
+            encode_tasks(writer, target.iter().map(|task| (task, None)))
+        }
         PartValue::TaskAssignment(assignment) => {
             assignment.encode_head(writer, 1);
             for tasks in [&assignment.assigned, &assignment.revoking] {
-                encode_tasks(writer, tasks.iter().map(|(one, epoch)| (one, Some(*epoch))));
+                encode_tasks(
+                    writer,
+                    tasks.iter().map(|(task, epoch)| (task, Some(*epoch))),
+                );
             }
         }
         PartValue::Topology(topology) => {

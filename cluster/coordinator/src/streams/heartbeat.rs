@@ -1,11 +1,10 @@
 //! Handles StreamsGroupHeartbeat.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use super::{Instance, Role, StreamsGroup, Task, Topology};
 use crate::context::GroupContext;
-use crate::modern::Member;
+use crate::modern::{AcceptedHeartbeat, HeartbeatStart, Member, MemberChange, Ownership};
 use crate::record::STRING_LENGTH_MAX;
 use crate::record::modern::{MemberProfile, Part};
 use crate::reply::{EndpointPartitions, Refusal, StreamsMembership, StreamsStatusCode as Code};
@@ -13,9 +12,9 @@ use crate::request::StreamsHeartbeat;
 use crate::{Catalog, Epoch, GroupError, MemberId};
 
 impl StreamsHeartbeat {
-    /// Checks what does not depend on the group.
+    /// Validates the request by itself, before its group is looked up.
     pub(crate) fn check(&self) -> Result<(), Refusal> {
-        self.member.check(true)?;
+        self.member.check(Ownership::Exclusive)?;
         let tags = self
             .tags
             .iter()
@@ -67,24 +66,23 @@ impl StreamsGroup {
         mut request: StreamsHeartbeat,
     ) -> Result<StreamsMembership, Refusal> {
         self.check_tasks(&request)?;
-        let is_first = self.members.is_empty();
+        let is_first_member = self.members.is_empty();
         if let Some(topology) = &request.topology {
             self.accept_topology(context, topology)?;
         }
-        let received = self.begin_heartbeat(context, &request.member)?;
+        let start = self.begin_heartbeat(context, &request.member)?;
+        // This comes before the return below, because a member can request the shutdown while it leaves.
         if request.shuts_down && !self.members.is_empty() {
             let member_id = MemberId::new(&request.member.member_id);
             self.kind.shutdown_by.get_or_insert(member_id);
         }
-        let accepted = match received {
-            ControlFlow::Continue(accepted) => accepted,
-            ControlFlow::Break(left) => return Ok(StreamsMembership::new(left)),
+        let accepted = match start {
+            HeartbeatStart::Stays(accepted) => accepted,
+            HeartbeatStart::Left(left) => return Ok(StreamsMembership::new(left)),
         };
-        let (member_id, may_have_missed_reply) =
-            (accepted.member_id.clone(), accepted.may_have_missed_reply);
-        let has_changed = self.update_profile(context, &member_id, &mut request);
-        self.update_epoch(context, has_changed);
-        if is_first {
+        let has_changed = self.update_profile(context, &accepted.member_id, &mut request);
+        self.update_epoch(context, MemberChange::needs_target_if(has_changed));
+        if is_first_member {
             self.kind.delayed_until = Some(context.now.instant + self.timing().initial_delay);
         }
         if self
@@ -94,9 +92,20 @@ impl StreamsGroup {
         {
             self.update_target(context);
         }
+        Ok(self.reconcile_and_reply(context, accepted, &request))
+    }
+
+    /// Finishes a heartbeat, and adds the endpoints and the group's status to its reply.
+    fn reconcile_and_reply(
+        &mut self,
+        context: &mut GroupContext<'_>,
+        accepted: AcceptedHeartbeat,
+        request: &StreamsHeartbeat,
+    ) -> StreamsMembership {
+        let member_id = accepted.member_id.clone();
+        let may_have_missed_reply = accepted.may_have_missed_reply;
         let before = self.members[&member_id].assignment().assigned.clone();
-        let membership =
-            self.finish_heartbeat(context, accepted, request.member.owned.as_ref(), false);
+        let membership = self.finish_heartbeat(context, accepted, request.member.owned.as_ref());
         let member = &self.members[&member_id];
         if endpoint_of(member).is_some() && member.assignment().assigned != before {
             self.kind.endpoints_changed();
@@ -108,15 +117,15 @@ impl StreamsGroup {
             || (may_have_missed_reply && request.member.epoch != Epoch::JOIN);
         reply.endpoints = is_outdated.then(|| self.endpoints(&**context.catalog));
         self.add_status(&member_id, &mut reply);
-        Ok(reply)
+        reply
     }
 
     /// Checks that the tasks that a member reports exist.
     fn check_tasks(&self, request: &StreamsHeartbeat) -> Result<(), Refusal> {
-        let (Some(layout), true) = (
-            self.kind.ready_layout(),
-            request.member.epoch >= Epoch::JOIN,
-        ) else {
+        if request.member.epoch < Epoch::JOIN {
+            return Ok(());
+        }
+        let Some(layout) = self.kind.ready_layout() else {
             return Ok(());
         };
         let member = self.members.get(&request.member.member_id);
@@ -162,7 +171,7 @@ impl StreamsGroup {
         Ok(())
     }
 
-    /// Stores what a member has said about itself. Returns whether that needs a new target.
+    /// Stores a member's profile. Returns whether that needs a new target.
     fn update_profile(
         &mut self,
         context: &mut GroupContext<'_>,
@@ -189,7 +198,7 @@ impl StreamsGroup {
         if endpoint_of(member).is_some() {
             self.kind.endpoints_changed();
         }
-        // A static member may return on another host.
+        // A static member may return on another host, which needs no new target.
         let assignor_input = |profile: &MemberProfile| {
             let instance = profile.streams.clone().map(|one| Instance {
                 endpoint: None,

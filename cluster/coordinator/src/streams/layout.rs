@@ -31,6 +31,15 @@ fn derive(
     topology: &Topology,
     existing: impl Fn(&str) -> Option<i32> + Copy,
 ) -> Result<Layout, StreamsStatus> {
+    let counts = plan_repartition_topics(topology, existing)?;
+    derive_tasks(topology, &counts, existing)
+}
+
+/// The number of partitions that each repartition topic needs. `existing` returns that of an existing topic.
+fn plan_repartition_topics(
+    topology: &Topology,
+    existing: impl Fn(&str) -> Option<i32> + Copy,
+) -> Result<BTreeMap<&str, i32>, StreamsStatus> {
     let subtopologies = &topology.subtopologies;
     let sources = subtopologies.iter().flat_map(|one| &one.sources);
     let absent: BTreeSet<_> = sources.filter(|name| existing(name).is_none()).collect();
@@ -44,9 +53,18 @@ fn derive(
             copartition(subtopology, group, &mut counts, existing)?;
         }
     }
+    Ok(counts)
+}
+
+/// Counts the tasks of each subtopology, and compares its internal topics with the existing ones.
+fn derive_tasks(
+    topology: &Topology,
+    counts: &BTreeMap<&str, i32>,
+    existing: impl Fn(&str) -> Option<i32>,
+) -> Result<Layout, StreamsStatus> {
     let mut layout = Layout::default();
     let mut missing = BTreeMap::new();
-    for subtopology in subtopologies {
+    for subtopology in &topology.subtopologies {
         let planned = |name: &str| counts.get(name).copied();
         let inputs = subtopology
             .inputs()

@@ -13,7 +13,8 @@ use crate::record::modern::MemberAssignment;
 impl StreamsGroup {
     pub(super) fn next_assignment(
         &self,
-        (member_id, member): (&MemberId, &Member<Task>),
+        member_id: &MemberId,
+        member: &Member<Task>,
         owned: Option<&Tasks>,
     ) -> MemberAssignment<Task> {
         let (old, epoch) = (member.assignment(), self.target_epoch());
@@ -21,9 +22,14 @@ impl StreamsGroup {
             let mut tasks = tasks.keys();
             tasks.any(|one| owned.is_none_or(|owned| owned.contains(one)))
         };
+
+        // 1. Change nothing until the member has confirmed its last revocation.
         if may_own(&old.revoking) {
             return old.clone();
         }
+
+        // 2. Revoke the tasks that are not in the target, and the active role of those that become copies. The
+        //    member keeps its epoch and these tasks until it confirms that, so no task has two active owners.
         let mut new = MemberAssignment {
             epoch: old.epoch,
             ..MemberAssignment::default()
@@ -48,6 +54,8 @@ impl StreamsGroup {
         if may_own(&new.revoking) {
             return new;
         }
+
+        // 3. Move to the target's epoch, and add the tasks that are free. The rest follows in later heartbeats.
         (new.epoch, new.revoking) = (epoch, BTreeMap::new());
         for task in member.target.iter() {
             if new.assigned.contains_key(task) {

@@ -80,11 +80,7 @@ impl Topology {
     /// Checks that tasks can be derived, whatever the partitions of the sources are.
     pub(super) fn check(&self) -> Result<(), String> {
         let value = PartValue::Topology(Arc::new(self.clone()));
-        let record = part_record(
-            (crate::GroupType::Streams, ""),
-            &Part::Topology,
-            Some(&value),
-        );
+        let record = part_record(crate::GroupType::Streams, "", &Part::Topology, Some(&value));
         if self.subtopologies.len() > SUBTOPOLOGIES_MAX
             || record
                 .value

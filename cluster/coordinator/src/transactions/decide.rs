@@ -1,4 +1,4 @@
-//! What happens to every decision: its record is appended, and its promises are kept once the
+//! Carries out decisions: appends the record of each, and sends the waiting replies once the
 //! record is safe.
 
 use super::expiry::RETRY;

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{AppendId, Notice, TransactionalId};
 
-/// What an EndTxn request means, depending on the state of the transaction.
+/// The meaning of an EndTxn request, depending on the state of the transaction.
 enum Meaning {
     /// End the transaction.
     End,

@@ -28,7 +28,7 @@ impl TransactionCoordinator {
         self.ids.schedule_all(|entry| deadline(entry, config, now));
     }
 
-    /// Does what is due.
+    /// Handles the ids whose deadlines have passed.
     pub(super) fn perform_due(&mut self, context: &mut TransactionContext<'_>) {
         for _ in 0..DUE_MAX {
             let Some(id) = self.ids.pop_due(context.now.instant) else {

@@ -8,7 +8,7 @@ use klamm_model::Instant;
 use super::Request;
 use crate::{Token, TransactionalId};
 
-/// What a request waits for.
+/// The event that a request waits for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum WaitReason {
     /// The markers of the transaction that is ending.

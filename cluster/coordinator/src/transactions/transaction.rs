@@ -216,7 +216,7 @@ impl Transaction {
         }
     }
 
-    /// What every change has in common.
+    /// The next state, with the fields that every change sets.
     fn changed(&self, state: TransactionState, now: Timestamp) -> Self {
         Self {
             previous_producer_id: Some(self.producer_id),

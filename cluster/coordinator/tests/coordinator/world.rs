@@ -69,7 +69,7 @@ impl World {
         let topics = Topics::default();
         let catalog = Arc::new(topics.clone());
         let coordinator =
-            Loader::new().finish((config.clone(), catalog), [0; 32], now, &mut Vec::new());
+            Loader::new().finish(config.clone(), catalog, [0; 32], now, &mut Vec::new());
         Self {
             coordinator,
             config,
@@ -261,12 +261,7 @@ impl World {
             }
         }
         let catalog = Arc::new(self.topics.clone());
-        loader.finish(
-            (self.config.clone(), catalog),
-            [self.lives; 32],
-            now,
-            effects,
-        )
+        loader.finish(self.config.clone(), catalog, [self.lives; 32], now, effects)
     }
 
     pub(crate) fn now(&self) -> CurrentTime {

@@ -80,7 +80,11 @@ impl<M: Machine> CoordinatorHandle<M> {
     where
         M::Event: Send,
     {
-        if let Some(shard) = self.served.upgrade().and_then(|one| one.shard.upgrade()) {
+        if let Some(shard) = self
+            .served
+            .upgrade()
+            .and_then(|served| served.shard.upgrade())
+        {
             let event = shard.background.start_work(work);
             tasks::spawn(async move { self.handle(event.await) });
         }
@@ -370,7 +374,8 @@ impl<M: Machine> ServedLog<M> {
                 let result = Err(refusal(&error));
                 let failed = Input::Appended { append_id, result };
                 let mut events = self.events.borrow_mut();
-                let failures = events.partition_point(|one| matches!(one, NextEvent::Failure(_)));
+                let failures =
+                    events.partition_point(|event| matches!(event, NextEvent::Failure(_)));
                 events.insert(failures, NextEvent::Failure(failed.into()));
                 if matches!(error, StageError::NotLeader | StageError::Offline) {
                     events.push_back(NextEvent::Resigned);

@@ -88,7 +88,9 @@ fn session_of(call: &Call, request: &ShareFetchRequest) -> Result<Rc<Session>, S
     }
     let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     let session = match request.share_session_epoch {
-        OPENING_EPOCH if partitions.any(|one| !one.acknowledgement_batches.is_empty()) => {
+        OPENING_EPOCH
+            if partitions.any(|partition| !partition.acknowledgement_batches.is_empty()) =>
+        {
             return Err(invalid(
                 "the request that opens a session cannot acknowledge records",
             ));
@@ -138,7 +140,7 @@ impl ShareFetch {
             topic
                 .partitions
                 .iter()
-                .map(|one| (topic.topic_id, one.partition_index))
+                .map(|partition| (topic.topic_id, partition.partition_index))
         });
         let forgotten = request.forgotten_topics_data.iter().flat_map(|topic| {
             topic
@@ -283,10 +285,10 @@ impl ShareFetch {
             let (acknowledge_error_code, acknowledge_error_message) =
                 error_fields(outcomes.get(&key).unwrap_or(&Ok(())));
             let delivery = found.unwrap_or_default();
-            let acquired = delivery.acquired.iter().map(|one| AcquiredRecords {
-                first_offset: one.offsets.start.get(),
-                last_offset: one.offsets.end.get() - 1,
-                delivery_count: one.delivery_count,
+            let acquired = delivery.acquired.iter().map(|range| AcquiredRecords {
+                first_offset: range.offsets.start.get(),
+                last_offset: range.offsets.end.get() - 1,
+                delivery_count: range.delivery_count,
             });
             let partition = FetchedPartition {
                 partition_index: key.1,

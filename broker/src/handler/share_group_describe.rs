@@ -32,19 +32,19 @@ pub(crate) fn handle(call: Call, request: ShareGroupDescribeRequest) {
 }
 
 fn describe(call: &Call, group_id: &str) -> Result<DescribedGroup, Failure> {
-    let group = groups::described(call, (group_id, GroupType::Share), |one| {
-        one.describe_share_group(group_id)
+    let group = groups::described(call, (group_id, GroupType::Share), |coordinator| {
+        coordinator.describe_share_group(group_id)
     })?;
     let image = call.broker.shard.image();
     let members: Vec<_> = group
         .members
         .into_iter()
-        .map(|one| member(&image, one))
+        .map(|described| member(&image, described))
         .collect();
     let topics = members
         .iter()
-        .flat_map(|one| &one.assignment.topic_partitions);
-    groups::check_shown(call, topics.map(|one| one.topic_name.as_str()))?;
+        .flat_map(|member| &member.assignment.topic_partitions);
+    groups::check_shown(call, topics.map(|topic| topic.topic_name.as_str()))?;
     Ok(DescribedGroup::default()
         .with_group_state(text_of(group.state.as_str()))
         .with_group_epoch(group.epoch.0)

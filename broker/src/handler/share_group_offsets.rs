@@ -81,10 +81,9 @@ fn states(
     operation: Operation,
 ) -> Result<BTreeMap<Partition, SharePartitionState>, Failure> {
     groups::check_group(call, group_id, operation)?;
-    let found = call
-        .broker
-        .coordinators
-        .read(group_id, |one| one.deliveries(group_id).cloned());
+    let found = call.broker.coordinators.read(group_id, |coordinator| {
+        coordinator.deliveries(group_id).cloned()
+    });
     found.map(Option::unwrap_or_default).map_err(group_failure)
 }
 
@@ -100,7 +99,7 @@ fn described_topics(
     let requested: Vec<(&str, Vec<i32>)> = match &group.topics {
         Some(topics) => topics
             .iter()
-            .map(|one| (one.topic_name.as_str(), one.partitions.clone()))
+            .map(|topic| (topic.topic_name.as_str(), topic.partitions.clone()))
             .collect(),
         None => groups::named(&image, states.keys().copied())
             .filter(|(_, name, _)| {
@@ -162,8 +161,8 @@ pub(crate) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) {
     let (mut starts, mut topics) = (Vec::new(), Vec::new());
     for topic in request.topics {
         let found = readable_topic(&call, &topic.topic_name);
-        let partitions = topic.partitions.iter().map(|one| {
-            let (number, start) = (one.partition_index, one.start_offset);
+        let partitions = topic.partitions.iter().map(|partition| {
+            let (number, start) = (partition.partition_index, partition.start_offset);
             let key = found.and_then(|(id, count)| match (0..count).contains(&number) {
                 true if start < UNKNOWN => Err(ErrorCode::InvalidRequest),
                 true => Ok((id, number)),

@@ -80,7 +80,9 @@ impl PreviousTarget {
         let kept = members.iter().map(|member| {
             let target = member.target.iter().copied();
             let subscribed = target.filter(|(topic, _)| member.topics.contains(topic));
-            subscribed.filter(|one| free.remove(one)).collect()
+            subscribed
+                .filter(|partition| free.remove(partition))
+                .collect()
         });
         Self {
             kept: kept.collect(),

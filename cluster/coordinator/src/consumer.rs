@@ -123,13 +123,14 @@ impl ConsumerGroup {
     /// Whether a member reads the topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         let mut patterns = self.kind.patterns.values();
-        self.members.names_topic(topic) || patterns.any(|one| one.topics.contains(topic))
+        self.members.names_topic(topic)
+            || patterns.any(|resolution| resolution.topics.contains(topic))
     }
 
     /// The assignor that most members prefer; the first one of the settings if there is no majority.
     pub(crate) fn assignor(&self, config: &Config) -> Assignor {
         let assignors = config.consumer.assignors.iter().rev().copied();
-        let preferred = assignors.max_by_key(|one| self.members.votes_for(one.name()));
+        let preferred = assignors.max_by_key(|assignor| self.members.votes_for(assignor.name()));
         preferred.expect("the settings name an assignor")
     }
 
@@ -155,11 +156,11 @@ impl ConsumerGroup {
             .kind
             .patterns
             .values()
-            .flat_map(|one| one.topics.iter());
+            .flat_map(|resolution| resolution.topics.iter());
         let names: BTreeSet<_> = self.members.named_topics().chain(matched).collect();
         names
             .into_iter()
-            .filter_map(|one| catalog.topic(one))
+            .filter_map(|name| catalog.topic(name))
             .collect()
     }
 }

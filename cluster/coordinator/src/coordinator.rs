@@ -243,7 +243,11 @@ impl GroupCoordinator {
                 group.refuse_waiting_requests(&mut self.shared.context(now, effects), error);
             }
         }
-        let held = self.shared.appends.abandon().filter_map(|one| one.held);
+        let held = self
+            .shared
+            .appends
+            .abandon()
+            .filter_map(|append| append.held);
         for (token, reply) in held.chain(self.shared.writes.abandon()) {
             let reply = reply.refused(error);
             effects.push(Effect::Reply { token, reply });

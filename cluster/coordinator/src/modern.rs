@@ -318,7 +318,8 @@ impl<K: Kind> ModernGroup<K> {
         }
         self.update_epoch(context, MemberChange::NeedsNewTarget);
         if self.members.is_empty() {
-            (self.target_epoch, self.assigned_at) = (self.epoch, None);
+            self.target_epoch = self.epoch;
+            self.assigned_at = None;
             self.computing = None;
             self.mark_outdated(context, Part::TargetEpoch);
         }
@@ -395,7 +396,7 @@ macro_rules! unit {
             fn is_owned_by(&self, member: &Member<Self>) -> bool {
                 $forms(self)
                     .iter()
-                    .any(|one| member.owns_since(one).is_some())
+                    .any(|unit| member.owns_since(unit).is_some())
             }
 
             fn target(target: BTreeSet<Self>) -> PartValue {

@@ -319,7 +319,12 @@ impl OffsetCommit {
     pub fn for_share_group(&self) -> Request {
         let starts = self.topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
-            partitions.map(|one| ((topic.topic_id, one.partition), Offset::checked(one.offset)))
+            partitions.map(|commit| {
+                (
+                    (topic.topic_id, commit.partition),
+                    Offset::checked(commit.offset),
+                )
+            })
         });
         Request::Share {
             group_id: self.group_id.clone(),

@@ -151,7 +151,7 @@ impl Kind for StreamsKind {
         let streams = &group.kind;
         let tasks: Vec<TaskCount> = streams
             .ready_layout()
-            .map_or(Vec::new(), |one| one.tasks.clone());
+            .map_or(Vec::new(), |layout| layout.tasks.clone());
         let threads = group.members.iter().map(|(id, member)| {
             let thread = Thread {
                 process_id: process_of(member.profile()).to_owned(),
@@ -162,7 +162,7 @@ impl Kind for StreamsKind {
         });
         let (ids, threads): (Vec<_>, Vec<_>) = threads.unzip();
         let standbys = streams.standby_replicas;
-        let count: usize = tasks.iter().map(|one| one.count as usize).sum();
+        let count: usize = tasks.iter().map(|tasks| tasks.count as usize).sum();
         let weight = threads.len() + count * (1 + standbys);
         let run = Box::new(move || {
             let targets = sticky::assign(&tasks, standbys, &threads);
@@ -195,7 +195,7 @@ impl Kind for StreamsKind {
         if old
             .streams
             .as_ref()
-            .is_some_and(|one| one.endpoint.is_some())
+            .is_some_and(|instance| instance.endpoint.is_some())
         {
             streams.endpoints_changed();
         }
@@ -209,7 +209,7 @@ impl Kind for StreamsKind {
         let has_problem = self
             .layout
             .as_ref()
-            .is_some_and(|one| one.problem.is_some());
+            .is_some_and(|layout| layout.problem.is_some());
         has_problem.then_some(GroupState::NotReady)
     }
 
@@ -231,7 +231,9 @@ impl Kind for StreamsKind {
 impl StreamsKind {
     /// The layout, if all topics are there.
     fn ready_layout(&self) -> Option<&Layout> {
-        self.layout.as_ref().filter(|one| one.problem.is_none())
+        self.layout
+            .as_ref()
+            .filter(|layout| layout.problem.is_none())
     }
 
     fn endpoints_changed(&mut self) {
@@ -266,5 +268,8 @@ impl StreamsGroup {
 
 /// The process of a member.
 pub(crate) fn process_of(profile: &MemberProfile) -> &str {
-    profile.streams.as_ref().map_or("", |one| &one.process_id)
+    profile
+        .streams
+        .as_ref()
+        .map_or("", |instance| &instance.process_id)
 }

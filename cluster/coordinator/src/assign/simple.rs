@@ -39,7 +39,8 @@ fn divide(
     indexes: &[usize],
     targets: &mut [Partitions],
 ) {
-    let mut missing_readers: BTreeMap<Partition, usize> = pool.map(|one| (one, 0)).collect();
+    let mut missing_readers: BTreeMap<Partition, usize> =
+        pool.map(|partition| (partition, 0)).collect();
     let (Some((&first, _)), Some((&last, _))) = (
         missing_readers.first_key_value(),
         missing_readers.last_key_value(),
@@ -60,7 +61,8 @@ fn divide(
         let mut quota = total / indexes.len() + usize::from(rank < total % indexes.len());
         for partition in previous(index) {
             if let Some(missing @ 1..) = missing_readers.get_mut(partition).filter(|_| quota > 0) {
-                (*missing, quota) = (*missing - 1, quota - 1);
+                *missing -= 1;
+                quota -= 1;
                 targets[index].insert(*partition);
             }
         }

@@ -38,11 +38,13 @@ pub struct Thread {
 
 /// The new target of each member, in the order of `threads`.
 pub fn assign(counts: &[TaskCount], standbys: usize, threads: &[Thread]) -> Vec<Tasks> {
-    let tasks_of = |one: &TaskCount| {
-        Vec::from_iter((0..one.count).map(|partition| (one.subtopology.clone(), partition)))
+    let tasks_of = |tasks: &TaskCount| {
+        Vec::from_iter((0..tasks.count).map(|partition| (tasks.subtopology.clone(), partition)))
     };
     let tasks: Vec<TaskId> = counts.iter().flat_map(tasks_of).collect();
-    let stateful = counts.iter().filter(|one| one.is_stateful && standbys > 0);
+    let stateful = counts
+        .iter()
+        .filter(|tasks| tasks.is_stateful && standbys > 0);
     let stateful: Vec<TaskId> = stateful.flat_map(tasks_of).collect();
     let history = History::new(threads);
     let mut plan = Plan::new(threads, tasks.len(), stateful.len() * standbys);
@@ -161,7 +163,8 @@ impl Quota {
     /// Notes that a member has `count` tasks. If that fills its quota, the other members divide the rest.
     fn reached(&mut self, count: usize) {
         if count == self.get() {
-            (self.tasks, self.members) = (self.tasks - count, self.members - 1);
+            self.tasks -= count;
+            self.members -= 1;
         }
     }
 }
@@ -229,7 +232,7 @@ impl Plan {
             .map(|(_, index)| &self.processes[*index]);
         let members = processes
             .find(|process| !process.tasks.contains(task))
-            .map(|one| &one.members);
+            .map(|process| &process.members);
         let member = members
             .into_iter()
             .flatten()

@@ -32,7 +32,7 @@ impl ClassicGroup {
     pub(crate) fn migrating_members(&self) -> impl Iterator<Item = MigratingMember> {
         self.members.values().map(|member| {
             let mut protocols = member.protocols.clone();
-            protocols.sort_by_key(|one| Some(&one.name) != self.protocol_name.as_ref());
+            protocols.sort_by_key(|protocol| Some(&protocol.name) != self.protocol_name.as_ref());
             MigratingMember {
                 id: member.id.clone(),
                 instance_id: member.instance_id.clone(),

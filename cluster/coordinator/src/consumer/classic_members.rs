@@ -83,12 +83,13 @@ impl ConsumerGroup {
         let mut protocols = join.protocols.iter();
         let bytes = protocols
             .clone()
-            .map(|one| one.name.len() + one.metadata.len() + 8);
+            .map(|protocol| protocol.name.len() + protocol.metadata.len() + 8);
         // The topics are stored twice: as names, and in the protocol.
         if bytes.sum::<usize>() > SUBSCRIPTION_BYTES_MAX / 2 {
             return Err(GroupError::UnknownServerError);
         }
-        let has_shared = protocols.any(|one| self.members.all_support_protocol(&one.name));
+        let has_shared =
+            protocols.any(|protocol| self.members.all_support_protocol(&protocol.name));
         if join.protocol_type != CONSUMER || !has_shared {
             return Err(inconsistent);
         }
@@ -138,7 +139,8 @@ impl ConsumerGroup {
         let classic = member.profile().classic.as_ref();
         let protocol = classic.and_then(|classic| classic.protocols.first());
         let protocol = protocol.ok_or(GroupError::InconsistentGroupProtocol)?;
-        let differs = |asked: &Option<String>, used| asked.as_ref().is_some_and(|one| one != used);
+        let differs =
+            |asked: &Option<String>, used| asked.as_ref().is_some_and(|asked| asked != used);
         if differs(&sync.protocol_type, CONSUMER) || differs(&sync.protocol_name, &protocol.name) {
             return Err(GroupError::InconsistentGroupProtocol);
         }
@@ -170,8 +172,9 @@ impl ConsumerGroup {
         let member = &self.members[&member_id];
         // Each rebalance interrupts an eager member, so it waits until all its partitions are free.
         let mut missing = member.target.iter();
-        let is_blocked =
-            missing.any(|one| member.owns_since(one).is_none() && self.members.is_owned(one));
+        let is_blocked = missing.any(|partition| {
+            member.owns_since(partition).is_none() && self.members.is_owned(partition)
+        });
         let can_move = member.is_revoking() || (member.assignment().is_waiting && !is_blocked);
         if member.epoch() == self.target_epoch() && !can_move {
             return Ok(());
@@ -245,7 +248,9 @@ pub(super) fn embedded_assignment(
 pub(super) fn by_id(partitions: &NamedPartitions, catalog: &dyn Catalog) -> Partitions {
     let partitions = partitions.iter().flat_map(|(name, numbers)| {
         let (id, count) = catalog.topic(name).unwrap_or((TopicId::ZERO, 0));
-        let numbers = numbers.iter().filter(move |one| (0..count).contains(one));
+        let numbers = numbers
+            .iter()
+            .filter(move |number| (0..count).contains(number));
         numbers.map(move |number| (id, *number))
     });
     partitions.collect()

@@ -23,13 +23,17 @@ impl ConsumerHeartbeat {
         if self
             .pattern
             .as_ref()
-            .is_some_and(|one| one.len() > STRING_LENGTH_MAX)
+            .is_some_and(|pattern| pattern.len() > STRING_LENGTH_MAX)
         {
             return Err(Refusal::invalid(
                 "the regular expression is longer than 32767 bytes",
             ));
         }
-        let names = config.consumer.assignors.iter().map(|one| one.name());
+        let names = config
+            .consumer
+            .assignors
+            .iter()
+            .map(|assignor| assignor.name());
         match &self.assignor {
             Some(wanted) if names.clone().all(|name| name != wanted) => Err(Refusal::new(
                 GroupError::UnsupportedAssignor,

@@ -129,7 +129,7 @@ fn upgrade_member(
     let assignment = MemberAssignment {
         epoch,
         previous_epoch: epoch,
-        assigned: target.iter().map(|one| (*one, epoch)).collect(),
+        assigned: target.iter().map(|partition| (*partition, epoch)).collect(),
         ..MemberAssignment::default()
     };
     let profile = MemberProfile {

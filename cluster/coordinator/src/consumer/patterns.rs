@@ -56,7 +56,9 @@ impl ConsumerGroup {
         context: &mut GroupContext<'_>,
         resolved: Option<ResolvedPattern>,
     ) -> bool {
-        let Some(resolved) = resolved.filter(|one| self.members.uses_pattern(&one.pattern)) else {
+        let Some(resolved) =
+            resolved.filter(|resolved| self.members.uses_pattern(&resolved.pattern))
+        else {
             return false;
         };
         let old = self.kind.patterns.get(&resolved.pattern);
@@ -80,6 +82,7 @@ impl ConsumerGroup {
     /// Whether a member with this profile reads the topic.
     pub(super) fn reads(&self, profile: &MemberProfile, topic: &str) -> bool {
         let matched = self.kind.patterns.get(&profile.pattern);
-        profile.topics.contains(topic) || matched.is_some_and(|one| one.topics.contains(topic))
+        profile.topics.contains(topic)
+            || matched.is_some_and(|matched| matched.topics.contains(topic))
     }
 }

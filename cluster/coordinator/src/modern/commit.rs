@@ -26,9 +26,9 @@ impl<K: Kind> ModernGroup<K> {
         }
         let partitions = commit.topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
-            partitions.map(|one| {
+            partitions.map(|committed| {
                 self.kind
-                    .unit_of(&topic.name, (topic.topic_id, one.partition))
+                    .unit_of(&topic.name, (topic.topic_id, committed.partition))
             })
         });
         match is_epoch_valid_for(member, Epoch(commit.generation), partitions) {
@@ -92,7 +92,7 @@ fn is_epoch_valid_for<U: Unit>(
     mut partitions: impl Iterator<Item = Option<U>>,
 ) -> bool {
     let has_kept = |unit: Option<U>| {
-        unit.and_then(|one| member.owns_since(&one))
+        unit.and_then(|unit| member.owns_since(&unit))
             .is_some_and(|since| since <= epoch)
     };
     epoch == member.epoch() || (epoch < member.epoch() && partitions.all(has_kept))

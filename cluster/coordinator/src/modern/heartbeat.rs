@@ -263,7 +263,7 @@ impl<K: Kind> ModernGroup<K> {
     ) -> Membership<K::Unit> {
         if epoch == Epoch::AWAY {
             let old = self.members[&member_id].assignment();
-            let assigned = old.assigned.keys().map(|one| (one.clone(), Epoch::JOIN));
+            let assigned = old.assigned.keys().map(|unit| (unit.clone(), Epoch::JOIN));
             let away = MemberAssignment {
                 epoch,
                 assigned: assigned.collect(),
@@ -287,7 +287,7 @@ impl<K: Kind> ModernGroup<K> {
 fn check_epoch<U: Unit>(member: &Member<U>, request: &MemberHeartbeat<U>) -> Result<(), Refusal> {
     let (sent, known) = (request.epoch, member.epoch());
     let mut owned = request.owned.iter().flatten();
-    let may_be_behind = sent < known && owned.all(|one| one.is_owned_by(member));
+    let may_be_behind = sent < known && owned.all(|unit| unit.is_owned_by(member));
     if sent == Epoch::JOIN || sent == known || may_be_behind {
         return Ok(());
     }

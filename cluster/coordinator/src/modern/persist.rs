@@ -71,7 +71,8 @@ impl<K: Kind> ModernGroup<K> {
                 self.metadata_hash = metadata_hash;
             }
             (_, PartValue::TargetEpoch { epoch, assigned_at }) => {
-                (self.target_epoch, self.assigned_at) = (epoch.max(Epoch::FIRST), assigned_at);
+                self.target_epoch = epoch.max(Epoch::FIRST);
+                self.assigned_at = assigned_at;
             }
             (Part::Member(id), PartValue::Member(profile)) => {
                 let member = Member::new(*profile, Default::default(), Default::default());

@@ -99,7 +99,8 @@ impl<K: Kind> ModernGroup<K> {
             !self.is_assigning() && targets.sum::<usize>() != unit_count
         };
         if has_changed || hash != self.metadata_hash || unit_count.is_some_and(has_gaps) {
-            (self.epoch, self.metadata_hash) = (self.epoch.next(), hash);
+            self.epoch = self.epoch.next();
+            self.metadata_hash = hash;
             self.epoch_since = Some(context.now.wall);
             self.mark_outdated(context, Part::Epoch);
         }
@@ -151,7 +152,8 @@ impl<K: Kind> ModernGroup<K> {
                 self.mark_outdated(context, Part::Target(member_id));
             }
         }
-        (self.target_epoch, self.assigned_at) = (target.epoch, Some(context.now.wall));
+        self.target_epoch = target.epoch;
+        self.assigned_at = Some(context.now.wall);
         self.mark_outdated(context, Part::TargetEpoch);
         context.notice(Notice::GroupAssigned {
             group: self.id.clone(),

@@ -359,7 +359,7 @@ pub(super) fn decode_numbers<K: Clone>(
         let epochs: Option<Vec<i32>> = reader.first_tag(|tag| tag.compact_array(Reader::i32))?;
         let epochs = epochs.into_iter().flatten().map(Epoch);
         let epochs = epochs.chain(std::iter::repeat(received.max(Epoch::JOIN)));
-        all.extend((numbers.into_iter().map(|one| (key.clone(), one))).zip(epochs));
+        all.extend((numbers.into_iter().map(|number| (key.clone(), number))).zip(epochs));
         Ok(())
     })?;
     Ok(all)

@@ -56,7 +56,10 @@ pub(super) fn encode(value: &PartValue, writer: &mut Writer) {
             encode_numbers(
                 writer,
                 Writer::uuid,
-                assignment.assigned.keys().map(|one| (*one, None)),
+                assignment
+                    .assigned
+                    .keys()
+                    .map(|partition| (*partition, None)),
             );
         }
         PartValue::Delivery(state) => state.write(writer),

@@ -38,7 +38,7 @@ impl ShareGroup {
                 }
             }
             ShareAction::DeleteTopics(topics) => {
-                self.delete_topics(context, |one| topics.contains(&one))
+                self.delete_topics(context, |topic| topics.contains(&topic))
             }
         }
         Ok(None)

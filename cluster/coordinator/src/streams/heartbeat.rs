@@ -22,7 +22,7 @@ impl StreamsHeartbeat {
             .flat_map(|(key, value)| [key, value]);
         let texts = tags
             .chain(&self.process_id)
-            .chain(self.endpoint.as_ref().map(|one| &one.host));
+            .chain(self.endpoint.as_ref().map(|endpoint| &endpoint.host));
         if texts.map(|text| text.len() + 3).sum::<usize>() > STRING_LENGTH_MAX {
             return Err(Refusal::invalid(
                 "the process id, host and tags take more than 32767 bytes",
@@ -49,7 +49,7 @@ impl StreamsHeartbeat {
             topology_epoch: self
                 .topology
                 .as_ref()
-                .map_or(old.topology_epoch, |one| one.epoch),
+                .map_or(old.topology_epoch, |topology| topology.epoch),
             process_id: self.process_id.take().unwrap_or(old.process_id),
             endpoint: self.endpoint.take().or(old.endpoint.filter(|_| !joins)),
             tags: self.tags.take().unwrap_or(old.tags),
@@ -133,10 +133,10 @@ impl StreamsGroup {
             let mut counts = layout
                 .tasks
                 .iter()
-                .filter(|one| one.subtopology == task.subtopology);
+                .filter(|tasks| tasks.subtopology == task.subtopology);
             // A source may have been replaced by a smaller one since the member got the task.
             member.is_none_or(|member| member.owns_since(task).is_some())
-                || counts.any(|one| (0..one.count).contains(&task.partition))
+                || counts.any(|tasks| (0..tasks.count).contains(&task.partition))
         };
         match request
             .member
@@ -200,9 +200,9 @@ impl StreamsGroup {
         }
         // A static member may return on another host, which needs no new target.
         let assignor_input = |profile: &MemberProfile| {
-            let instance = profile.streams.clone().map(|one| Instance {
+            let instance = profile.streams.clone().map(|instance| Instance {
                 endpoint: None,
-                ..one
+                ..instance
             });
             (profile.rack.clone(), instance)
         };
@@ -212,7 +212,7 @@ impl StreamsGroup {
     fn add_status(&self, member_id: &MemberId, reply: &mut StreamsMembership) {
         let (streams, status) = (&self.kind, &mut reply.status);
         let instance = self.members[member_id].profile().streams.as_ref();
-        if instance.is_some_and(|one| one.topology_epoch < streams.topology.epoch) {
+        if instance.is_some_and(|instance| instance.topology_epoch < streams.topology.epoch) {
             status.push(
                 Code::StaleTopology.with("the group has a newer topology: upgrade this instance"),
             );
@@ -250,8 +250,8 @@ impl StreamsGroup {
             for task in member.assignment().assigned.keys() {
                 let mut subtopologies = self.kind.topology.subtopologies.iter();
                 let inputs = subtopologies
-                    .find(|one| one.id == task.subtopology)
-                    .map(|one| one.inputs());
+                    .find(|subtopology| subtopology.id == task.subtopology)
+                    .map(|subtopology| subtopology.inputs());
                 let has_partition = |name: &&str| {
                     catalog
                         .topic(name)

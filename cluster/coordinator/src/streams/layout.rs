@@ -41,7 +41,9 @@ fn plan_repartition_topics(
     existing: impl Fn(&str) -> Option<i32> + Copy,
 ) -> Result<BTreeMap<&str, i32>, StreamsStatus> {
     let subtopologies = &topology.subtopologies;
-    let sources = subtopologies.iter().flat_map(|one| &one.sources);
+    let sources = subtopologies
+        .iter()
+        .flat_map(|subtopology| &subtopology.sources);
     let absent: BTreeSet<_> = sources.filter(|name| existing(name).is_none()).collect();
     if !absent.is_empty() {
         let detail = format!("create the source topics {}", some_of(absent.into_iter()));
@@ -74,7 +76,7 @@ fn derive_tasks(
         let repartitioned =
             repartitioned.map(|topic| (topic, planned(&topic.name).unwrap_or(count)));
         for (topic, partitions) in
-            repartitioned.chain(subtopology.changelogs.iter().map(|one| (one, count)))
+            repartitioned.chain(subtopology.changelogs.iter().map(|topic| (topic, count)))
         {
             match existing(&topic.name) {
                 None => drop(missing.insert(

@@ -20,7 +20,7 @@ impl StreamsGroup {
         let (old, epoch) = (member.assignment(), self.target_epoch());
         let may_own = |tasks: &BTreeMap<Task, _>| {
             let mut tasks = tasks.keys();
-            tasks.any(|one| owned.is_none_or(|owned| owned.contains(one)))
+            tasks.any(|task| owned.is_none_or(|owned| owned.contains(task)))
         };
 
         // 1. Change nothing until the member has confirmed its last revocation.
@@ -38,10 +38,10 @@ impl StreamsGroup {
             let wanted = task
                 .in_all_roles()
                 .into_iter()
-                .find(|one| member.target.contains(one));
+                .find(|candidate| member.target.contains(candidate));
             if wanted
                 .as_ref()
-                .is_none_or(|one| task.role == Role::Active && one != task)
+                .is_none_or(|wanted| task.role == Role::Active && wanted != task)
             {
                 new.revoking.insert(task.clone(), *since);
             }
@@ -56,7 +56,8 @@ impl StreamsGroup {
         }
 
         // 3. Move to the target's epoch, and add the tasks that are free. The rest follows in later heartbeats.
-        (new.epoch, new.revoking) = (epoch, BTreeMap::new());
+        new.epoch = epoch;
+        new.revoking = BTreeMap::new();
         for task in member.target.iter() {
             if new.assigned.contains_key(task) {
                 continue;
@@ -84,6 +85,6 @@ impl StreamsGroup {
             .filter(|id| *id != member_id)
             .map(|id| &self.members[id]);
         is_active_elsewhere
-            || neighbours.any(|other| roles.iter().any(|one| other.owns_since(one).is_some()))
+            || neighbours.any(|other| roles.iter().any(|task| other.owns_since(task).is_some()))
     }
 }

@@ -64,9 +64,12 @@ pub struct CopartitionGroup {
 impl Topology {
     /// All topics that have to exist.
     pub fn required_topics(&self) -> BTreeSet<&str> {
-        let topics = self.subtopologies.iter().flat_map(|one| {
-            let changelogs = one.changelogs.iter().map(|topic| topic.name.as_str());
-            one.inputs().chain(changelogs)
+        let topics = self.subtopologies.iter().flat_map(|subtopology| {
+            let changelogs = subtopology
+                .changelogs
+                .iter()
+                .map(|topic| topic.name.as_str());
+            subtopology.inputs().chain(changelogs)
         });
         topics.collect()
     }
@@ -74,7 +77,7 @@ impl Topology {
     /// The subtopology that reads a topic.
     pub(super) fn reader_of(&self, topic: &str) -> Option<&Subtopology> {
         let mut subtopologies = self.subtopologies.iter();
-        subtopologies.find(|one| one.inputs().any(|name| name == topic))
+        subtopologies.find(|subtopology| subtopology.inputs().any(|name| name == topic))
     }
 
     /// Checks that tasks can be derived, whatever the partitions of the sources are.
@@ -101,7 +104,7 @@ impl Topology {
         let mut sources = self
             .subtopologies
             .iter()
-            .flat_map(|one| &one.repartition_sources);
+            .flat_map(|subtopology| &subtopology.repartition_sources);
         match sources.find(|topic| !counts.contains_key(topic.name.as_str())) {
             Some(topic) => Err(format!(
                 "no source leads to the repartition topic {}",
@@ -120,10 +123,10 @@ impl Topology {
         let sources = self
             .subtopologies
             .iter()
-            .flat_map(|one| &one.repartition_sources);
+            .flat_map(|subtopology| &subtopology.repartition_sources);
         let fixed = sources.filter(|topic| topic.partitions != 0);
         let mut counts: BTreeMap<_, _> = fixed
-            .map(|one| (one.name.as_str(), one.partitions))
+            .map(|topic| (topic.name.as_str(), topic.partitions))
             .collect();
         let mut unresolved: Vec<_> = self.subtopologies.iter().collect();
         loop {
@@ -131,9 +134,14 @@ impl Topology {
             unresolved.retain(|subtopology| {
                 let repartitioned = subtopology.repartition_sources.iter();
                 let repartitioned =
-                    repartitioned.filter_map(|one| counts.get(one.name.as_str()).copied());
+                    repartitioned.filter_map(|topic| counts.get(topic.name.as_str()).copied());
                 let largest = repartitioned
-                    .chain(subtopology.sources.iter().map(|one| source_partitions(one)))
+                    .chain(
+                        subtopology
+                            .sources
+                            .iter()
+                            .map(|name| source_partitions(name)),
+                    )
                     .max();
                 for (sink, count) in subtopology
                     .repartition_sinks

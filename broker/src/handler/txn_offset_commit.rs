@@ -94,7 +94,8 @@ fn enlist(call: Call, wanted: PermittedCommit, commit: TxnOffsetCommit, transact
     Enlistments::add(
         &enlisting,
         &partition,
-        (transactional_id, producer),
+        transactional_id,
+        producer,
         version,
         Box::new(resume),
     );

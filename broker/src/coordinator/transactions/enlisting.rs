@@ -62,7 +62,8 @@ impl Enlistments {
     pub(crate) fn add(
         coordinators: &Rc<Coordinators>,
         partition: &TopicPartition,
-        (transactional_id, producer): (&str, Producer),
+        transactional_id: &str,
+        producer: Producer,
         version: TransactionVersion,
         resume: Resume,
     ) {

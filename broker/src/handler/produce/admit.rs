@@ -240,9 +240,15 @@ impl Admission {
             drop(hold);
         };
         let (coordinators, client) = (&self.broker.coordinators, transaction.client());
-        let producer = (&*transaction.transactional_id, transaction.producer);
         let partition = partition.id().clone();
-        Enlistments::add(coordinators, &partition, producer, client, Box::new(resume));
+        Enlistments::add(
+            coordinators,
+            &partition,
+            &transaction.transactional_id,
+            transaction.producer,
+            client,
+            Box::new(resume),
+        );
     }
 
     fn try_admit(

@@ -100,7 +100,7 @@ impl Lease {
     }
 
     /// Keeps `resource` for as long as this lease or a part of it exists.
-    pub(crate) fn holding(mut self, resource: impl Any) -> Self {
+    pub(crate) fn with_attachment(mut self, resource: impl Any) -> Self {
         assert!(self.attachment.is_none(), "a lease has one attachment");
         self.attachment = Some(Rc::new(resource));
         self

@@ -26,7 +26,7 @@ use klamm_http::{AcceptedConnection, NEEDS_HTTPS, NoRoute, Peer, Router, proxy};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
-use self::call::{Activity, Call};
+use self::call::{Call, IdleTimer};
 use crate::intake::Intake;
 use crate::refusal::Refusal;
 
@@ -86,12 +86,12 @@ pub(crate) async fn serve(intake: &Rc<Intake>, connection: AcceptedConnection) {
         AcceptedConnection::Ready(socket, peer) => (socket, Some(peer)),
         AcceptedConnection::WithoutTls(socket) => (Box::new(socket) as _, None),
     };
-    let activity = Rc::new(Activity::new());
+    let idle_timer = Rc::new(IdleTimer::new());
     let service = service_fn(|request| {
-        let (intake, peer, activity) = (intake.clone(), peer.clone(), activity.clone());
+        let (intake, peer, idle_timer) = (intake.clone(), peer.clone(), idle_timer.clone());
         Box::pin(async move {
             Ok::<_, Infallible>(match peer {
-                Some(peer) => respond(intake, &peer, activity, request).await,
+                Some(peer) => respond(intake, &peer, idle_timer, request).await,
                 None => response::whole(StatusCode::BAD_REQUEST, "text/plain", NEEDS_HTTPS),
             })
         })
@@ -113,14 +113,14 @@ pub(crate) async fn serve(intake: &Rc<Intake>, connection: AcceptedConnection) {
                 tracing::debug!(%error, "the connection of a device has ended");
             }
         }
-        () = activity.ended() => {}
+        () = idle_timer.ended() => {}
     }
 }
 
 async fn respond(
     intake: Rc<Intake>,
     peer: &Peer,
-    activity: Rc<Activity>,
+    idle_timer: Rc<IdleTimer>,
     request: Request<Incoming>,
 ) -> Response {
     let (head, mut body) = request.into_parts();
@@ -131,7 +131,7 @@ async fn respond(
             return *response;
         }
     };
-    let mut call = Call::new(intake, peer, activity, (head, body), segments);
+    let mut call = Call::new(intake, peer, idle_timer, (head, body), segments);
     let response = match route {
         Route::Health => {
             let health = call.intake.check_health().await;

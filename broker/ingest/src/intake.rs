@@ -140,7 +140,7 @@ impl Intake {
     }
 
     /// The metadata as it is now, for something that the copy lacks.
-    pub(crate) async fn current_view(&self) -> Result<Rc<View>, Refusal> {
+    pub(crate) async fn fresh_view(&self) -> Result<Rc<View>, Refusal> {
         self.view_since(self.config.clock.now().since_start()).await
     }
 
@@ -184,7 +184,7 @@ impl Intake {
     }
 
     /// A topic that the device may write.
-    pub(crate) async fn topic(
+    pub(crate) async fn writable_topic(
         &self,
         device: &Device,
         name: &str,
@@ -219,7 +219,7 @@ impl Intake {
         }
         let find = async || {
             Ok::<_, Refusal>(
-                self.current_view()
+                self.fresh_view()
                     .await?
                     .cluster
                     .image
@@ -250,7 +250,7 @@ impl Intake {
     }
 
     /// Counts bytes towards the device's quota, and returns how long it has to pause.
-    pub(crate) fn charge(&self, device: &Device, bytes: usize) -> Option<Duration> {
+    pub(crate) fn charge_quota(&self, device: &Device, bytes: usize) -> Option<Duration> {
         if !self.quotas.has_quotas() {
             return None;
         }
@@ -274,12 +274,12 @@ impl Intake {
         lease: Lease,
     ) -> Rc<Receipt> {
         let receipt = Receipt::new(self, device.protocol, records.len(), lease);
-        self.write_part(&receipt, topic, (0..).zip(records));
+        self.enqueue(&receipt, topic, (0..).zip(records));
         receipt
     }
 
     /// Writes some of the records of a receipt, each with its number.
-    pub(crate) fn write_part(
+    pub(crate) fn enqueue(
         &self,
         receipt: &Rc<Receipt>,
         topic: &TopicImage,
@@ -295,7 +295,7 @@ impl Intake {
                     let index = partition.or_else(by_key).map_or(any, PartitionIndex);
                     if topic.partition(index).is_none() {
                         let text = format!("topic {} has no partition {}", topic.name, index.0);
-                        receipt.finish(number, Err(Refusal::NoPartition(text)));
+                        receipt.set_outcome(number, Err(Refusal::NoPartition(text)));
                         return None;
                     }
                     Some((number, index, record))
@@ -307,7 +307,7 @@ impl Intake {
     /// Writes the first records of a receipt as one batch, unless the log has it already. The write
     /// continues if its sender leaves, so that its lease stays as long as its memory.
     /// `on_success` may add records to the receipt.
-    pub(crate) fn write_once(
+    pub(crate) fn write_sequenced(
         self: &Rc<Self>,
         (device, sequence): (&Device, Sequence),
         receipt: &Rc<Receipt>,
@@ -337,18 +337,18 @@ impl Intake {
                     offset: Offset::new(first.offset.get() + number as i64),
                     ..first
                 };
-                receipt.finish(number, first.clone().map(at));
+                receipt.set_outcome(number, first.clone().map(at));
             }
         });
     }
 
     /// Counts a refusal.
-    pub(crate) fn count(&self, protocol: Protocol, refusal: &Refusal) {
+    pub(crate) fn count_refusal(&self, protocol: Protocol, refusal: &Refusal) {
         self.counters().of(protocol).refusals[refusal.cause() as usize].add(1);
     }
 
     /// How many events of a kind the log should report now; `None` if it has just reported one.
-    pub(crate) fn may_warn(&self, kind: &str) -> Option<u64> {
+    pub(crate) fn warning_due(&self, kind: &str) -> Option<u64> {
         self.warnings.count(kind, self.config.clock.now())
     }
 }

@@ -4,8 +4,8 @@ mod connection;
 mod login;
 mod publication;
 mod refused;
+mod socket;
 mod will;
-mod wire;
 
 mod other_brokers;
 mod queries;
@@ -21,15 +21,15 @@ use bytes::Bytes;
 use klamm_http::{Peer, Socket};
 use klamm_mqtt::{Acceptance, Connect};
 
-use self::connection::{End, IN_FLIGHT_MAX};
+use self::connection::{CloseCause, IN_FLIGHT_MAX};
 use self::other_brokers::OtherBrokers;
 use self::publication::Publication;
 use self::queries::{ClientKey, Query, Takeover, micros_now};
 use self::sessions::{Claim, Sessions, StoredSession, Visit};
+use self::socket::MqttSocket;
 use self::unreleased::UnreleasedMessages;
 use self::visits::{Micros, session_to_continue};
 use self::will::Will;
-use self::wire::Wire;
 use crate::intake::{Device, Intake};
 
 /// How many seconds a session outlives its connection at most.
@@ -43,7 +43,7 @@ pub(crate) struct Service {
 }
 
 /// What a client has asked for in CONNECT.
-struct Terms {
+struct ConnectOptions {
     takeover: Takeover,
     has_assigned_id: bool,
     session_expiry: u32,
@@ -68,8 +68,8 @@ impl Service {
 
     /// Serves a connection until it ends. Its start and end are boxed, so that an idle one holds little.
     pub(crate) async fn serve(&self, socket: Box<dyn Socket>, peer: Peer) {
-        let Some((mut connection, terms)) =
-            Box::pin(login::log_in(&self.intake, Wire::new(socket), peer)).await
+        let Some((mut connection, options)) =
+            Box::pin(login::log_in(&self.intake, MqttSocket::new(socket), peer)).await
         else {
             return;
         };
@@ -77,33 +77,33 @@ impl Service {
             user: connection.device.client.principal.to_string(),
             client_id: connection.device.client_id().to_owned(),
         };
-        let claim = self.sessions.claim(client, terms.takeover);
+        let claim = self.sessions.claim(client, options.takeover);
         let mut stored = claim.lock().await;
         // Without a CONNACK, because some clients never come back after one with an error.
-        let Some(visit) = Box::pin(self.take_over(&claim, &mut stored, &terms)).await else {
+        let Some(visit) = Box::pin(self.take_over(&claim, &mut stored, &options)).await else {
             return;
         };
-        connection.accept(visit.session, &terms);
+        connection.accept(visit.session, &options);
         let end = connection.serve(claim.replaced()).await;
         Box::pin(async {
-            let (wire, outcomes) = connection.end(&end);
+            let (socket, outcomes) = connection.end(&end);
             let leaving = async {
                 let (device, unreleased) = outcomes.await;
-                let terms = terms.after(&end);
-                let seconds = terms.session_expiry.min(SESSION_SECONDS_MAX);
+                let options = options.after(&end);
+                let seconds = options.session_expiry.min(SESSION_SECONDS_MAX);
                 let ends_at = self.now() + Micros::from(seconds) * 1_000_000;
                 *stored = (seconds > 0).then_some(StoredSession {
                     unreleased,
                     ends_at,
                 });
-                if let Some(mut will) = terms.will {
+                if let Some(mut will) = options.will {
                     will.delay = will.delay.min(Duration::from_secs(seconds.into()));
                     will.publish(self, &device, &claim, visit.began_at).await;
                 }
                 drop(stored);
             };
             // Side by side, because the client's next connection waits for the session.
-            tokio::join!(wire.close(), leaving);
+            tokio::join!(socket.close(), leaving);
         })
         .await;
     }
@@ -114,25 +114,25 @@ impl Service {
         &self,
         claim: &Claim<'_>,
         stored: &mut Option<StoredSession>,
-        terms: &Terms,
+        options: &ConnectOptions,
     ) -> Option<NewVisit> {
-        let mut memories = Vec::new();
-        if !terms.has_assigned_id {
-            memories = tokio::select! {
+        let mut histories = Vec::new();
+        if !options.has_assigned_id {
+            histories = tokio::select! {
                 biased;
                 // Two connections that take over from each other would otherwise wait forever.
                 _ = claim.replaced() => return None,
-                memories = self.other_brokers.take_over(&claim.client, terms.takeover) => memories?,
+                histories = self.other_brokers.take_over(&claim.client, options.takeover) => histories?,
             };
         }
         let now = self.now();
-        memories.push(Some(claim.hand_over(stored, now).into_memory(now, now)));
-        claim.note_visit(Visit {
+        histories.push(Some(claim.hand_over(stored, now).into_history(now, now)));
+        claim.record_visit(Visit {
             began_at: now,
-            was_missed: memories.contains(&None),
+            was_missed: histories.contains(&None),
         });
         let session =
-            session_to_continue(memories).filter(|_| terms.takeover == Takeover::Continue);
+            session_to_continue(histories).filter(|_| options.takeover == Takeover::Continue);
         Some(NewVisit {
             began_at: now,
             session,
@@ -159,7 +159,7 @@ impl Service {
     }
 }
 
-impl Terms {
+impl ConnectOptions {
     fn of(connect: &Connect<'_>, intake: &Intake, device: &Device) -> Self {
         let will = connect.will.as_ref().map(|will| {
             // Copied, because the packet has the password.
@@ -183,8 +183,8 @@ impl Terms {
     }
 
     /// The terms as DISCONNECT has changed them.
-    fn after(mut self, end: &End) -> Self {
-        if let End::Left {
+    fn after(mut self, end: &CloseCause) -> Self {
+        if let CloseCause::ClientDisconnect {
             keeps_will,
             session_expiry,
         } = *end
@@ -214,7 +214,7 @@ impl Terms {
 
 /// Logs a problem of a client. Those of MQTT 3.1.1 cannot be told why their connection ends.
 fn warn(intake: &Intake, device: &Device, kind: &str, problem: &dyn Display) {
-    if let Some(times) = intake.may_warn(kind) {
+    if let Some(times) = intake.warning_due(kind) {
         let (client, user) = (device.client.address, &device.client.principal);
         tracing::warn!(%client, %user, client_id = device.client_id(), times, "MQTT client: {problem}");
     }

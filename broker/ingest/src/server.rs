@@ -275,7 +275,7 @@ impl Server {
 
     fn refuse(&self, client: Option<IpAddr>, kind: &str, reason: &dyn std::fmt::Display) {
         self.intake.counters().refused_connections.add(1);
-        if let Some(times) = self.intake.may_warn(kind) {
+        if let Some(times) = self.intake.warning_due(kind) {
             let client = client.map(tracing::field::display);
             tracing::warn!(client, times, "a device cannot connect: {reason}");
         }

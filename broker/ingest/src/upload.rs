@@ -121,19 +121,19 @@ impl Uploads {
         self.buffer
             .reserve_with_spare(bytes, spare_bytes)
             .await
-            .holding(permit)
+            .with_attachment(permit)
     }
 }
 
 impl Upload {
     /// How many more bytes it takes.
-    pub(crate) fn room(&self) -> usize {
+    pub(crate) fn remaining_bytes(&self) -> usize {
         self.bytes_max - self.received_bytes
     }
 
     /// Adds the next bytes. If this fails or is cancelled, the upload has to be dropped.
     pub(crate) async fn append(&mut self, chunk: Bytes) -> Result<(), Refusal> {
-        assert!(chunk.len() <= self.room());
+        assert!(chunk.len() <= self.remaining_bytes());
         self.received_bytes += chunk.len();
         self.deadline.extend(chunk.len());
         if let Some(entry) = &self.in_spool {
@@ -158,7 +158,7 @@ impl Upload {
     /// Returns whether the chunk fits, if all uploads together may have `share` bytes.
     fn keep_in_memory(&mut self, chunk: &[u8], share: usize) -> bool {
         let total = self.uploads.bytes_in_memory.get() + chunk.len();
-        let is_complete = self.room() == 0;
+        let is_complete = self.remaining_bytes() == 0;
         if total > share && !is_complete || self.lease.grow(chunk.len()).is_err() {
             return false;
         }

@@ -102,11 +102,12 @@ async fn perform(
     encoding: Encoding,
 ) -> Result<Value, Exception> {
     let intake = call.intake.clone();
-    let count = |Exception(_, refusal): &Exception| intake.count(operation.service, refusal);
+    let count =
+        |Exception(_, refusal): &Exception| intake.count_refusal(operation.service, refusal);
     let (device, body) = read_signed(call, operation).await.inspect_err(count)?;
     if let Action::Describe(subject) = operation.action {
         let question: Question = parse(body, move |body| encoding.decode(&body)).await?;
-        let topic = intake.topic(&device, question.stream()?).await;
+        let topic = intake.writable_topic(&device, question.stream()?).await;
         let topic = topic
             .map_err(|refusal| operation.exception(refusal))
             .inspect_err(count)?;
@@ -129,8 +130,8 @@ async fn read_signed(call: &mut Call, operation: Operation) -> Result<(Device, B
     let fail = |refusal| operation.exception(refusal);
     // The signature covers the body, so a known access key has to be enough to upload it.
     let signer = Signer::of(call, operation).await?;
-    call.keep_connection();
-    let body = call.read_as_sent(BODY_BYTES_MAX).await.map_err(fail)?;
+    call.mark_identified();
+    let body = call.read_encoded_body(BODY_BYTES_MAX).await.map_err(fail)?;
     let device = signer.verify(call, &body).await?;
     let body = body::decode(body, &call.head.headers, BODY_BYTES_MAX, &mut call.lease).await;
     Ok((device, body.map_err(fail)?))
@@ -146,7 +147,7 @@ async fn put(
     let fail = |refusal| operation.exception(refusal);
     let topic = call
         .intake
-        .topic(device, &request.stream)
+        .writable_topic(device, &request.stream)
         .await
         .map_err(fail)?;
     if request.is_dry_run {

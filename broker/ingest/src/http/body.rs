@@ -62,7 +62,7 @@ pub(super) async fn read(
         .await
         .map_err(late)??
     {
-        if chunk.len() > upload.room() {
+        if chunk.len() > upload.remaining_bytes() {
             return Err(too_large(bytes_max));
         }
         upload.append(chunk).await?;
@@ -141,7 +141,7 @@ pub(super) fn too_large(bytes_max: usize) -> Refusal {
 }
 
 /// A text without the byte-order mark that some editors write.
-pub(super) fn without_mark(text: &[u8]) -> &[u8] {
+pub(super) fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
@@ -163,7 +163,7 @@ pub(super) fn advice_for_other_encoding(body: &[u8]) -> Option<&'static str> {
 
 /// Parses a body of JSON.
 pub(super) fn json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Refusal> {
-    serde_json::from_slice(without_mark(body)).map_err(|error| {
+    serde_json::from_slice(strip_byte_order_mark(body)).map_err(|error| {
         let hint = advice_for_other_encoding(body)
             .map(|advice| format!("; {advice}"))
             .unwrap_or_default();
@@ -173,12 +173,12 @@ pub(super) fn json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Refusal>
 
 /// Follows the strings in a text of JSON.
 #[derive(Default)]
-pub(super) struct Scanner {
+pub(super) struct JsonStringTracker {
     in_string: bool,
     is_escaped: bool,
 }
 
-impl Scanner {
+impl JsonStringTracker {
     /// Takes the next byte. Returns whether it is inside a string, or its first quote.
     pub(super) fn is_in_string(&mut self, byte: u8) -> bool {
         if !std::mem::take(&mut self.is_escaped) {
@@ -194,10 +194,10 @@ pub(super) fn has_more_parts(json: &[u8], depth_max: usize, parts_max: usize) ->
     if memchr::memchr_iter(b',', json).count() < parts_max {
         return false;
     }
-    let mut scanner = Scanner::default();
+    let mut strings = JsonStringTracker::default();
     let mut depth = 0_usize;
     let mut parts = 1;
-    for byte in json.iter().filter(|byte| !scanner.is_in_string(**byte)) {
+    for byte in json.iter().filter(|byte| !strings.is_in_string(**byte)) {
         match byte {
             b'{' | b'[' => depth += 1,
             b'}' | b']' => depth = depth.saturating_sub(1),
@@ -210,30 +210,30 @@ pub(super) fn has_more_parts(json: &[u8], depth_max: usize, parts_max: usize) ->
 
 /// A list that stops being stored after `N` elements: tiny ones take many times their size in memory.
 #[derive(Debug)]
-pub(super) struct List<T, const N: usize> {
+pub(super) struct BoundedList<T, const N: usize> {
     elements: Vec<T>,
     is_cut: bool,
 }
 
-impl<T, const N: usize> List<T, N> {
+impl<T, const N: usize> BoundedList<T, N> {
     /// The elements, which are called `name` in the refusal of too many.
-    pub(super) fn at_most(self, name: &str) -> Result<Vec<T>, Refusal> {
+    pub(super) fn within_limit(self, name: &str) -> Result<Vec<T>, Refusal> {
         if self.is_cut {
             return Err(Refusal::TooLarge(format!("there are more than {N} {name}")));
         }
         Ok(self.elements)
     }
 
-    /// Like [`at_most`](Self::at_most), and refuses an empty list.
-    pub(super) fn some(self, name: &str) -> Result<Vec<T>, Refusal> {
+    /// Like [`within_limit`](Self::within_limit), and refuses an empty list.
+    pub(super) fn non_empty_within_limit(self, name: &str) -> Result<Vec<T>, Refusal> {
         if self.elements.is_empty() {
             return Err(Refusal::malformed(format!("there are no {name}")));
         }
-        self.at_most(name)
+        self.within_limit(name)
     }
 }
 
-impl<T, const N: usize> FromIterator<T> for List<T, N> {
+impl<T, const N: usize> FromIterator<T> for BoundedList<T, N> {
     fn from_iter<I: IntoIterator<Item = T>>(all: I) -> Self {
         let mut all = all.into_iter();
         let elements = all.by_ref().take(N).collect();
@@ -244,19 +244,19 @@ impl<T, const N: usize> FromIterator<T> for List<T, N> {
     }
 }
 
-impl<'de, T: Deserialize<'de>, const N: usize> Deserialize<'de> for List<T, N> {
+impl<'de, T: Deserialize<'de>, const N: usize> Deserialize<'de> for BoundedList<T, N> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct ListVisitor<T, const N: usize>(PhantomData<T>);
 
         impl<'de, T: Deserialize<'de>, const N: usize> Visitor<'de> for ListVisitor<T, N> {
-            type Value = List<T, N>;
+            type Value = BoundedList<T, N>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a list")
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut all: A) -> Result<Self::Value, A::Error> {
-                let mut list = List {
+                let mut list = BoundedList {
                     elements: Vec::new(),
                     is_cut: false,
                 };

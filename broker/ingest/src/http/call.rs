@@ -24,7 +24,7 @@ use crate::refusal::Refusal;
 use crate::upload::LeasedBytes;
 
 /// How long a connection stays open until a request on it has been identified.
-const STRANGER_TIME: Duration = Duration::from_secs(10);
+const LOGIN_TIME: Duration = Duration::from_secs(10);
 /// How long a connection may wait for its next request. Proxies have to close theirs first, and most
 /// do so after a minute.
 pub(super) const IDLE_TIME: Duration = Duration::from_secs(120);
@@ -34,7 +34,7 @@ const INLINE_BYTES_MAX: usize = 256 << 10;
 const PART_RECORDS_MAX: usize = 4_000;
 
 /// Decides when a connection is closed. Only identified requests keep it open.
-pub(super) struct Activity {
+pub(super) struct IdleTimer {
     deadline: Cell<Instant>,
     calls: Cell<usize>,
 }
@@ -48,14 +48,14 @@ pub(super) struct Call {
     pub(super) lease: Lease,
     /// The decoded values of the placeholders in the path.
     segments: Vec<(&'static str, String)>,
-    activity: Rc<Activity>,
+    idle_timer: Rc<IdleTimer>,
     is_identified: Cell<bool>,
 }
 
-impl Activity {
+impl IdleTimer {
     pub(super) fn new() -> Self {
         Self {
-            deadline: Cell::new(Instant::now() + STRANGER_TIME),
+            deadline: Cell::new(Instant::now() + LOGIN_TIME),
             calls: Cell::new(0),
         }
     }
@@ -75,7 +75,7 @@ impl Call {
     pub(super) fn new(
         intake: Rc<Intake>,
         peer: Peer,
-        activity: Rc<Activity>,
+        idle_timer: Rc<IdleTimer>,
         (head, body): (Parts, Incoming),
         segments: Vec<(&'static str, String)>,
     ) -> Self {
@@ -87,7 +87,7 @@ impl Call {
             body,
             lease,
             segments,
-            activity,
+            idle_timer,
             is_identified,
         }
     }
@@ -122,34 +122,34 @@ impl Call {
             return Err(Refusal::NeedsLogin(text.to_owned()));
         }
         let device = self.intake.identify(&self.peer, protocol, login).await?;
-        self.keep_connection();
+        self.mark_identified();
         Ok(device)
     }
 
     /// Notes that the sender is no stranger.
-    pub(super) fn keep_connection(&self) {
+    pub(super) fn mark_identified(&self) {
         if !self.is_identified.replace(true) {
-            self.activity.calls.set(self.activity.calls.get() + 1);
+            self.idle_timer.calls.set(self.idle_timer.calls.get() + 1);
         }
     }
 
     /// Refuses a device that has exceeded its quota with earlier requests.
     pub(super) fn check_quota(&self, device: &Device) -> Result<(), Refusal> {
-        let pause = self.intake.charge(device, 0);
+        let pause = self.intake.charge_quota(device, 0);
         pause.map_or(Ok(()), |pause| Err(Refusal::Throttled(pause)))
     }
 
     /// Reads the whole body, and decompresses it.
-    pub(super) async fn read(&mut self) -> Result<Bytes, Refusal> {
-        let bytes = self.read_as_sent(body::BYTES_MAX).await?;
+    pub(super) async fn read_body(&mut self) -> Result<Bytes, Refusal> {
+        let bytes = self.read_encoded_body(body::BYTES_MAX).await?;
         body::decode(bytes, &self.head.headers, body::BYTES_MAX, &mut self.lease).await
     }
 
     /// Reads the whole body, with its `Content-Encoding`.
-    pub(super) async fn read_as_sent(&mut self, bytes_max: usize) -> Result<Bytes, Refusal> {
+    pub(super) async fn read_encoded_body(&mut self, bytes_max: usize) -> Result<Bytes, Refusal> {
         let body = body::read(&mut self.body, bytes_max, &self.intake.uploads).await;
         if let Err(refusal) = &body
-            && let Some(times) = self.intake.may_warn("upload")
+            && let Some(times) = self.intake.warning_due("upload")
         {
             tracing::warn!(client = %self.peer.address, times, "the upload of a device has failed: {refusal}");
         }
@@ -159,14 +159,14 @@ impl Call {
     }
 
     /// Counts records towards quota and buffer. Returns their part of the buffer.
-    pub(super) fn account<'a>(
+    pub(super) fn charge_records<'a>(
         &mut self,
         device: &Device,
         records: impl ExactSizeIterator<Item = &'a NewRecord>,
     ) -> Result<Lease, Refusal> {
         self.lease.grow(records.len() * RECORD_OVERHEAD)?;
         self.intake
-            .charge(device, records.map(|one| one.record.size_bytes()).sum());
+            .charge_quota(device, records.map(|one| one.record.size_bytes()).sum());
         Ok(self.lease.split(usize::MAX))
     }
 
@@ -177,7 +177,7 @@ impl Call {
         topic: &TopicImage,
         records: Vec<NewRecord>,
     ) -> Result<Vec<Outcome>, Refusal> {
-        let lease = self.account(device, records.iter())?;
+        let lease = self.charge_records(device, records.iter())?;
         Ok(self
             .intake
             .write(device, topic, records, lease)
@@ -198,15 +198,19 @@ impl Call {
         let mut part = next_part();
         // The later parts use the room of the first. If one found none, the sender would repeat those that are written.
         if let Err(refusal) = self.lease.grow(part.len() * RECORD_OVERHEAD) {
-            self.intake.count(device.protocol, &refusal);
+            self.intake.count_refusal(device.protocol, &refusal);
             return report(Err(refusal));
         }
         // Records share the memory of the body, so each part holds the whole lease.
         let whole_lease = Rc::new(self.lease.split(usize::MAX));
         while !part.is_empty() {
             self.intake
-                .charge(device, part.iter().map(|new| new.record.size_bytes()).sum());
-            let lease = self.intake.buffer.lease().holding(whole_lease.clone());
+                .charge_quota(device, part.iter().map(|new| new.record.size_bytes()).sum());
+            let lease = self
+                .intake
+                .buffer
+                .lease()
+                .with_attachment(whole_lease.clone());
             let outcomes = self
                 .intake
                 .write(device, topic, part, lease)
@@ -230,7 +234,7 @@ impl Call {
         refusal: &Refusal,
         respond: impl FnOnce(&Refusal) -> Response,
     ) -> Response {
-        self.intake.count(protocol, refusal);
+        self.intake.count_refusal(protocol, refusal);
         respond(refusal)
     }
 
@@ -252,8 +256,8 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         if self.is_identified.get() {
-            self.activity.calls.set(self.activity.calls.get() - 1);
-            self.activity.deadline.set(Instant::now() + IDLE_TIME);
+            self.idle_timer.calls.set(self.idle_timer.calls.get() - 1);
+            self.idle_timer.deadline.set(Instant::now() + IDLE_TIME);
         }
     }
 }

@@ -35,9 +35,12 @@ struct Options {
 pub(super) async fn produce(call: &mut Call) -> Result<Response, Refusal> {
     let device = call.identify(Protocol::Http).await?;
     let mut options = Options::of(call)?;
-    let topic = call.intake.topic(&device, call.topic_name()).await?;
+    let topic = call
+        .intake
+        .writable_topic(&device, call.topic_name())
+        .await?;
     call.check_quota(&device)?;
-    let body = call.read().await?;
+    let body = call.read_body().await?;
     let mut report = Report::default();
     if options.layout == Layout::Text && options.sequence.is_none() {
         // Agents limit their batches by size, and drop one that is refused for its number of lines.
@@ -47,7 +50,7 @@ pub(super) async fn produce(call: &mut Call) -> Result<Response, Refusal> {
     } else {
         let records = options.parse_records(call, body).await?;
         let outcomes = match options.sequence {
-            Some(sequence) => write_once(call, &device, sequence, &topic, records).await?,
+            Some(sequence) => write_sequenced(call, &device, sequence, &topic, records).await?,
             None => call.write(&device, &topic, records).await?,
         };
         outcomes.into_iter().for_each(|outcome| report.add(outcome));
@@ -126,7 +129,7 @@ async fn undeclared(call: &Call) -> Result<Certainty, Refusal> {
     })
 }
 
-async fn write_once(
+async fn write_sequenced(
     call: &mut Call,
     device: &Device,
     sequence: Sequence,
@@ -146,10 +149,10 @@ async fn write_once(
             "Klamm-Producer is the key of its records: leave out other keys, and partitions",
         ));
     }
-    let lease = call.account(device, records.iter())?;
+    let lease = call.charge_records(device, records.iter())?;
     let receipt = Receipt::new(&call.intake, Protocol::Http, records.len(), lease);
     let records = records.into_iter().map(|new| new.record).collect();
     call.intake
-        .write_once((device, sequence), &receipt, topic, records, |_, _| ());
+        .write_sequenced((device, sequence), &receipt, topic, records, |_, _| ());
     Ok(receipt.outcomes().await)
 }

@@ -13,7 +13,7 @@ use klamm_http::response::Response;
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use super::body::{Blob, Scanner};
+use super::body::{Blob, JsonStringTracker};
 use super::call::Call;
 use super::{refuse_with, status_of};
 use crate::refusal::Refusal;
@@ -45,10 +45,10 @@ impl Format {
             Self::Text => serde_json::from_str::<String>(data.get()).map(Bytes::from),
             // Without spaces, as the proxy writes it. But numbers keep all their digits.
             Self::Json => {
-                let mut scanner = Scanner::default();
+                let mut strings = JsonStringTracker::default();
                 let bytes = data.get().bytes();
                 Ok(bytes
-                    .filter(|byte| scanner.is_in_string(*byte) || !byte.is_ascii_whitespace())
+                    .filter(|byte| strings.is_in_string(*byte) || !byte.is_ascii_whitespace())
                     .collect())
             }
         };

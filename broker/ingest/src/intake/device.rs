@@ -77,7 +77,7 @@ impl Intake {
     ) -> Result<Device, Refusal> {
         let view = self.view().await?;
         let Some(login) = login.filter(|_| view.has_accounts) else {
-            return self.without_login(peer, protocol);
+            return self.identify_by_connection(peer, protocol);
         };
         if !peer.can_log_in() && !self.config.settings.allows_plaintext_passwords {
             return Err(Refusal::Denied(
@@ -101,7 +101,11 @@ impl Intake {
     }
 
     /// The sender that the connection stands for.
-    pub(crate) fn without_login(&self, peer: &Peer, protocol: Protocol) -> Result<Device, Refusal> {
+    pub(crate) fn identify_by_connection(
+        &self,
+        peer: &Peer,
+        protocol: Protocol,
+    ) -> Result<Device, Refusal> {
         if self.config.anonymous.admits(peer) {
             return Ok(Device::new(peer.principal.clone(), peer, protocol));
         }
@@ -119,7 +123,7 @@ impl Intake {
         hash: [u8; 32],
     ) -> Result<Rc<Session>, Refusal> {
         // With an older copy, the session of a user that was just created would end at once.
-        let view = self.current_view().await?;
+        let view = self.fresh_view().await?;
         let login = self
             .host
             .check_login(protocol, login, peer.address.ip())

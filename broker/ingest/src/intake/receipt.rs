@@ -67,7 +67,7 @@ impl Receipt {
     /// The receipt of a record that was not passed to the producer.
     pub(crate) fn refused(intake: &Rc<Intake>, protocol: Protocol, refusal: Refusal) -> Rc<Self> {
         let receipt = Self::new(intake, protocol, 1, intake.buffer.lease());
-        receipt.finish(0, Err(refusal));
+        receipt.set_outcome(0, Err(refusal));
         receipt
     }
 
@@ -77,7 +77,7 @@ impl Receipt {
     }
 
     /// The receipt of the copy that was made after a refusal.
-    pub(crate) fn copy(&self) -> Option<&Self> {
+    pub(crate) fn fallback_receipt(&self) -> Option<&Self> {
         self.copy.get().map(Rc::as_ref)
     }
 
@@ -90,17 +90,17 @@ impl Receipt {
         outcomes.len() - 1
     }
 
-    pub(crate) fn finish(&self, number: usize, outcome: Outcome) {
+    pub(crate) fn set_outcome(&self, number: usize, outcome: Outcome) {
         let counters = self.intake.counters().of(self.protocol);
         match &outcome {
             Ok(_) => counters.records.add(1),
-            Err(refusal) => self.intake.count(self.protocol, refusal),
+            Err(refusal) => self.intake.count_refusal(self.protocol, refusal),
         }
-        self.finish_uncounted(number, outcome);
+        self.set_outcome_uncounted(number, outcome);
     }
 
-    /// Like [`finish`](Self::finish), for a message whose refusal the metrics have already.
-    pub(crate) fn finish_uncounted(&self, number: usize, outcome: Outcome) {
+    /// Like [`set_outcome`](Self::set_outcome), for a message whose refusal the metrics have already.
+    pub(crate) fn set_outcome_uncounted(&self, number: usize, outcome: Outcome) {
         let counters = self.intake.counters().of(self.protocol);
         let is_written = outcome.is_ok();
         let earlier = self.outcomes.borrow_mut()[number].replace(outcome);
@@ -126,7 +126,7 @@ impl Receipt {
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        self.missing.get() == 0 && self.copy().is_none_or(Self::is_complete)
+        self.missing.get() == 0 && self.fallback_receipt().is_none_or(Self::is_complete)
     }
 
     /// Waits until each record has its outcome.
@@ -135,7 +135,7 @@ impl Receipt {
             if self.is_complete() {
                 return Poll::Ready(());
             }
-            self.copy()
+            self.fallback_receipt()
                 .unwrap_or(self)
                 .waker
                 .set(Some(context.waker().clone()));
@@ -163,10 +163,10 @@ impl Recipient for Receipt {
     fn finished(&self, number: usize, outcome: Result<Position, ProduceError>) {
         let outcome = outcome.map_err(Refusal::from);
         if let Err(Refusal::Unavailable(reason)) = &outcome
-            && let Some(times) = self.intake.may_warn("write")
+            && let Some(times) = self.intake.warning_due("write")
         {
             tracing::warn!(times, "records of devices cannot be written: {reason}");
         }
-        self.finish(number, outcome);
+        self.set_outcome(number, outcome);
     }
 }

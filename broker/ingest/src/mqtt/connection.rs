@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::publication::Publication;
 use super::refused::RefusedMessages;
+use super::socket::MqttSocket;
 use super::unreleased::{Fingerprint, UnreleasedMessages};
-use super::wire::Wire;
-use super::{Terms, warn};
+use super::{ConnectOptions, warn};
 use crate::buffer::{Lease, RECORD_OVERHEAD};
 use crate::intake::{Device, Intake, Receipt};
 use crate::refusal::Refusal;
@@ -37,22 +37,22 @@ const DRAINED_SILENCE: Duration = Duration::from_millis(20);
 const DRAIN_TIME: Duration = Duration::from_secs(3);
 
 /// Why a connection ends.
-pub(super) enum End {
+pub(super) enum CloseCause {
     /// The client has sent DISCONNECT.
-    Left {
+    ClientDisconnect {
         keeps_will: bool,
         session_expiry: Option<u32>,
     },
     /// The socket has failed, or was closed.
-    Broken,
-    Refused(Reason, String),
+    SocketClosed,
+    ServerDisconnect(Reason, String),
 }
 
 pub(super) struct Connection {
     intake: Rc<Intake>,
     pub(super) device: Rc<Device>,
     refused: Rc<RefusedMessages>,
-    wire: Wire,
+    socket: MqttSocket,
     wants_problems: bool,
     /// One and a half times the keep-alive.
     silence_max: Option<Duration>,
@@ -83,11 +83,11 @@ struct MessageInFlight {
 impl Connection {
     pub(super) fn new(
         intake: &Rc<Intake>,
-        mut wire: Wire,
+        mut socket: MqttSocket,
         device: Device,
         connect: &Connect<'_>,
     ) -> Self {
-        wire.packet_bytes_max = connect.packet_bytes_max;
+        socket.packet_bytes_max = connect.packet_bytes_max;
         let silence_max = Duration::from_millis(u64::from(connect.keep_alive) * 1_500);
         let device = Rc::new(device);
         Self {
@@ -95,10 +95,10 @@ impl Connection {
             refused: Rc::new(RefusedMessages {
                 intake: intake.clone(),
                 device: device.clone(),
-                version: wire.version,
+                version: socket.version,
             }),
             device,
-            wire,
+            socket,
             wants_problems: connect.wants_problems,
             silence_max: Some(silence_max).filter(|time| !time.is_zero()),
             heard_at: Instant::now(),
@@ -111,16 +111,16 @@ impl Connection {
     }
 
     /// Queues CONNACK. `earlier` is the session that the client continues.
-    pub(super) fn accept(&mut self, earlier: Option<UnreleasedMessages>, terms: &Terms) {
-        let acceptance = terms.acceptance(earlier.is_some(), &self.device, &self.intake);
-        self.wire.queue(Reply::Accept(acceptance));
+    pub(super) fn accept(&mut self, earlier: Option<UnreleasedMessages>, options: &ConnectOptions) {
+        let acceptance = options.acceptance(earlier.is_some(), &self.device, &self.intake);
+        self.socket.queue(Reply::Accept(acceptance));
         self.unreleased = earlier.unwrap_or_default();
         self.heard_at = Instant::now();
     }
 
     /// Handles packets until the connection ends. Once it is `replaced`, it still reads what has arrived: a client
     /// that reconnects at once may have sent messages with QoS 0, and DISCONNECT.
-    pub(super) async fn serve(&mut self, replaced: impl Future) -> End {
+    pub(super) async fn serve(&mut self, replaced: impl Future) -> CloseCause {
         let idle_since = Cell::new(None);
         let drained = async {
             replaced.await;
@@ -138,7 +138,7 @@ impl Connection {
         tokio::select! {
             biased;
             Err(end) = self.run(&idle_since) => end,
-            _ = drained => End::Refused(Reason::SessionTakenOver, "another connection has this client identifier".to_owned()),
+            _ = drained => CloseCause::ServerDisconnect(Reason::SessionTakenOver, "another connection has this client identifier".to_owned()),
         }
     }
 
@@ -147,7 +147,7 @@ impl Connection {
     async fn run(
         &mut self,
         idle_since: &Cell<Option<Instant>>,
-    ) -> Result<std::convert::Infallible, End> {
+    ) -> Result<std::convert::Infallible, CloseCause> {
         let mut timer = pin!(sleep_until(self.deadline()));
         loop {
             self.acknowledge()?;
@@ -156,7 +156,10 @@ impl Connection {
                 self.handle(frame, &packet.bytes, packet.lease).await?;
                 continue;
             }
-            self.wire.flush().await.map_err(|_| End::Broken)?;
+            self.socket
+                .flush()
+                .await
+                .map_err(|_| CloseCause::SocketClosed)?;
             // A timer that is early only repeats the loop, so most packets need not touch it.
             let deadline = self.deadline();
             if deadline < timer.deadline() || timer.is_elapsed() {
@@ -170,7 +173,7 @@ impl Connection {
             let is_due = tokio::select! {
                 biased;
                 Some(()) = OptionFuture::from(oldest) => false,
-                read = self.wire.read(), if is_reading => read.map(|()| false).map_err(|_| End::Broken)?,
+                read = self.socket.read(), if is_reading => read.map(|()| false).map_err(|_| CloseCause::SocketClosed)?,
                 () = &mut timer => true,
             };
             idle_since.set(None);
@@ -198,7 +201,7 @@ impl Connection {
         self.muted_until.or(arrival).unwrap_or(silence)
     }
 
-    fn check_deadlines(&mut self, was_reading: bool) -> Result<(), End> {
+    fn check_deadlines(&mut self, was_reading: bool) -> Result<(), CloseCause> {
         let now = Instant::now();
         self.muted_until = self.muted_until.filter(|until| now < *until);
         let has_deadline = self.silence_max.is_some() || self.arriving.is_some();
@@ -206,27 +209,27 @@ impl Connection {
             self.heard_at = now;
         } else if self.deadline() <= now {
             let text = "no complete packet has arrived in time".to_owned();
-            return Err(End::Refused(Reason::KeepAliveTimeout, text));
+            return Err(CloseCause::ServerDisconnect(Reason::KeepAliveTimeout, text));
         }
         Ok(())
     }
 
     /// The next packet if it is complete, with its part of the buffer. Waits for that part.
-    async fn next_packet(&mut self) -> Result<Option<(Frame, LeasedBytes)>, End> {
-        if self.wire.input().is_empty() {
+    async fn next_packet(&mut self) -> Result<Option<(Frame, LeasedBytes)>, CloseCause> {
+        if self.socket.input().is_empty() {
             return Ok(None);
         }
         if let Some(packet) = self.arriving.take() {
             return Box::pin(self.continue_packet(packet)).await;
         }
         let frame = Frame::peek(
-            self.wire.input(),
+            self.socket.input(),
             self.intake.config.settings.packet_bytes_max,
         );
         let Some(frame) = frame.map_err(|violation| self.violated(violation))? else {
             return Ok(None);
         };
-        if !self.wire.has(frame) {
+        if !self.socket.has_whole_packet(frame) {
             if frame.bytes <= SMALL_BYTES {
                 return Ok(None);
             }
@@ -244,7 +247,7 @@ impl Connection {
             false => self.intake.buffer.lease(),
         };
         self.heard_at = Instant::now();
-        let bytes = self.wire.take(frame.bytes);
+        let bytes = self.socket.take(frame.bytes);
         Ok(Some((frame, LeasedBytes { bytes, lease })))
     }
 
@@ -252,14 +255,14 @@ impl Connection {
     async fn continue_packet(
         &mut self,
         mut packet: Box<IncompletePacket>,
-    ) -> Result<Option<(Frame, LeasedBytes)>, End> {
+    ) -> Result<Option<(Frame, LeasedBytes)>, CloseCause> {
         let busy = |refusal: Refusal| {
-            self.intake.count(Protocol::Mqtt, &refusal);
-            End::Refused(Reason::ServerBusy, refusal.to_string())
+            self.intake.count_refusal(Protocol::Mqtt, &refusal);
+            CloseCause::ServerDisconnect(Reason::ServerBusy, refusal.to_string())
         };
-        let chunk = self.wire.take(packet.upload.room());
+        let chunk = self.socket.take(packet.upload.remaining_bytes());
         packet.upload.append(chunk).await.map_err(busy)?;
-        if packet.upload.room() > 0 {
+        if packet.upload.remaining_bytes() > 0 {
             self.arriving = Some(packet);
             return Ok(None);
         }
@@ -268,8 +271,13 @@ impl Connection {
         Ok(Some((packet.frame, complete)))
     }
 
-    async fn handle(&mut self, frame: Frame, packet: &Bytes, lease: Lease) -> Result<(), End> {
-        let decoded = Packet::decode(frame, packet, self.wire.version);
+    async fn handle(
+        &mut self,
+        frame: Frame,
+        packet: &Bytes,
+        lease: Lease,
+    ) -> Result<(), CloseCause> {
+        let decoded = Packet::decode(frame, packet, self.socket.version);
         let reply = match decoded.map_err(|violation| self.violated(violation))? {
             Packet::Publish(message, delivery) => {
                 let fingerprint = match delivery {
@@ -313,13 +321,13 @@ impl Connection {
                 keeps_will,
                 session_expiry,
             } => {
-                return Err(End::Left {
+                return Err(CloseCause::ClientDisconnect {
                     keeps_will,
                     session_expiry,
                 });
             }
         };
-        self.wire.queue(reply);
+        self.socket.queue(reply);
         Ok(())
     }
 
@@ -347,7 +355,7 @@ impl Connection {
         lease: Lease,
     ) -> Rc<Receipt> {
         let intake = &self.intake;
-        let pause = intake.charge(&self.device, packet.len());
+        let pause = intake.charge_quota(&self.device, packet.len());
         self.muted_until = pause.map(|pause| Instant::now() + pause);
         let receipt = Receipt::new(intake, Protocol::Mqtt, 1, lease);
         receipt.set_fallback(self.refused.clone(), packet.clone());
@@ -356,13 +364,13 @@ impl Connection {
                 self.is_held = publication.has_sequence();
                 publication.write(intake, &self.device, &receipt).await;
             }
-            Err(refusal) => receipt.finish(0, Err(refusal)),
+            Err(refusal) => receipt.set_outcome(0, Err(refusal)),
         }
         receipt
     }
 
     /// Queues the acknowledgements of the oldest messages, as far as they have their outcomes.
-    fn acknowledge(&mut self) -> Result<(), End> {
+    fn acknowledge(&mut self) -> Result<(), CloseCause> {
         while let Some(oldest) = self.in_flight.front()
             && oldest.receipt.is_complete()
         {
@@ -378,12 +386,12 @@ impl Connection {
                 .map(|(reason, text)| (*reason, self.problem(text)));
             match delivery {
                 Delivery::AtMostOnce => {}
-                Delivery::AtLeastOnce(id) => self.wire.queue(Reply::Acknowledge(id, problem)),
+                Delivery::AtLeastOnce(id) => self.socket.queue(Reply::Acknowledge(id, problem)),
                 Delivery::ExactlyOnce(id) => {
                     if let Some(fingerprint) = fingerprint.filter(|_| problem.is_none()) {
                         self.unreleased.insert(fingerprint);
                     }
-                    self.wire.queue(Reply::Receive(id, problem));
+                    self.socket.queue(Reply::Receive(id, problem));
                 }
             }
         }
@@ -398,32 +406,32 @@ impl Connection {
         if self.wants_problems { text } else { "" }
     }
 
-    fn violated(&self, violation: Violation) -> End {
+    fn violated(&self, violation: Violation) -> CloseCause {
         self.intake
-            .count(Protocol::Mqtt, &Refusal::malformed(violation));
-        End::Refused(violation.reason, violation.text.to_owned())
+            .count_refusal(Protocol::Mqtt, &Refusal::malformed(violation));
+        CloseCause::ServerDisconnect(violation.reason, violation.text.to_owned())
     }
 
     /// Returns the socket with its last replies, and a future that waits for the messages in flight
     /// and returns the unreleased identifiers.
     pub(super) fn end(
         mut self,
-        end: &End,
+        end: &CloseCause,
     ) -> (
-        Wire,
+        MqttSocket,
         impl Future<Output = (Rc<Device>, UnreleasedMessages)> + use<>,
     ) {
         self.arriving = None;
-        if let End::Refused(reason, text) = end {
+        if let CloseCause::ServerDisconnect(reason, text) = end {
             // Devices vanish and return all the time.
             if ![Reason::KeepAliveTimeout, Reason::SessionTakenOver].contains(reason) {
                 let problem = format_args!("the connection is closed: {text}");
                 warn(&self.intake, &self.device, &format!("{reason:?}"), &problem);
             }
-            self.wire.queue(Reply::Disconnect((*reason, text)));
+            self.socket.queue(Reply::Disconnect((*reason, text)));
         }
         let Self {
-            wire,
+            socket,
             device,
             in_flight,
             mut unreleased,
@@ -439,6 +447,6 @@ impl Connection {
             }));
             (device, unreleased)
         };
-        (wire, outcomes)
+        (socket, outcomes)
     }
 }

@@ -12,9 +12,9 @@ use klamm_model::Principal;
 use klamm_mqtt::{Connect, Frame, Reason, Reply, Version, Violation};
 use tokio::time::timeout;
 
-use super::Terms;
+use super::ConnectOptions;
 use super::connection::Connection;
-use super::wire::Wire;
+use super::socket::MqttSocket;
 use crate::intake::{Device, Intake};
 use crate::refusal::Refusal;
 
@@ -28,26 +28,26 @@ const CLIENT_ID_BYTES_MAX: usize = 256;
 /// Reads CONNECT, and identifies the client.
 pub(super) async fn log_in(
     intake: &Rc<Intake>,
-    mut wire: Wire,
+    mut socket: MqttSocket,
     peer: Peer,
-) -> Option<(Box<Connection>, Terms)> {
-    let first = timeout(CONNECT_TIME, first_packet(&mut wire))
+) -> Option<(Box<Connection>, ConnectOptions)> {
+    let first = timeout(CONNECT_TIME, first_packet(&mut socket))
         .await
         .ok()??;
     let invalid = |violation: Violation| (violation.reason, Refusal::malformed(violation));
     let (reason, refusal) = match first {
         Ok((frame, packet)) => {
-            wire.version = Version::of(frame, &packet);
+            socket.version = Version::of(frame, &packet);
             match Connect::decode(frame, &packet) {
                 Ok(connect) => match identify(intake, &connect, &peer).await {
                     Ok(device) => {
                         // The client has given up waiting, and may be connected elsewhere. That must not be taken over.
-                        if wire.is_abandoned().await {
+                        if socket.is_closed_by_client().await {
                             return None;
                         }
-                        let terms = Terms::of(&connect, intake, &device);
-                        let connection = Connection::new(intake, wire, device, &connect);
-                        return Some((Box::new(connection), terms));
+                        let options = ConnectOptions::of(&connect, intake, &device);
+                        let connection = Connection::new(intake, socket, device, &connect);
+                        return Some((Box::new(connection), options));
                     }
                     Err(refused) => refused,
                 },
@@ -56,31 +56,33 @@ pub(super) async fn log_in(
         }
         Err(violation) => invalid(violation),
     };
-    intake.count(Protocol::Mqtt, &refusal);
+    intake.count_refusal(Protocol::Mqtt, &refusal);
     // The data plane has logged a wrong password.
     if reason != Reason::BadUserOrPassword
-        && let Some(times) = intake.may_warn(&format!("{reason:?}"))
+        && let Some(times) = intake.warning_due(&format!("{reason:?}"))
     {
         tracing::warn!(client = %peer.address, times, "an MQTT client is refused: {refusal}");
     }
-    wire.queue(Reply::Refuse((reason, &refusal.to_string())));
-    wire.close().await;
+    socket.queue(Reply::Refuse((reason, &refusal.to_string())));
+    socket.close().await;
     None
 }
 
 /// `None` if the connection ends before.
-async fn first_packet(wire: &mut Wire) -> Option<Result<(Frame, Bytes), Violation>> {
+async fn first_packet(socket: &mut MqttSocket) -> Option<Result<(Frame, Bytes), Violation>> {
     loop {
-        wire.read().await.ok()?;
-        if !Frame::begins_connect(wire.input()[0]) {
+        socket.read().await.ok()?;
+        if !Frame::begins_connect(socket.input()[0]) {
             let text = "this is not MQTT; a client may use TLS only if the port has it, and never WebSocket";
             return Some(Err(Violation {
                 reason: Reason::ProtocolError,
                 text,
             }));
         }
-        match Frame::peek(wire.input(), CONNECT_BYTES_MAX) {
-            Ok(Some(frame)) if wire.has(frame) => return Some(Ok((frame, wire.take(frame.bytes)))),
+        match Frame::peek(socket.input(), CONNECT_BYTES_MAX) {
+            Ok(Some(frame)) if socket.has_whole_packet(frame) => {
+                return Some(Ok((frame, socket.take(frame.bytes))));
+            }
             Ok(_) => {}
             Err(violation) => return Some(Err(violation)),
         }

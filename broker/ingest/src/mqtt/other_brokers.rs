@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::queries::{ClientKey, Query, Report, Takeover, micros_now};
-use super::visits::{Memory, Micros};
+use super::visits::{ClientHistory, Micros};
 use crate::intake::Intake;
 
 /// How long a broker may take to answer. One that hangs delays each CONNACK by this, until its link is closed.
@@ -39,7 +39,7 @@ type Responses = BTreeMap<BrokerId, Response>;
 enum Response {
     Silent,
     Closing,
-    Final(Memory),
+    Final(ClientHistory),
 }
 
 impl OtherBrokers {
@@ -54,13 +54,13 @@ impl OtherBrokers {
     }
 
     /// Ends the client's connections to the other brokers, and waits until those have written their messages and
-    /// wills. The result is that of [`memories`](Self::memories), with the sessions.
+    /// wills. The result is that of [`histories`](Self::histories), with the sessions.
     pub(super) async fn take_over(
         self: &Rc<Self>,
         client: &ClientKey,
         takeover: Takeover,
-    ) -> Option<Vec<Option<Memory>>> {
-        let mut memories = BTreeMap::new();
+    ) -> Option<Vec<Option<ClientHistory>>> {
+        let mut histories = BTreeMap::new();
         let mut pause = PAUSE_MIN;
         loop {
             let responses = self
@@ -74,12 +74,12 @@ impl OtherBrokers {
                 .any(|response| matches!(response, Response::Closing));
             for (broker, response) in responses {
                 // Only its first final response has the broker's session.
-                let memory: &mut Option<_> = memories.entry(broker).or_default();
-                *memory = memory.take().or(response.into_memory());
+                let history: &mut Option<_> = histories.entry(broker).or_default();
+                *history = history.take().or(response.into_history());
             }
             if !is_closing {
-                let of_removed = Memory::empty_since(self.removal_at.get());
-                return Some(memories.into_values().chain([Some(of_removed)]).collect());
+                let of_removed = ClientHistory::empty_since(self.removal_at.get());
+                return Some(histories.into_values().chain([Some(of_removed)]).collect());
             }
             sleep(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
@@ -87,17 +87,22 @@ impl OtherBrokers {
     }
 
     /// What each other broker remembers of a client, if it answers. `None` if this broker is stopping or stuck.
-    pub(super) async fn memories(
+    pub(super) async fn histories(
         self: &Rc<Self>,
         client: &ClientKey,
-    ) -> Option<Vec<Option<Memory>>> {
+    ) -> Option<Vec<Option<ClientHistory>>> {
         let responses = self
             .ask(Query {
                 client: client.clone(),
                 takeover: None,
             })
             .await?;
-        Some(responses.into_values().map(Response::into_memory).collect())
+        Some(
+            responses
+                .into_values()
+                .map(Response::into_history)
+                .collect(),
+        )
     }
 
     async fn ask(self: &Rc<Self>, query: Query) -> Option<Responses> {
@@ -148,7 +153,7 @@ impl OtherBrokers {
                 let response = match reports.next() {
                     None => Response::Silent,
                     Some(report) if report.is_closing => Response::Closing,
-                    Some(report) => Response::Final(report.into_memory(asked_at, answered_at)),
+                    Some(report) => Response::Final(report.into_history(asked_at, answered_at)),
                 };
                 responses.insert(broker, response);
             }
@@ -158,9 +163,9 @@ impl OtherBrokers {
 }
 
 impl Response {
-    fn into_memory(self) -> Option<Memory> {
+    fn into_history(self) -> Option<ClientHistory> {
         match self {
-            Self::Final(memory) => Some(memory),
+            Self::Final(history) => Some(history),
             Self::Silent | Self::Closing => None,
         }
     }

@@ -82,7 +82,7 @@ impl Publication {
     /// Passes the records to the producer, for a receipt of one record. Nothing is written if this is cancelled.
     pub(super) async fn write(self, intake: &Rc<Intake>, device: &Device, receipt: &Rc<Receipt>) {
         if let Err(refusal) = self.try_write(intake, device, receipt).await {
-            receipt.finish(0, Err(refusal));
+            receipt.set_outcome(0, Err(refusal));
         }
     }
 
@@ -92,16 +92,16 @@ impl Publication {
         device: &Device,
         receipt: &Rc<Receipt>,
     ) -> Result<(), Refusal> {
-        let topic = intake.topic(device, self.topic.as_str()).await?;
+        let topic = intake.writable_topic(device, self.topic.as_str()).await?;
         let retained = self.retained_copy(intake, device).await?;
         let write_retained = move |intake: &Intake, receipt: &Rc<Receipt>| {
             if let Some(RetainedCopy { topic, record }) = retained {
-                intake.write_part(receipt, &topic, [(receipt.add_record(), record.into())]);
+                intake.enqueue(receipt, &topic, [(receipt.add_record(), record.into())]);
             }
         };
         match self.sequence {
             // A message that is out of sequence must not become the latest state.
-            Some(sequence) => intake.write_once(
+            Some(sequence) => intake.write_sequenced(
                 (device, sequence),
                 receipt,
                 &topic,
@@ -110,7 +110,7 @@ impl Publication {
             ),
             None => {
                 write_retained(intake, receipt);
-                intake.write_part(receipt, &topic, [(0, self.record.into())]);
+                intake.enqueue(receipt, &topic, [(0, self.record.into())]);
             }
         }
         Ok(())
@@ -125,7 +125,7 @@ impl Publication {
             return Ok(None);
         };
         Ok(Some(RetainedCopy {
-            topic: intake.topic(device, name.as_str()).await?,
+            topic: intake.writable_topic(device, name.as_str()).await?,
             record: Record {
                 key: Some(key.clone()),
                 // An empty payload deletes a retained message, as a tombstone deletes a key.

@@ -5,7 +5,7 @@ use klamm_data_plane::clock::Clock;
 use serde::{Deserialize, Serialize};
 
 use super::unreleased::UnreleasedMessages;
-use super::visits::{Memory, Micros, VisitTime};
+use super::visits::{ClientHistory, Micros, VisitTime};
 
 /// Whose session it is. It includes the user, so that nobody can end the connection of another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -42,8 +42,8 @@ pub(super) struct Report {
 
 impl Report {
     /// Converts the ages of a report that was made between these times.
-    pub(super) fn into_memory(self, asked_at: Micros, answered_at: Micros) -> Memory {
-        Memory {
+    pub(super) fn into_history(self, asked_at: Micros, answered_at: Micros) -> ClientHistory {
+        ClientHistory {
             complete_since: answered_at.saturating_sub(self.memory_age),
             last_visit: self.visit_age.map(|age| VisitTime {
                 earliest: asked_at.saturating_sub(age),

@@ -12,7 +12,7 @@ use klamm_metadata::{NewTopic, ResourceKind, TopicImage};
 use klamm_model::TopicName;
 use klamm_mqtt::{Delivery, Frame, Message, Packet, Reason, Version};
 
-use super::connection::End;
+use super::connection::CloseCause;
 use super::publication::{record_of, route_of};
 use super::warn;
 use crate::buffer::Lease;
@@ -50,7 +50,7 @@ impl Fallback for RefusedMessages {
         // In a task, because the producer is calling, and the topic may have to be created.
         tokio::task::spawn_local(async move {
             if let Err(problem) = self.write(&topic, &packet, &refusal, &receipt).await {
-                receipt.finish_uncounted(0, Err(problem));
+                receipt.set_outcome_uncounted(0, Err(problem));
             }
         });
         Some(result)
@@ -65,12 +65,12 @@ impl RefusedMessages {
         &self,
         receipt: &Receipt,
         delivery: Delivery,
-    ) -> Result<Option<(Reason, String)>, End> {
+    ) -> Result<Option<(Reason, String)>, CloseCause> {
         let Some(refusal) = receipt.refusal() else {
             return Ok(None);
         };
-        let failed_copy = receipt.copy().and_then(Receipt::refusal);
-        let is_kept = receipt.copy().is_some() && failed_copy.is_none();
+        let failed_copy = receipt.fallback_receipt().and_then(Receipt::refusal);
+        let is_kept = receipt.fallback_receipt().is_some() && failed_copy.is_none();
         let text = match (&failed_copy, &self.intake.config.settings.refused_topic) {
             (Some(problem), _) => format!("{refusal}; the message is not kept: {problem}"),
             (None, Some(topic)) if is_kept => {
@@ -81,12 +81,12 @@ impl RefusedMessages {
         if failed_copy.as_ref().unwrap_or(&refusal).is_temporary() {
             return match delivery {
                 Delivery::AtMostOnce => Ok(None),
-                _ => Err(End::Refused(Reason::ServerBusy, text)),
+                _ => Err(CloseCause::ServerDisconnect(Reason::ServerBusy, text)),
             };
         }
         let has_code = self.version == Version::V5 && delivery != Delivery::AtMostOnce;
         if matches!(refusal, Refusal::NeedsLogin(_)) || !(has_code || is_kept) {
-            return Err(End::Refused(reason_of(&refusal), text));
+            return Err(CloseCause::ServerDisconnect(reason_of(&refusal), text));
         }
         warn(
             &self.intake,
@@ -125,8 +125,7 @@ impl RefusedMessages {
         record
             .headers
             .push(("klamm.error".into(), Some(refusal.to_string().into())));
-        self.intake
-            .write_part(receipt, &topic, [(0, record.into())]);
+        self.intake.enqueue(receipt, &topic, [(0, record.into())]);
         Ok(())
     }
 
@@ -184,7 +183,7 @@ impl RefusedMessages {
         })?;
         let found = self
             .intake
-            .current_view()
+            .fresh_view()
             .await?
             .cluster
             .image

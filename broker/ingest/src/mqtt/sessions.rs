@@ -157,7 +157,7 @@ impl Claim<'_> {
         }
     }
 
-    pub(super) fn note_visit(&self, visit: Visit) {
+    pub(super) fn record_visit(&self, visit: Visit) {
         self.slot.last_visit.set(Some(visit));
     }
 

@@ -14,7 +14,7 @@ pub(super) type Micros = i64;
 
 /// What one broker remembers of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Memory {
+pub(super) struct ClientHistory {
     /// The broker may have forgotten visits before this time.
     pub(super) complete_since: Micros,
     pub(super) last_visit: Option<VisitTime>,
@@ -31,7 +31,7 @@ pub(super) struct VisitTime {
 
 /// Whether the will of a visit is published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WillVerdict {
+pub(super) enum WillDecision {
     /// No broker has had a later visit.
     Due,
     /// The same, but a minority of the brokers has not answered.
@@ -42,7 +42,7 @@ pub(super) enum WillVerdict {
     Outdated,
 }
 
-impl Memory {
+impl ClientHistory {
     /// That of a broker that has had no visit since this time.
     pub(super) fn empty_since(complete_since: Micros) -> Self {
         Self {
@@ -58,14 +58,18 @@ impl Memory {
 }
 
 /// The session that a new visit continues. There is one memory for each broker; `None` if it has not answered.
-pub(super) fn session_to_continue(mut memories: Vec<Option<Memory>>) -> Option<UnreleasedMessages> {
-    let with_session = memories.iter().enumerate().filter_map(|(index, memory)| {
-        let memory = memory.as_ref().filter(|memory| memory.session.is_some())?;
-        Some((memory.last_visit?.earliest, index))
+pub(super) fn session_to_continue(
+    mut histories: Vec<Option<ClientHistory>>,
+) -> Option<UnreleasedMessages> {
+    let with_session = histories.iter().enumerate().filter_map(|(index, history)| {
+        let history = history
+            .as_ref()
+            .filter(|history| history.session.is_some())?;
+        Some((history.last_visit?.earliest, index))
     });
     let (visited_at, newest) = with_session.max()?;
-    let session = memories.swap_remove(newest)?.session?;
-    let is_last_visit = memories.iter().all(|other| {
+    let session = histories.swap_remove(newest)?.session?;
+    let is_last_visit = histories.iter().all(|other| {
         other
             .as_ref()
             .is_some_and(|other| other.rules_out_visit_after(visited_at))
@@ -79,19 +83,19 @@ pub(super) fn session_to_continue(mut memories: Vec<Option<Memory>>) -> Option<U
 }
 
 /// Judges the will of a visit to this broker, by the memories of the others.
-pub(super) fn judge_will(visited_at: Micros, others: &[Option<Memory>]) -> WillVerdict {
+pub(super) fn decide_will(visited_at: Micros, others: &[Option<ClientHistory>]) -> WillDecision {
     let mut visits = others
         .iter()
         .flatten()
-        .filter_map(|memory| memory.last_visit);
+        .filter_map(|history| history.last_visit);
     if visits.any(|visit| visit.earliest > visited_at) {
-        return WillVerdict::Outdated;
+        return WillDecision::Outdated;
     }
     let brokers = others.len() + 1;
-    match others.iter().filter(|memory| memory.is_none()).count() {
-        0 => WillVerdict::Due,
-        silent if 2 * silent <= brokers => WillVerdict::ProbablyDue,
-        _ => WillVerdict::Unknown,
+    match others.iter().filter(|history| history.is_none()).count() {
+        0 => WillDecision::Due,
+        silent if 2 * silent <= brokers => WillDecision::ProbablyDue,
+        _ => WillDecision::Unknown,
     }
 }
 
@@ -100,20 +104,20 @@ mod tests {
     use super::super::unreleased::Fingerprint;
     use super::*;
 
-    const SILENT: Option<Memory> = None;
+    const SILENT: Option<ClientHistory> = None;
 
-    fn started(at: Micros) -> Option<Memory> {
-        Some(Memory::empty_since(at))
+    fn started(at: Micros) -> Option<ClientHistory> {
+        Some(ClientHistory::empty_since(at))
     }
 
-    fn visited(at: Micros) -> Option<Memory> {
+    fn visited(at: Micros) -> Option<ClientHistory> {
         let last_visit = Some(VisitTime {
             earliest: at,
             latest: at + 2,
         });
-        Some(Memory {
+        Some(ClientHistory {
             last_visit,
-            ..Memory::empty_since(0)
+            ..ClientHistory::empty_since(0)
         })
     }
 
@@ -123,8 +127,8 @@ mod tests {
         Some(session)
     }
 
-    fn holding(at: u16) -> Option<Memory> {
-        Some(Memory {
+    fn holding(at: u16) -> Option<ClientHistory> {
+        Some(ClientHistory {
             session: session(at),
             ..visited(at.into())?
         })
@@ -133,7 +137,7 @@ mod tests {
     #[test]
     fn only_the_session_of_the_last_visit_suppresses_repetitions() {
         let doubted = Some(UnreleasedMessages::default());
-        for (memories, expected) in [
+        for (histories, expected) in [
             (vec![started(0), SILENT], None),
             (vec![holding(10)], session(10)),
             (vec![started(0), holding(10), visited(5)], session(10)),
@@ -144,9 +148,9 @@ mod tests {
             (vec![holding(10), SILENT], doubted),
         ] {
             assert_eq!(
-                session_to_continue(memories.clone()),
+                session_to_continue(histories.clone()),
                 expected,
-                "{memories:?}"
+                "{histories:?}"
             );
         }
     }
@@ -154,17 +158,17 @@ mod tests {
     #[test]
     fn a_will_needs_the_word_of_half_of_the_brokers() {
         for (others, expected) in [
-            (vec![], WillVerdict::Due),
-            (vec![visited(5), started(20)], WillVerdict::Due),
-            (vec![SILENT], WillVerdict::ProbablyDue),
-            (vec![started(0), SILENT], WillVerdict::ProbablyDue),
-            (vec![SILENT, SILENT], WillVerdict::Unknown),
+            (vec![], WillDecision::Due),
+            (vec![visited(5), started(20)], WillDecision::Due),
+            (vec![SILENT], WillDecision::ProbablyDue),
+            (vec![started(0), SILENT], WillDecision::ProbablyDue),
+            (vec![SILENT, SILENT], WillDecision::Unknown),
             (
                 vec![visited(20), SILENT, SILENT, SILENT],
-                WillVerdict::Outdated,
+                WillDecision::Outdated,
             ),
         ] {
-            assert_eq!(judge_will(10, &others), expected, "{others:?}");
+            assert_eq!(decide_will(10, &others), expected, "{others:?}");
         }
     }
 }

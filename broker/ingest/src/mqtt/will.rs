@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::publication::Publication;
 use super::queries::Takeover;
 use super::sessions::Claim;
-use super::visits::{Micros, WillVerdict, judge_will};
+use super::visits::{Micros, WillDecision, decide_will};
 use super::{Service, warn};
 use crate::intake::{Device, Receipt};
 use crate::refusal::Refusal;
@@ -58,7 +58,7 @@ impl Will {
         let publication = self
             .publication
             .clone()
-            .inspect_err(|refusal| intake.count(Protocol::Mqtt, refusal))?;
+            .inspect_err(|refusal| intake.count_refusal(Protocol::Mqtt, refusal))?;
         let lease = intake.buffer.reserve(publication.size_bytes()).await;
         let receipt = Receipt::new(intake, Protocol::Mqtt, 1, lease);
         publication
@@ -72,19 +72,21 @@ impl Will {
 
 /// Waits until enough brokers have said whether they have accepted a later connection of the client.
 async fn is_due(service: &Service, claim: &Claim<'_>, visited_at: Micros) -> bool {
-    let mut previous = WillVerdict::Unknown;
+    let mut previous = WillDecision::Unknown;
     loop {
-        let memories = service.other_brokers.memories(&claim.client).await;
-        let verdict = memories.map_or(WillVerdict::Unknown, |memories| {
-            judge_will(visited_at, &memories)
+        let histories = service.other_brokers.histories(&claim.client).await;
+        let decision = histories.map_or(WillDecision::Unknown, |histories| {
+            decide_will(visited_at, &histories)
         });
-        match verdict {
-            WillVerdict::Due => return true,
-            WillVerdict::Outdated => return false,
-            WillVerdict::ProbablyDue if previous == verdict || claim.is_replaced() => return true,
+        match decision {
+            WillDecision::Due => return true,
+            WillDecision::Outdated => return false,
+            WillDecision::ProbablyDue if previous == decision || claim.is_replaced() => {
+                return true;
+            }
             // The client is back, and must not wait for other brokers.
-            WillVerdict::Unknown if claim.is_replaced() => return false,
-            WillVerdict::ProbablyDue | WillVerdict::Unknown => previous = verdict,
+            WillDecision::Unknown if claim.is_replaced() => return false,
+            WillDecision::ProbablyDue | WillDecision::Unknown => previous = decision,
         }
         timeout(RETRY_PAUSE, claim.replaced()).await.ok();
     }

@@ -43,7 +43,7 @@ impl Signer {
         let view = intake.view().await.map_err(fail)?;
         // An SDK always signs, also where there are no users.
         if !view.has_accounts || !call.head.headers.contains_key(AUTHORIZATION) {
-            let device = intake.without_login(&call.peer, operation.service);
+            let device = intake.identify_by_connection(&call.peer, operation.service);
             return Ok(Self {
                 device: device.map_err(fail)?,
                 secret: None,
@@ -64,7 +64,7 @@ impl Signer {
         let find = |image: &MetadataImage| owner(key?, scope.access_key, image, call.now());
         let mut found = find(&view.cluster.image);
         if found.is_none() {
-            found = find(&intake.current_view().await.map_err(fail)?.cluster.image);
+            found = find(&intake.fresh_view().await.map_err(fail)?.cluster.image);
         }
         let Some((principal, secret)) = found else {
             let text = match key {

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::aggregate::{Aggregate, UserRecord, md5};
 use super::{Encoding, Exception, Operation, invalid, shards, stream_in_arn};
-use crate::http::body::{Blob, List};
+use crate::http::body::{Blob, BoundedList};
 use crate::intake::{NewRecord, Outcome};
 use crate::refusal::Refusal;
 
@@ -26,7 +26,7 @@ struct Fields {
     #[serde(rename = "StreamARN")]
     stream_arn: Option<String>,
     dry_run: Option<bool>,
-    records: Option<List<Entry, RECORDS_MAX>>,
+    records: Option<BoundedList<Entry, RECORDS_MAX>>,
     record: Option<Entry>,
     data: Option<Blob>,
     partition_key: Option<String>,
@@ -83,7 +83,7 @@ impl Request {
             let records = fields
                 .records
                 .ok_or_else(|| invalid("Records is missing"))?;
-            records.some("records").map_err(invalid)?
+            records.non_empty_within_limit("records").map_err(invalid)?
         } else {
             let (partition_key, explicit_hash_key) =
                 (fields.partition_key, fields.explicit_hash_key);

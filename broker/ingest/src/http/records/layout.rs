@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 
 use super::json_record::{self, Certainty};
 use super::{cloud_events, plain_record};
-use crate::http::body::{self, List, RECORDS_MAX};
+use crate::http::body::{self, BoundedList, RECORDS_MAX};
 use crate::intake::NewRecord;
 use crate::refusal::Refusal;
 
@@ -82,35 +82,37 @@ impl Layout {
         certainty: Certainty,
         now: Timestamp,
     ) -> Result<Vec<NewRecord>, Refusal> {
-        let (element, unit, documents): (_, _, List<(usize, &[u8]), RECORDS_MAX>) = match self {
-            Self::Whole => return Ok(vec![of_value(body, now)]),
-            Self::Text => {
-                return text_lines(&body, now)?
-                    .collect::<List<_, RECORDS_MAX>>()
-                    .some("records");
-            }
-            Self::Json(element) => {
-                let is_list = body::without_mark(&body)
-                    .trim_ascii_start()
-                    .starts_with(b"[");
-                let documents = if is_list {
-                    body::json::<List<&RawValue, RECORDS_MAX>>(&body)?.some("records")?
-                } else {
-                    vec![body::json(&body)?]
-                };
-                let documents = documents.into_iter().map(|one| one.get().as_bytes());
-                (element, "index", (0..).zip(documents).collect())
-            }
-            Self::Lines(element) => {
-                let lines = body::lines(body::without_mark(&body));
-                let lines = (1..).zip(lines.map(<[u8]>::trim_ascii));
-                (
-                    element,
-                    "line",
-                    lines.filter(|(_, line)| !line.is_empty()).collect(),
-                )
-            }
-        };
+        let (element, unit, documents): (_, _, BoundedList<(usize, &[u8]), RECORDS_MAX>) =
+            match self {
+                Self::Whole => return Ok(vec![of_value(body, now)]),
+                Self::Text => {
+                    return text_lines(&body, now)?
+                        .collect::<BoundedList<_, RECORDS_MAX>>()
+                        .non_empty_within_limit("records");
+                }
+                Self::Json(element) => {
+                    let is_list = body::strip_byte_order_mark(&body)
+                        .trim_ascii_start()
+                        .starts_with(b"[");
+                    let documents = if is_list {
+                        body::json::<BoundedList<&RawValue, RECORDS_MAX>>(&body)?
+                            .non_empty_within_limit("records")?
+                    } else {
+                        vec![body::json(&body)?]
+                    };
+                    let documents = documents.into_iter().map(|one| one.get().as_bytes());
+                    (element, "index", (0..).zip(documents).collect())
+                }
+                Self::Lines(element) => {
+                    let lines = body::lines(body::strip_byte_order_mark(&body));
+                    let lines = (1..).zip(lines.map(<[u8]>::trim_ascii));
+                    (
+                        element,
+                        "line",
+                        lines.filter(|(_, line)| !line.is_empty()).collect(),
+                    )
+                }
+            };
         let record = |(number, document): (usize, &[u8])| {
             let record = match element {
                 Element::Record => plain_record::parse(&body, document, now)
@@ -126,7 +128,11 @@ impl Layout {
                 Refusal::malformed(format!("nothing was written: {unit} {number}: {problem}"))
             })
         };
-        documents.some("records")?.into_iter().map(record).collect()
+        documents
+            .non_empty_within_limit("records")?
+            .into_iter()
+            .map(record)
+            .collect()
     }
 }
 
@@ -141,8 +147,8 @@ pub(super) fn text_lines(
             "the body is not text; {advice}"
         )));
     }
-    let lines =
-        body::lines(body::without_mark(body)).map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+    let lines = body::lines(body::strip_byte_order_mark(body))
+        .map(|line| line.strip_suffix(b"\r").unwrap_or(line));
     Ok(lines
         .filter(|line| !line.is_empty())
         .map(move |line| of_value(body.slice_ref(line), now)))

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::refuse;
 use super::v3::{Entry, Sizes, Target};
 use crate::buffer::RECORD_OVERHEAD;
-use crate::http::body::{self, BYTES_MAX, Scanner};
+use crate::http::body::{self, BYTES_MAX, JsonStringTracker};
 use crate::http::call::{Call, IDLE_TIME, parse};
 use crate::intake::{Device, Receipt};
 use crate::refusal::Refusal;
@@ -29,7 +29,7 @@ struct Splitter {
     /// The bytes since the end of the last object.
     scanned: usize,
     depth: usize,
-    scanner: Scanner,
+    strings: JsonStringTracker,
 }
 
 type Reports = mpsc::Sender<(Rc<Receipt>, Sizes)>;
@@ -39,7 +39,7 @@ pub(in crate::http) async fn respond(mut call: Call) -> Response {
     let opening = async {
         let (device, target) = Target::of(&call).await?;
         if body::is_gzip(&call.head.headers)? {
-            return Ok((device, target, Some(call.read().await?)));
+            return Ok((device, target, Some(call.read_body().await?)));
         }
         Ok((device, target, next_chunk(&mut call, None).await?))
     };
@@ -111,7 +111,7 @@ async fn read(
             }
             let object = upload.finish().await?;
             is_empty = false;
-            let pause = call.intake.charge(device, object.bytes.len());
+            let pause = call.intake.charge_quota(device, object.bytes.len());
             let submitted = submit(call, device, target, object).await;
             let submitted = submitted.unwrap_or_else(|refusal| {
                 (
@@ -157,7 +157,7 @@ async fn submit(
     });
     let (record, sizes) = parsing.await?;
     // For each record, because a stream outlasts permissions.
-    let topic = call.intake.topic(device, &target.topic).await?;
+    let topic = call.intake.writable_topic(device, &target.topic).await?;
     lease.grow(RECORD_OVERHEAD)?;
     Ok((
         call.intake.write(device, &topic, vec![record], lease),
@@ -188,7 +188,7 @@ impl Splitter {
                 return Err(body::too_large(BYTES_MAX));
             }
             match byte {
-                _ if self.depth > 0 && self.scanner.is_in_string(byte) => {}
+                _ if self.depth > 0 && self.strings.is_in_string(byte) => {}
                 b'{' => self.depth += 1,
                 b'}' if self.depth == 1 => {
                     self.depth = 0;

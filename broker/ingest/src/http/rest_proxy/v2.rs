@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::{Format, NO_SCHEMAS, refuse, refuse_as};
-use crate::http::body::{self, List, RECORDS_MAX};
+use crate::http::body::{self, BoundedList, RECORDS_MAX};
 use crate::http::call::{Call, parse};
 use crate::intake::{NewRecord, Outcome};
 use crate::refusal::Refusal;
@@ -22,7 +22,7 @@ const CONTENT_TYPE: &str = "application/vnd.kafka.v2+json";
 #[serde(deny_unknown_fields)]
 struct Request<'a> {
     #[serde(borrow)]
-    records: List<RequestRecord<'a>, RECORDS_MAX>,
+    records: BoundedList<RequestRecord<'a>, RECORDS_MAX>,
     key_schema: Option<IgnoredAny>,
     key_schema_id: Option<IgnoredAny>,
     value_schema: Option<IgnoredAny>,
@@ -75,7 +75,10 @@ async fn produce(call: &mut Call) -> Result<Vec<Outcome>, Refusal> {
             )));
         }
     };
-    let topic = call.intake.topic(&device, call.topic_name()).await?;
+    let topic = call
+        .intake
+        .writable_topic(&device, call.topic_name())
+        .await?;
     let partition = call.segment("partition").map(|text| {
         let exists = |index: &i32| topic.partition(PartitionIndex(*index)).is_some();
         let missing =
@@ -84,7 +87,7 @@ async fn produce(call: &mut Call) -> Result<Vec<Outcome>, Refusal> {
     });
     let partition = partition.transpose()?;
     call.check_quota(&device)?;
-    let (body, now) = (call.read().await?, call.now());
+    let (body, now) = (call.read_body().await?, call.now());
     let records = parse(body, move |body| records(&body, format, partition, now)).await?;
     call.write(&device, &topic, records).await
 }
@@ -122,7 +125,7 @@ fn records(
     };
     request
         .records
-        .some("records")?
+        .non_empty_within_limit("records")?
         .into_iter()
         .map(record)
         .collect()

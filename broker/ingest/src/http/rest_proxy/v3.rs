@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::{Format, NO_SCHEMAS, error_code, refuse};
-use crate::http::body::{self, Blob, List, RECORDS_MAX};
+use crate::http::body::{self, Blob, BoundedList, RECORDS_MAX};
 use crate::http::call::{Call, parse};
 use crate::intake::{Device, NewRecord, Outcome};
 use crate::refusal::Refusal;
@@ -26,7 +26,7 @@ const HEADERS_MAX: usize = 1_000;
 #[serde(deny_unknown_fields)]
 struct Batch<'a> {
     #[serde(borrow)]
-    entries: List<Entry<'a>, RECORDS_MAX>,
+    entries: BoundedList<Entry<'a>, RECORDS_MAX>,
 }
 
 /// One record of a request.
@@ -36,7 +36,7 @@ pub(super) struct Entry<'a> {
     /// Only in a batch.
     id: Option<String>,
     partition_id: Option<i32>,
-    headers: Option<List<Header, HEADERS_MAX>>,
+    headers: Option<BoundedList<Header, HEADERS_MAX>>,
     #[serde(borrow)]
     key: Option<Data<'a>>,
     #[serde(borrow)]
@@ -135,7 +135,7 @@ impl Entry<'_> {
             timestamp.map_err(|problem| Refusal::malformed(format!("timestamp: {problem}")))?;
         let headers = self
             .headers
-            .map(|list| list.at_most("headers"))
+            .map(|list| list.within_limit("headers"))
             .transpose()?;
         let headers = headers.into_iter().flatten();
         let record = Record {
@@ -220,9 +220,9 @@ pub(in crate::http) async fn batch(call: &mut Call) -> Response {
 
 async fn write_batch(call: &mut Call) -> Result<Response, Refusal> {
     let (device, target) = Target::of(call).await?;
-    let topic = call.intake.topic(&device, &target.topic).await?;
+    let topic = call.intake.writable_topic(&device, &target.topic).await?;
     call.check_quota(&device)?;
-    let (body, now) = (call.read().await?, call.now());
+    let (body, now) = (call.read_body().await?, call.now());
     let (mut records, mut entries) = (Vec::new(), Vec::new());
     for (id, parsed) in parse(body, move |body| entries_of(&body, now)).await? {
         entries.push((
@@ -239,7 +239,7 @@ async fn write_batch(call: &mut Call) -> Result<Response, Refusal> {
         let (outcome, sizes) = match parsed {
             Ok(sizes) => (outcomes.next().expect("each record has one"), sizes),
             Err(refusal) => {
-                call.intake.count(Protocol::RestProxy, &refusal);
+                call.intake.count_refusal(Protocol::RestProxy, &refusal);
                 (Err(refusal), Sizes::default())
             }
         };
@@ -263,13 +263,17 @@ type ParsedEntry = (String, Result<(NewRecord, Sizes), Refusal>);
 fn entries_of(body: &[u8], now: Timestamp) -> Result<Vec<ParsedEntry>, Refusal> {
     let batch: Batch<'_> = body::json(body)?;
     let mut ids = BTreeSet::new();
-    let entries = batch.entries.some("entries")?.into_iter().map(|mut entry| {
-        let id = entry
-            .id
-            .take()
-            .filter(|id| !id.is_empty() && ids.insert(id.clone()));
-        let id = id.ok_or_else(|| Refusal::malformed("each entry needs an id of its own"))?;
-        Ok((id, entry.into_record(now)))
-    });
+    let entries = batch
+        .entries
+        .non_empty_within_limit("entries")?
+        .into_iter()
+        .map(|mut entry| {
+            let id = entry
+                .id
+                .take()
+                .filter(|id| !id.is_empty() && ids.insert(id.clone()));
+            let id = id.ok_or_else(|| Refusal::malformed("each entry needs an id of its own"))?;
+            Ok((id, entry.into_record(now)))
+        });
     entries.collect()
 }

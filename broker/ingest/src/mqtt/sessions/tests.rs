@@ -36,10 +36,10 @@ fn visit(
         .iter()
         .map(|other| Some((*other)?.answer(takeover(key("alice", client_id)), time)));
     let reports = reports.chain([Some(claim.hand_over(&mut stored, time))]);
-    let memories = reports
-        .map(|report| Some(report?.into_memory(time, time)))
+    let histories = reports
+        .map(|report| Some(report?.into_history(time, time)))
         .collect();
-    claim.note_visit(Visit {
+    claim.record_visit(Visit {
         began_at: time,
         was_missed: others.iter().any(Option::is_none),
     });
@@ -47,7 +47,7 @@ fn visit(
         unreleased: session_of(now),
         ends_at: Micros::MAX,
     });
-    session_to_continue(memories)
+    session_to_continue(histories)
 }
 
 fn session_of(id: u16) -> UnreleasedMessages {

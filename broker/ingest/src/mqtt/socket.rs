@@ -23,8 +23,8 @@ const READ_BYTES: usize = 16 << 10;
 /// An output buffer of this size is kept: it takes a few acknowledgements.
 const KEPT_BYTES: usize = 64;
 
-pub(super) struct Wire {
-    socket: Box<dyn Socket>,
+pub(super) struct MqttSocket {
+    stream: Box<dyn Socket>,
     input: BytesMut,
     output: Vec<u8>,
     /// Whether the client has reset the connection. The receive buffer may still hold packets.
@@ -34,10 +34,10 @@ pub(super) struct Wire {
     pub(super) packet_bytes_max: u32,
 }
 
-impl Wire {
-    pub(super) fn new(socket: Box<dyn Socket>) -> Self {
+impl MqttSocket {
+    pub(super) fn new(stream: Box<dyn Socket>) -> Self {
         Self {
-            socket,
+            stream,
             input: BytesMut::new(),
             output: Vec::new(),
             is_reset: false,
@@ -55,7 +55,7 @@ impl Wire {
         poll_fn(|context| {
             let mut bytes = [MaybeUninit::uninit(); READ_BYTES];
             let mut bytes = ReadBuf::uninit(&mut bytes);
-            ready!(Pin::new(&mut self.socket).poll_read(context, &mut bytes))?;
+            ready!(Pin::new(&mut self.stream).poll_read(context, &mut bytes))?;
             self.input.extend_from_slice(bytes.filled());
             Poll::Ready(match bytes.filled() {
                 [] => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -65,14 +65,14 @@ impl Wire {
     }
 
     /// Whether the client has closed the connection, and nothing is left to be read.
-    pub(super) async fn is_abandoned(&mut self) -> bool {
+    pub(super) async fn is_closed_by_client(&mut self) -> bool {
         // A new socket is read before the runtime has polled its events, and only those announce its end.
         tokio::task::yield_now().await;
         self.input.is_empty() && self.read().now_or_never().is_some_and(|read| read.is_err())
     }
 
     /// Whether the packet at the start of the input is complete.
-    pub(super) fn has(&self, frame: Frame) -> bool {
+    pub(super) fn has_whole_packet(&self, frame: Frame) -> bool {
         self.input.len() >= frame.bytes
     }
 
@@ -98,13 +98,13 @@ impl Wire {
         }
         let writing = async {
             while !self.output.is_empty() {
-                match self.socket.write(&self.output).await? {
+                match self.stream.write(&self.output).await? {
                     0 => return Err(io::ErrorKind::WriteZero.into()),
                     written => drop(self.output.drain(..written)),
                 }
             }
             self.output.shrink_to(KEPT_BYTES);
-            self.socket.flush().await
+            self.stream.flush().await
         };
         match timeout(WRITE_TIME, writing).await? {
             Err(error)
@@ -126,7 +126,7 @@ impl Wire {
     pub(super) async fn close(mut self) {
         let closing = async {
             self.flush().await?;
-            self.socket.shutdown().await?;
+            self.stream.shutdown().await?;
             while self.read().await.is_ok() {
                 self.input.clear();
             }

@@ -10,36 +10,37 @@ use tokio::sync::Semaphore;
 
 use crate::refusal::Refusal;
 
-/// The memory of a record besides its bytes: its place in the queue, and its outcome.
+/// The memory that a record needs besides its own bytes: its queue entry and its outcome.
 pub(crate) const RECORD_OVERHEAD: usize = 512;
 
-/// The bytes that are still free.
+/// The memory budget of all devices. The buffer only counts bytes, and stores none.
 pub(crate) struct Buffer {
+    /// One permit for each free byte.
     free: Semaphore,
-    bytes: usize,
+    capacity_bytes: usize,
     counters: Arc<IngestCounters>,
 }
 
-/// A part of the buffer, until it is dropped.
+/// A reservation of bytes in the buffer. Dropping the lease frees them.
 pub(crate) struct Lease {
     buffer: Rc<Buffer>,
     bytes: usize,
     /// The part of `bytes` that is not used yet.
     spare_bytes: usize,
-    /// A further resource, which is released with this lease and all its parts.
+    /// Another resource, released when this lease and all leases split from it are dropped.
     attachment: Option<Rc<dyn Any>>,
 }
 
 impl Buffer {
-    pub(crate) fn new(bytes: usize, counters: Arc<IngestCounters>) -> Rc<Self> {
+    pub(crate) fn new(capacity_bytes: usize, counters: Arc<IngestCounters>) -> Rc<Self> {
         Rc::new(Self {
-            free: Semaphore::new(bytes),
-            bytes,
+            free: Semaphore::new(capacity_bytes),
+            capacity_bytes,
             counters,
         })
     }
 
-    /// A lease of no bytes.
+    /// An empty lease, which can [`grow`](Lease::grow).
     pub(crate) fn lease(self: &Rc<Self>) -> Lease {
         Lease {
             buffer: self.clone(),
@@ -52,8 +53,8 @@ impl Buffer {
     /// Waits for room, in the order of the calls. `bytes` must be less than the whole buffer.
     pub(crate) async fn reserve(self: &Rc<Self>, bytes: usize) -> Lease {
         let permit = self.free.acquire_many(bytes as u32).await;
-        permit.expect("it is never closed").forget();
-        self.report();
+        permit.expect("the semaphore is never closed").forget();
+        self.update_gauge();
         Lease {
             buffer: self.clone(),
             bytes,
@@ -62,7 +63,7 @@ impl Buffer {
         }
     }
 
-    /// Like [`reserve`](Self::reserve), for a lease that is sure to be able to grow by `spare_bytes`.
+    /// Like [`reserve`](Self::reserve), and guarantees that the lease can later grow by `spare_bytes`.
     pub(crate) async fn reserve_with_spare(
         self: &Rc<Self>,
         bytes: usize,
@@ -73,8 +74,8 @@ impl Buffer {
         lease
     }
 
-    fn report(&self) {
-        let used = self.bytes - self.free.available_permits();
+    fn update_gauge(&self) {
+        let used = self.capacity_bytes - self.free.available_permits();
         self.counters
             .buffered_bytes
             .store(used as u64, Ordering::Relaxed);
@@ -82,7 +83,7 @@ impl Buffer {
 }
 
 impl Lease {
-    /// Takes more bytes if they are free. Waiting could block all holders of leases forever.
+    /// Reserves more bytes, or fails at once. Holders of leases would deadlock if each waited for the others' bytes.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Refusal> {
         let from_spare = bytes.min(self.spare_bytes);
         let from_buffer = bytes - from_spare;
@@ -95,25 +96,23 @@ impl Lease {
         permit.forget();
         self.spare_bytes -= from_spare;
         self.bytes += from_buffer;
-        self.buffer.report();
+        self.buffer.update_gauge();
         Ok(())
     }
 
-    /// Keeps `resource` for as long as this lease or a part of it exists.
+    /// Keeps `resource` alive for as long as the leased bytes are reserved.
     pub(crate) fn with_attachment(mut self, resource: impl Any) -> Self {
         assert!(self.attachment.is_none(), "a lease has one attachment");
         self.attachment = Some(Rc::new(resource));
         self
     }
 
-    /// Moves up to `bytes` into a lease of their own.
-    pub(crate) fn split(&mut self, bytes: usize) -> Self {
-        let bytes = bytes.min(self.bytes);
-        self.bytes -= bytes;
-        self.spare_bytes = self.spare_bytes.min(self.bytes);
+    /// Moves all bytes into a new lease, which shares the attachment. This lease is left empty.
+    pub(crate) fn split_off_all(&mut self) -> Self {
+        self.spare_bytes = 0;
         Self {
             buffer: self.buffer.clone(),
-            bytes,
+            bytes: std::mem::take(&mut self.bytes),
             spare_bytes: 0,
             attachment: self.attachment.clone(),
         }
@@ -123,6 +122,6 @@ impl Lease {
 impl Drop for Lease {
     fn drop(&mut self) {
         self.buffer.free.add_permits(self.bytes);
-        self.buffer.report();
+        self.buffer.update_gauge();
     }
 }

@@ -18,8 +18,8 @@ use klamm_model::{BrokerId, TopicName};
 use klamm_protocol::ErrorCode;
 use klamm_settings::AuthorizerConfig;
 
-/// The broker, as seen from the thread of the ports for devices. Each call wakes its data plane, so
-/// none is made for an ordinary record.
+/// The broker, as seen from the ingest thread. Each call wakes the broker's data plane, so an ordinary record must
+/// not need one.
 pub trait Host: Connector + Send {
     /// The current state of the cluster; `None` if the data plane has stopped.
     fn view(&self) -> LocalBoxFuture<'_, Option<ClusterView>>;
@@ -46,8 +46,8 @@ pub trait Host: Connector + Send {
     /// Creates a topic that the broker itself needs, unless it exists.
     fn create_topic(&self, topic: NewTopic) -> LocalBoxFuture<'_, Result<(), String>>;
 
-    /// Sends queries about MQTT clients to all other brokers. Each has an entry in the result, with its answer if
-    /// that arrives within `limit`. `None` if the data plane has stopped.
+    /// Sends queries about MQTT clients to all other brokers. The result has an entry for every other broker, which
+    /// is `None` if that broker has not answered within `limit`. Returns `None` if the data plane has stopped.
     fn ask_about_sessions(
         &self,
         queries: Bytes,
@@ -55,12 +55,12 @@ pub trait Host: Connector + Send {
     ) -> LocalBoxFuture<'_, Option<BTreeMap<BrokerId, Option<Answer>>>>;
 }
 
-/// What decides about the records of devices.
+/// The cluster state that is needed to authorize and route the records of devices.
 #[derive(Clone)]
 pub struct ClusterView {
     /// The metadata.
     pub image: Arc<MetadataImage>,
-    /// `None` if everybody may do everything.
+    /// `None` if no authorizer is configured.
     pub authorizer: Option<Arc<AuthorizerConfig>>,
     /// Why load balancers should send devices to other brokers, if they should.
     pub withdrawal: Option<String>,

@@ -208,7 +208,7 @@ fn status_of(refusal: &Refusal) -> StatusCode {
         Refusal::NeedsLogin(_) => StatusCode::UNAUTHORIZED,
         Refusal::Denied(_) => StatusCode::FORBIDDEN,
         Refusal::NoTopic(_) | Refusal::NoPartition(_) => StatusCode::NOT_FOUND,
-        Refusal::OutOfSequence(..) => StatusCode::CONFLICT,
+        Refusal::OutOfSequence { .. } => StatusCode::CONFLICT,
         Refusal::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
         Refusal::Unsupported(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
         Refusal::Throttled(_) => StatusCode::TOO_MANY_REQUESTS,
@@ -219,7 +219,11 @@ fn status_of(refusal: &Refusal) -> StatusCode {
 /// The response to a refused request, in Klamm's own form.
 fn refuse(refusal: &Refusal) -> Response {
     let mut body = json!({ "error": refusal.to_string() });
-    if let Refusal::OutOfSequence(_, Some(expected)) = refusal {
+    if let Refusal::OutOfSequence {
+        expected: Some(expected),
+        ..
+    } = refusal
+    {
         body["expected_sequence"] = json!(expected);
     }
     refuse_with(status_of(refusal), &body, refusal)

@@ -1,4 +1,5 @@
-//! The path of a record that all protocols share: who sends it, whether they may, and where it goes.
+//! The steps that all protocols share: identify the sender, check its permission and quota, choose the partition,
+//! and pass the record to the producer.
 //!
 //! ACLs and quotas are checked here, on a copy of the metadata, because one batch mixes the records of
 //! many users. Only a refusal involves the data plane, which writes the audit log.
@@ -23,7 +24,7 @@ use klamm_view::partitioner;
 use tokio::sync::watch;
 
 pub(crate) use self::device::Device;
-use self::device::Logins;
+use self::device::LoginCache;
 pub(crate) use self::receipt::{Fallback, Outcome, Receipt};
 use crate::buffer::{Buffer, Lease};
 use crate::host::{ClusterView, Host};
@@ -34,7 +35,7 @@ use crate::upload::{Spool, Uploads};
 
 /// How old the copy of the metadata may be, and so how long a revoked permission lasts.
 const VIEW_AGE_MAX: Duration = Duration::from_millis(100);
-/// How long the data plane may take to answer a question.
+/// How long a caller waits for a new view from the data plane.
 const DATA_PLANE_TIME: Duration = Duration::from_secs(10);
 
 /// The state that all connections share.
@@ -45,27 +46,27 @@ pub(crate) struct Intake {
     pub(crate) uploads: Rc<Uploads>,
     producer: Rc<Producer>,
     view: RefCell<Rc<View>>,
-    /// Its sender exists while a connection asks for a new view. Unlike a mutex, it wakes all that wait at once:
-    /// one after the other, each of a reconnecting fleet would wait for a turn of all other tasks.
-    refreshing: RefCell<watch::Receiver<()>>,
+    /// Open while a task refreshes the view. Closing the channel wakes all waiting tasks at once. A mutex would
+    /// wake them one by one, which takes seconds when thousands of devices reconnect.
+    refresh_in_progress: RefCell<watch::Receiver<()>>,
     quotas: QuotaManager,
-    logins: RefCell<Logins>,
+    logins: RefCell<LoginCache>,
     warnings: LogLimits,
 }
 
 /// A copy of the broker's view of its cluster.
 pub(crate) struct View {
     pub(crate) cluster: ClusterView,
-    /// Whether any password or token could be right. Otherwise credentials are ignored.
+    /// Whether the cluster has users or a SASL listener. If not, credentials are ignored.
     pub(crate) has_accounts: bool,
-    /// `None` before the first copy.
+    /// When the copy was requested; `None` for the empty view that the thread starts with.
     taken_at: Option<Instant>,
 }
 
 /// A record as a device has sent it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NewRecord {
-    /// `None` leaves the choice to the key.
+    /// If `None`, the key determines the partition.
     pub(crate) partition: Option<i32>,
     pub(crate) record: Record,
 }
@@ -109,7 +110,7 @@ impl Intake {
                 has_accounts: config.has_sasl,
                 taken_at: None,
             })),
-            refreshing: RefCell::new(watch::channel(()).1),
+            refresh_in_progress: RefCell::new(watch::channel(()).1),
             logins: RefCell::default(),
             warnings: LogLimits::once_per(Duration::from_secs(10)),
             config,
@@ -121,7 +122,7 @@ impl Intake {
         &self.config.counters
     }
 
-    /// A recent copy of the metadata.
+    /// A copy of the metadata that is at most [`VIEW_AGE_MAX`] old.
     pub(crate) async fn view(&self) -> Result<Rc<View>, Refusal> {
         let view = self.view.borrow().clone();
         let now = self.config.clock.now();
@@ -129,61 +130,80 @@ impl Intake {
             return Ok(view);
         }
         // Rare paths are boxed, or each idle connection would hold their state.
-        Box::pin(self.view_since(now.since_start().saturating_sub(VIEW_AGE_MAX))).await
+        Box::pin(self.view_taken_since(now.since_start().saturating_sub(VIEW_AGE_MAX))).await
     }
 
     /// Fails if devices should use another broker.
     pub(crate) async fn check_health(&self) -> Result<(), Refusal> {
         let view = self.view().await?;
         let withdrawal = view.cluster.withdrawal.clone();
-        withdrawal.map_or(Ok(()), |why| Err(Refusal::Unavailable(why)))
+        withdrawal.map_or(Ok(()), |reason| Err(Refusal::Unavailable(reason)))
     }
 
-    /// The metadata as it is now, for something that the copy lacks.
+    /// A copy of the metadata that is taken during this call, for finding a topic or user that was just created.
     pub(crate) async fn fresh_view(&self) -> Result<Rc<View>, Refusal> {
-        self.view_since(self.config.clock.now().since_start()).await
+        self.view_taken_since(self.config.clock.now().since_start())
+            .await
     }
 
-    async fn view_since(&self, since_start: Duration) -> Result<Rc<View>, Refusal> {
+    /// A view that was taken at least `uptime_min` after the broker's start. Only one task at a time asks the data
+    /// plane, and the others wait for its result.
+    async fn view_taken_since(&self, uptime_min: Duration) -> Result<Rc<View>, Refusal> {
         let refresh = async {
-            let old = loop {
-                let old = self.view.borrow().clone();
-                if old
+            loop {
+                let cached = self.view.borrow().clone();
+                if cached
                     .taken_at
-                    .is_some_and(|at| at.since_start() >= since_start)
+                    .is_some_and(|time| time.since_start() >= uptime_min)
                 {
-                    return Some(old);
+                    return Some(cached);
                 }
-                let mut running = self.refreshing.borrow().clone();
-                let has_ended = running.has_changed().is_err();
+                let mut other_refresh = self.refresh_in_progress.borrow().clone();
+                let has_ended = other_refresh.has_changed().is_err();
                 if has_ended {
-                    break old;
+                    return self.refresh_view(&cached).await;
                 }
-                running.changed().await.ok();
-            };
-            let (_sender, running) = watch::channel(());
-            self.refreshing.replace(running);
-            let taken_at = Some(self.config.clock.now());
-            let cluster = self.host.view().await?;
-            let mut has_accounts = old.has_accounts;
-            if !Arc::ptr_eq(&cluster.image, &old.cluster.image) {
-                self.quotas.changed(cluster.image.client_quotas());
-                has_accounts =
-                    self.config.has_sasl || !cluster.image.users().describe([]).is_empty();
+                // The other refresh may have begun too early, or may be cancelled, so check again afterwards.
+                other_refresh.changed().await.ok();
             }
-            let view = Rc::new(View {
-                cluster,
-                has_accounts,
-                taken_at,
-            });
-            self.view.replace(view.clone());
-            Some(view)
         };
         let view = tokio::time::timeout(DATA_PLANE_TIME, refresh).await;
         view.ok().flatten().ok_or_else(Refusal::not_serving)
     }
 
-    /// A topic that the device may write.
+    /// Replaces the cached view. Returns `None` if the data plane has stopped.
+    async fn refresh_view(&self, old: &View) -> Option<Rc<View>> {
+        // Dropping the guard wakes the waiting tasks, even if this future is cancelled.
+        let (_refresh_guard, in_progress) = watch::channel(());
+        self.refresh_in_progress.replace(in_progress);
+        // Read the clock first, so that the view includes every change before `taken_at`.
+        let taken_at = Some(self.config.clock.now());
+        let cluster = self.host.view().await?;
+        let mut has_accounts = old.has_accounts;
+        if !Arc::ptr_eq(&cluster.image, &old.cluster.image) {
+            self.quotas.changed(cluster.image.client_quotas());
+            has_accounts = self.config.has_sasl || !cluster.image.users().describe([]).is_empty();
+        }
+        let view = Rc::new(View {
+            cluster,
+            has_accounts,
+            taken_at,
+        });
+        self.view.replace(view.clone());
+        Some(view)
+    }
+
+    /// Looks up a topic in a fresh view, without checking permissions.
+    pub(crate) async fn fresh_topic(
+        &self,
+        name: &TopicName,
+    ) -> Result<Option<Arc<TopicImage>>, Refusal> {
+        let view = self.fresh_view().await?;
+        Ok(view.cluster.image.topic(name.as_str()).cloned())
+    }
+
+    /// Looks up a topic, and checks that the device is still logged in and may write to it. A missing topic is
+    /// created if the cluster's settings and the protocol allow that.
     pub(crate) async fn writable_topic(
         &self,
         device: &Device,
@@ -192,14 +212,15 @@ impl Intake {
         let view = self.view().await?;
         self.check_session(device, &view)?;
         match view.cluster.image.topic(name) {
-            Some(topic) if view.allows(device, name) && !topic.name.is_internal() => {
+            Some(topic) if view.allows_write(device, name) && !topic.name.is_internal() => {
                 Ok(topic.clone())
             }
-            _ => Box::pin(self.topic_from_data_plane(device, name)).await,
+            _ => Box::pin(self.authorize_and_create_topic(device, name)).await,
         }
     }
 
-    async fn topic_from_data_plane(
+    /// The slow path of [`writable_topic`](Self::writable_topic), for a topic that the cached view lacks or forbids.
+    async fn authorize_and_create_topic(
         &self,
         device: &Device,
         name: &str,
@@ -207,6 +228,8 @@ impl Intake {
         let name = TopicName::new(name).map_err(Refusal::malformed)?;
         let user = &device.client.principal;
         let denied = || Refusal::Denied(format!("{user} may not write to topic {name}"));
+        // 1. Let the data plane decide: it has the current ACLs, and writes the audit log. This comes first, so
+        //    that a device without permission does not learn whether the topic exists.
         match self
             .host
             .authorize(device.protocol, device.client.clone(), name.clone())
@@ -217,20 +240,12 @@ impl Intake {
             Err(ErrorCode::TopicAuthorizationFailed) => return Err(denied()),
             Err(_) => return Err(Refusal::not_serving()),
         }
-        let find = async || {
-            Ok::<_, Refusal>(
-                self.fresh_view()
-                    .await?
-                    .cluster
-                    .image
-                    .topic(name.as_str())
-                    .cloned(),
-            )
-        };
-        if let Some(topic) = find().await? {
+        // 2. The topic may be newer than the cached view.
+        if let Some(topic) = self.fresh_topic(&name).await? {
             return Ok(topic);
         }
-        // AWS creates no stream on first use, and programs may rely on its error.
+        // 3. Create the topic, except for AWS's APIs: AWS creates no stream on first use, and programs may rely on
+        //    the error.
         let code = match device.protocol {
             Protocol::Firehose | Protocol::Kinesis => ErrorCode::UnknownTopicOrPartition,
             _ => {
@@ -239,7 +254,7 @@ impl Intake {
                     .await
             }
         };
-        find().await?.ok_or_else(|| match code {
+        self.fresh_topic(&name).await?.ok_or_else(|| match code {
             ErrorCode::None | ErrorCode::LeaderNotAvailable | ErrorCode::RequestTimedOut => {
                 Refusal::Unavailable(format!("topic {name} is being created: try again"))
             }
@@ -254,7 +269,8 @@ impl Intake {
         if !self.quotas.has_quotas() {
             return None;
         }
-        let (now, view) = (self.config.clock.now(), self.view.borrow());
+        let now = self.config.clock.now();
+        let view = self.view.borrow();
         let names = (device.client.principal.name(), device.client_id());
         let client = self.quotas.client(
             &device.quota,
@@ -265,7 +281,7 @@ impl Intake {
         Some(self.quotas.produced_by(&client, bytes, now)?.time)
     }
 
-    /// Writes records to a topic.
+    /// Starts to write records to a topic. The receipt collects their outcomes.
     pub(crate) fn write(
         self: &Rc<Self>,
         device: &Device,
@@ -278,21 +294,29 @@ impl Intake {
         receipt
     }
 
-    /// Writes some of the records of a receipt, each with its number.
+    /// Chooses each record's partition, and passes the record to the producer. Each record comes with its number in
+    /// `receipt`.
     pub(crate) fn enqueue(
         &self,
         receipt: &Rc<Receipt>,
         topic: &TopicImage,
         records: impl IntoIterator<Item = (usize, NewRecord)>,
     ) {
-        let count = topic.partitions.len();
-        let any = self.producer.any_partition(&topic.name, count);
+        let partition_count = topic.partitions.len();
+        let keyless_partition = self.producer.any_partition(&topic.name, partition_count);
         let records =
             records
                 .into_iter()
                 .filter_map(|(number, NewRecord { partition, record })| {
-                    let by_key = || Some(partitioner::murmur2(record.key.as_ref()?, count as i32));
-                    let index = partition.or_else(by_key).map_or(any, PartitionIndex);
+                    let by_key = || {
+                        Some(partitioner::murmur2(
+                            record.key.as_ref()?,
+                            partition_count as i32,
+                        ))
+                    };
+                    let index = partition
+                        .or_else(by_key)
+                        .map_or(keyless_partition, PartitionIndex);
                     if topic.partition(index).is_none() {
                         let text = format!("topic {} has no partition {}", topic.name, index.0);
                         receipt.set_outcome(number, Err(Refusal::NoPartition(text)));
@@ -304,17 +328,19 @@ impl Intake {
         self.producer.write(&topic.name, records, &recipient);
     }
 
-    /// Writes the first records of a receipt as one batch, unless the log has it already. The write
-    /// continues if its sender leaves, so that its lease stays as long as its memory.
-    /// `on_success` may add records to the receipt.
+    /// Starts to write records as one batch with the device's own producer id and sequence, so that the log
+    /// recognises a duplicate. The records have the first numbers in `receipt`. `on_success` may add further
+    /// records to the receipt.
     pub(crate) fn write_sequenced(
         self: &Rc<Self>,
-        (device, sequence): (&Device, Sequence),
+        device: &Device,
+        sequence: Sequence,
         receipt: &Rc<Receipt>,
         topic: &TopicImage,
         mut records: Vec<Record>,
         on_success: impl FnOnce(&Self, &Rc<Receipt>) + 'static,
     ) {
+        // A log tracks sequences for its own partition only, so all records of a device need the same key.
         for record in &mut records {
             record.key = Some(sequence.name.clone());
         }
@@ -323,38 +349,41 @@ impl Intake {
         let intake = self.clone();
         let receipt = receipt.clone();
         let topic = topic.name.clone();
+        // The task keeps the receipt, and thus the lease, until the write ends, even if the device disconnects.
         tokio::task::spawn_local(async move {
             let first = intake
                 .producer
                 .write_stamped((&topic, PartitionIndex(partition)), stamp, &records)
                 .await;
             let first = first.map_err(|error| sequence.refusal(error));
+            // Before the outcomes are set, because a complete receipt takes no further records.
             if first.is_ok() {
                 on_success(&intake, &receipt);
             }
             for number in 0..records.len() {
-                let at = |first: Position| Position {
+                let position = |first: Position| Position {
                     offset: Offset::new(first.offset.get() + number as i64),
                     ..first
                 };
-                receipt.set_outcome(number, first.clone().map(at));
+                receipt.set_outcome(number, first.clone().map(position));
             }
         });
     }
 
-    /// Counts a refusal.
+    /// Counts a refusal in the metrics.
     pub(crate) fn count_refusal(&self, protocol: Protocol, refusal: &Refusal) {
         self.counters().of(protocol).refusals[refusal.cause() as usize].add(1);
     }
 
-    /// How many events of a kind the log should report now; `None` if it has just reported one.
+    /// Rate-limits warnings. Counts one event of this kind, and returns the number of events to report if a warning
+    /// is due.
     pub(crate) fn warning_due(&self, kind: &str) -> Option<u64> {
         self.warnings.count(kind, self.config.clock.now())
     }
 }
 
 impl View {
-    pub(crate) fn allows(&self, device: &Device, topic: &str) -> bool {
+    pub(crate) fn allows_write(&self, device: &Device, topic: &str) -> bool {
         self.cluster.authorizer.as_ref().is_none_or(|config| {
             let authorizer = Authorizer {
                 acls: self.cluster.image.acls(),

@@ -1,4 +1,4 @@
-//! Why a request or record is not acknowledged. Each protocol has its own codes for these.
+//! The errors that all protocols share. Each protocol maps them to its own codes.
 
 use std::time::Duration;
 
@@ -25,9 +25,13 @@ pub(crate) enum Refusal {
     NoTopic(String),
     #[error("{0}")]
     NoPartition(String),
-    /// With the sequence that is expected instead, unless the epoch is too old.
-    #[error("{0}")]
-    OutOfSequence(String, Option<i32>),
+    /// The epoch or sequence of an exactly-once request does not continue the device's earlier requests.
+    #[error("{message}")]
+    OutOfSequence {
+        message: String,
+        /// The sequence that the log expects; `None` if the epoch is too old.
+        expected: Option<i32>,
+    },
     #[error("the quota producer_byte_rate is exceeded: wait {} ms", .0.as_millis())]
     Throttled(Duration),
     /// The sender should try again.
@@ -44,12 +48,13 @@ impl Refusal {
         Self::Unavailable("this broker is starting, stopping or stuck: use another".to_owned())
     }
 
+    /// The label in the metrics.
     pub(crate) fn cause(&self) -> Cause {
         match self {
             Self::Malformed(_)
             | Self::TooLarge(_)
             | Self::Unsupported(_)
-            | Self::OutOfSequence(..) => Cause::Invalid,
+            | Self::OutOfSequence { .. } => Cause::Invalid,
             Self::NeedsLogin(_) => Cause::Login,
             Self::Denied(_) => Cause::Denied,
             Self::NoTopic(_) | Self::NoPartition(_) => Cause::NoDestination,
@@ -58,7 +63,7 @@ impl Refusal {
         }
     }
 
-    /// Whether the same input may succeed later, without anybody changing anything.
+    /// Whether a retry may succeed without any change to the request or the cluster's settings.
     pub(crate) fn is_temporary(&self) -> bool {
         matches!(self, Self::Throttled(_) | Self::Unavailable(_))
     }
@@ -74,7 +79,7 @@ impl From<ProduceError> for Refusal {
                 Self::TooLarge(format!("{text}; see the topic's max.message.bytes"))
             }
             E::InvalidRecord | E::InvalidTimestamp => Self::Malformed(text),
-            // Only a broker that is too old to know devices refuses the broker itself.
+            // The producer uses the broker's own principal, which only an older version of Klamm refuses.
             E::TopicAuthorizationFailed => Self::Unavailable(
                 "the partition's leader has to be upgraded before devices can write".to_owned(),
             ),

@@ -12,17 +12,18 @@ use crate::refusal::Refusal;
 /// The names of the HTTP headers or MQTT user properties, in lower case.
 pub(crate) const FIELDS: [&str; 3] = ["klamm-producer", "klamm-epoch", "klamm-sequence"];
 
-/// The position of a request among those of its device.
+/// The exactly-once fields of a request or message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sequence {
     /// The device's name, which is the key of its records.
     pub(crate) name: Bytes,
     epoch: i16,
+    /// The sequence of the request's first record.
     first: i32,
 }
 
 impl Sequence {
-    /// Parses the values of [`FIELDS`]; `None` if there is none of them.
+    /// Parses the values of [`FIELDS`]. Returns `None` if all three are absent.
     pub(crate) fn parse(values: [Option<&[u8]>; 3]) -> Result<Option<Self>, Refusal> {
         fn number<T: std::str::FromStr>(text: Option<&[u8]>) -> Option<T> {
             let text = std::str::from_utf8(text?).ok()?;
@@ -54,7 +55,7 @@ impl Sequence {
         ]
         .concat();
         let hash = digest::digest(&digest::SHA256, &text);
-        let hash = u64::from_be_bytes(*hash.as_ref().first_chunk().expect("it has 32 bytes"));
+        let hash = u64::from_be_bytes(*hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes"));
         Stamp {
             id: ProducerId((hash >> 2 | 1 << 62).cast_signed()),
             epoch: ProducerEpoch(self.epoch),
@@ -62,34 +63,28 @@ impl Sequence {
         }
     }
 
-    /// The refusal for an error of the batch.
+    /// Explains an error of the batch in terms of the device's headers.
     pub(crate) fn refusal(&self, error: ProduceError) -> Refusal {
         match (error.code, error.expected_sequence()) {
-            (ErrorCode::OutOfOrderSequenceNumber, Some(expected)) if self.first < expected => {
-                Refusal::OutOfSequence(
-                    format!(
-                        "this Klamm-Sequence is used up, so a repetition is written already; after a reboot, \
-                     raise Klamm-Epoch sequence={} expected={expected}",
-                        self.first
-                    ),
-                    Some(expected),
-                )
+            (ErrorCode::OutOfOrderSequenceNumber, Some(expected)) => {
+                let advice = if self.first < expected {
+                    "this Klamm-Sequence is used up, so a repetition is written already; after a reboot, \
+                     raise Klamm-Epoch"
+                } else {
+                    "Klamm-Sequence counts the records that were written in this epoch, from 0"
+                };
+                Refusal::OutOfSequence {
+                    message: format!("{advice} sequence={} expected={expected}", self.first),
+                    expected: Some(expected),
+                }
             }
-            (ErrorCode::OutOfOrderSequenceNumber, Some(expected)) => Refusal::OutOfSequence(
-                format!(
-                    "Klamm-Sequence counts the records that were written in this epoch, from 0 \
-                     sequence={} expected={expected}",
-                    self.first
-                ),
-                Some(expected),
-            ),
-            (ErrorCode::InvalidProducerEpoch, _) => Refusal::OutOfSequence(
-                format!(
+            (ErrorCode::InvalidProducerEpoch, _) => Refusal::OutOfSequence {
+                message: format!(
                     "this producer has already written with a higher Klamm-Epoch epoch={}",
                     self.epoch
                 ),
-                None,
-            ),
+                expected: None,
+            },
             _ => error.into(),
         }
     }

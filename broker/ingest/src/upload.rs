@@ -183,7 +183,7 @@ impl Upload {
             .update(|total| total - self.in_memory.len());
         LeasedBytes {
             bytes: std::mem::take(&mut self.in_memory).into(),
-            lease: self.lease.split(usize::MAX),
+            lease: self.lease.split_off_all(),
         }
     }
 

@@ -229,7 +229,7 @@ impl Operation {
             | Refusal::TooLarge(_)
             | Refusal::Unsupported(_)
             | Refusal::NoPartition(_)
-            | Refusal::OutOfSequence(..) => "InvalidArgumentException",
+            | Refusal::OutOfSequence { .. } => "InvalidArgumentException",
         };
         Exception(name, refusal)
     }

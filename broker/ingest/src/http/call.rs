@@ -167,7 +167,7 @@ impl Call {
         self.lease.grow(records.len() * RECORD_OVERHEAD)?;
         self.intake
             .charge_quota(device, records.map(|one| one.record.size_bytes()).sum());
-        Ok(self.lease.split(usize::MAX))
+        Ok(self.lease.split_off_all())
     }
 
     /// Writes records, and waits for their outcomes.
@@ -202,7 +202,7 @@ impl Call {
             return report(Err(refusal));
         }
         // Records share the memory of the body, so each part holds the whole lease.
-        let whole_lease = Rc::new(self.lease.split(usize::MAX));
+        let whole_lease = Rc::new(self.lease.split_off_all());
         while !part.is_empty() {
             self.intake
                 .charge_quota(device, part.iter().map(|new| new.record.size_bytes()).sum());

@@ -153,6 +153,6 @@ async fn write_sequenced(
     let receipt = Receipt::new(&call.intake, Protocol::Http, records.len(), lease);
     let records = records.into_iter().map(|new| new.record).collect();
     call.intake
-        .write_sequenced((device, sequence), &receipt, topic, records, |_, _| ());
+        .write_sequenced(device, sequence, &receipt, topic, records, |_, _| ());
     Ok(receipt.outcomes().await)
 }

@@ -16,10 +16,10 @@ use klamm_model::{Principal, Timestamp};
 use super::{Intake, View};
 use crate::refusal::Refusal;
 
-/// Logins that are remembered. One more forgets an arbitrary other.
+/// The size of the login cache. When the cache is full, a new login evicts a random entry.
 const LOGINS_MAX: usize = 50_000;
 
-/// A sender that is served.
+/// An identified sender of records.
 pub(crate) struct Device {
     pub(crate) client: ForwardedClient,
     pub(crate) protocol: Protocol,
@@ -30,19 +30,36 @@ pub(crate) struct Device {
     pub(super) quota: CachedClient,
 }
 
-/// Logins that have succeeded, by a keyed hash of their password or token. HTTP sends one with each
-/// request.
-pub(super) struct Logins {
+/// Successful logins, by a keyed hash of their password or token. HTTP clients send credentials with every request,
+/// and the cache saves a call to the data plane for each.
+pub(super) struct LoginCache {
     key: hmac::Key,
     sessions: BTreeMap<[u8; 32], Rc<Session>>,
 }
 
-impl Default for Logins {
+impl Default for LoginCache {
     fn default() -> Self {
         Self {
             key: hmac::Key::new(hmac::HMAC_SHA256, &entropy::random_bytes::<32>()),
             sessions: BTreeMap::new(),
         }
+    }
+}
+
+impl LoginCache {
+    fn hash(&self, login: &HttpLogin) -> [u8; 32] {
+        let hash = hmac::sign(&self.key, &login.message);
+        *hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes")
+    }
+
+    fn insert(&mut self, hash: [u8; 32], session: Rc<Session>) {
+        if self.sessions.len() >= LOGINS_MAX {
+            // Hashes are random, so the entry after the new one is a random choice.
+            let next = self.sessions.range(hash..).chain(&self.sessions).next();
+            let (&evicted, _) = next.expect("the cache is full");
+            self.sessions.remove(&evicted);
+        }
+        self.sessions.insert(hash, session);
     }
 }
 
@@ -68,7 +85,7 @@ impl Device {
 }
 
 impl Intake {
-    /// Identifies a sender. `login` counts only if the cluster has accounts.
+    /// Identifies a sender. `login` is ignored if the cluster has no accounts.
     pub(crate) async fn identify(
         &self,
         peer: &Peer,
@@ -85,11 +102,10 @@ impl Intake {
                  TLS, or set klamm.ingest.plaintext.passwords=true".to_owned(),
             ));
         }
-        let hash = hmac::sign(&self.logins.borrow().key, &login.message);
-        let hash = *hash.as_ref().first_chunk().expect("it has 32 bytes");
-        let known = self.logins.borrow().sessions.get(&hash).cloned();
+        let hash = self.logins.borrow().hash(&login);
+        let cached = self.logins.borrow().sessions.get(&hash).cloned();
         let now = self.config.clock.wall();
-        let session = match known.filter(|session| session.is_valid(&view.cluster.image, now)) {
+        let session = match cached.filter(|session| session.is_valid(&view.cluster.image, now)) {
             Some(session) => session,
             None => Box::pin(self.log_in(peer, protocol, login, hash)).await?,
         };
@@ -100,7 +116,7 @@ impl Intake {
         })
     }
 
-    /// The sender that the connection stands for.
+    /// Identifies a sender by its TLS certificate, or as anonymous where that is allowed.
     pub(crate) fn identify_by_connection(
         &self,
         peer: &Peer,
@@ -115,6 +131,7 @@ impl Intake {
         ))
     }
 
+    /// Has the data plane check a password or token, and caches the session.
     async fn log_in(
         &self,
         peer: &Peer,
@@ -122,7 +139,8 @@ impl Intake {
         login: HttpLogin,
         hash: [u8; 32],
     ) -> Result<Rc<Session>, Refusal> {
-        // With an older copy, the session of a user that was just created would end at once.
+        // A session remembers the user's credentials in this view. With an outdated view, the session of a user who
+        // was just created would end at once.
         let view = self.fresh_view().await?;
         let login = self
             .host
@@ -137,13 +155,7 @@ impl Intake {
             &view.cluster.image,
             Timestamp(i64::MAX),
         ));
-        let sessions = &mut self.logins.borrow_mut().sessions;
-        if sessions.len() >= LOGINS_MAX {
-            let next = sessions.range(hash..).chain(&*sessions).next();
-            let next = *next.expect("there are many").0;
-            sessions.remove(&next);
-        }
-        sessions.insert(hash, session.clone());
+        self.logins.borrow_mut().insert(hash, session.clone());
         Ok(session)
     }
 

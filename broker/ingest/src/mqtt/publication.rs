@@ -102,7 +102,8 @@ impl Publication {
         match self.sequence {
             // A message that is out of sequence must not become the latest state.
             Some(sequence) => intake.write_sequenced(
-                (device, sequence),
+                device,
+                sequence,
                 receipt,
                 &topic,
                 vec![self.record],

@@ -141,12 +141,12 @@ impl RefusedMessages {
             if settings.get(SIZE_LIMIT).is_some_and(|limit| limit == "0") {
                 return Err(Refusal::Denied(format!("topic {} is fenced", route.topic)));
             }
-            if view.allows(&self.device, route.topic.as_str()) {
+            if view.allows_write(&self.device, route.topic.as_str()) {
                 return Ok(());
             }
         }
         // Otherwise a user without any permission could fill the disks.
-        match view.allows(&self.device, topic.as_str()) {
+        match view.allows_write(&self.device, topic.as_str()) {
             true => Ok(()),
             false => Err(Refusal::Denied(format!(
                 "that needs Write on topic {topic}"
@@ -181,14 +181,7 @@ impl RefusedMessages {
         created.map_err(|reason| {
             Refusal::NoTopic(format!("topic {name} cannot be created: {reason}"))
         })?;
-        let found = self
-            .intake
-            .fresh_view()
-            .await?
-            .cluster
-            .image
-            .topic(name.as_str())
-            .cloned();
+        let found = self.intake.fresh_topic(name).await?;
         found.ok_or_else(|| Refusal::Unavailable(format!("topic {name} is being created")))
     }
 }
@@ -201,6 +194,6 @@ fn reason_of(refusal: &Refusal) -> Reason {
         Refusal::Malformed(_)
         | Refusal::TooLarge(_)
         | Refusal::Unsupported(_)
-        | Refusal::OutOfSequence(..) => Reason::ImplementationSpecific,
+        | Refusal::OutOfSequence { .. } => Reason::ImplementationSpecific,
     }
 }

@@ -1,4 +1,4 @@
-//! The thread of the ports for devices: accepts connections, and passes each to its protocol.
+//! The ingest thread: accepts the connections of devices, and passes each to its protocol.
 //!
 //! Invariant: the number of connections is bounded, and a bug in one ends only that connection.
 
@@ -37,26 +37,26 @@ use crate::intake::Intake;
 use crate::upload::Spool;
 use crate::{http, mqtt};
 
-/// How long the TLS handshake may take, with its wait behind those of a whole fleet.
+/// How long a TLS handshake may take, including its wait in the queue when many devices connect at once.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(30);
 /// How long accepting pauses when the process has no file descriptor left.
 const ACCEPT_ERROR_PAUSE: Duration = Duration::from_millis(100);
-/// After this silence, the system checks whether a device still exists.
-const PROBE_AFTER: Duration = Duration::from_secs(30 * 60);
+/// How long a connection may be idle before TCP keepalive probes start.
+const TCP_KEEPALIVE_TIME: Duration = Duration::from_secs(30 * 60);
 /// Threads that decompress and parse large bodies.
 const PARSER_THREADS: usize = 2;
-/// Requests of other brokers that wait for the thread. Senders wait while there are more.
+/// How many requests from other brokers may be queued. Further senders wait.
 const QUEUED_REQUESTS_MAX: usize = 64;
 
 /// The sockets of one protocol.
 pub struct Port {
-    /// They must not block.
+    /// Listening sockets, in non-blocking mode.
     pub listeners: Vec<TcpListener>,
     /// `None` for plaintext.
     pub tls: Option<Arc<TlsListener>>,
 }
 
-/// Who is served, and within which limits.
+/// The configuration of the ingest thread.
 pub struct Config {
     /// The broker's id.
     pub own: BrokerId,
@@ -66,11 +66,11 @@ pub struct Config {
     pub spool_directory: PathBuf,
     /// `max.connections.per.ip`.
     pub connections_of_address_max: usize,
-    /// From where clients need no login.
+    /// Which clients are served without a login.
     pub anonymous: Anonymous,
     /// Whether a listener for Kafka clients has logins.
     pub has_sasl: bool,
-    /// The proxies that may name their clients.
+    /// The proxies whose `X-Forwarded-` headers are trusted.
     pub trusted_proxies: Vec<acl::Host>,
     /// Makes the secrets for AWS SDKs; `None` without `delegation.token.secret.key`.
     pub token_key: Option<TokenKey>,
@@ -84,20 +84,26 @@ pub struct Config {
     pub clock: Clock,
 }
 
-/// Carries the requests of other brokers to this one's MQTT sessions.
-pub struct SessionsHandle(mpsc::Sender<(Bytes, oneshot::Sender<Option<Bytes>>)>);
+/// Passes other brokers' queries about MQTT clients to the ingest thread.
+pub struct SessionsHandle(mpsc::Sender<SessionsRequest>);
+
+struct SessionsRequest {
+    queries: Bytes,
+    reply: oneshot::Sender<Option<Bytes>>,
+}
 
 impl SessionsHandle {
-    /// The answer to the queries that [`Host::ask_about_sessions`] has sent; `None` if they cannot be read.
+    /// Answers the queries that another broker has sent with [`Host::ask_about_sessions`]. Returns `None` if they
+    /// cannot be parsed.
     pub async fn answer(&self, queries: Bytes) -> Option<Bytes> {
-        let (sender, answer) = oneshot::channel();
-        self.0.send((queries, sender)).await.ok()?;
+        let (reply, answer) = oneshot::channel();
+        self.0.send(SessionsRequest { queries, reply }).await.ok()?;
         answer.await.ok()?
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Service {
+enum PortKind {
     Http,
     Mqtt,
 }
@@ -105,13 +111,19 @@ enum Service {
 struct Server {
     intake: Rc<Intake>,
     mqtt: mqtt::Service,
-    by_address: RefCell<BTreeMap<IpAddr, usize>>,
+    connections_by_address: RefCell<BTreeMap<IpAddr, usize>>,
 }
 
-/// Counts a connection until it is dropped.
-struct Admission {
+struct Listener {
+    kind: PortKind,
+    socket: tokio::net::TcpListener,
+    tls: Option<Arc<TlsListener>>,
+}
+
+/// Counts a connection towards the limits until the permit is dropped.
+struct ConnectionPermit {
     server: Rc<Server>,
-    service: Service,
+    kind: PortKind,
     address: IpAddr,
 }
 
@@ -135,69 +147,74 @@ pub fn start(
         .max_blocking_threads(PARSER_THREADS)
         .build()?;
     let mut listeners = Vec::new();
-    for (service, port) in [(Service::Http, http), (Service::Mqtt, mqtt)] {
+    for (kind, port) in [(PortKind::Http, http), (PortKind::Mqtt, mqtt)] {
         let _runtime = runtime.enter();
         for listener in port.listeners {
-            let listener = tokio::net::TcpListener::from_std(listener)?;
-            listeners.push((service, listener, port.tls.clone()));
+            listeners.push(Listener {
+                kind,
+                socket: tokio::net::TcpListener::from_std(listener)?,
+                tls: port.tls.clone(),
+            });
         }
     }
-    let (sender, mut requests) = mpsc::channel(QUEUED_REQUESTS_MAX);
+    let (sender, requests) = mpsc::channel(QUEUED_REQUESTS_MAX);
     let handle = SessionsHandle(sender);
     let thread = std::thread::Builder::new().name("klamm-ingest".to_owned());
     thread.spawn(move || {
         LocalSet::new().block_on(&runtime, async {
             let intake = Intake::start(config, Rc::<dyn Host>::from(host), linger, spool);
-            let server = Rc::new(Server {
-                mqtt: mqtt::Service::new(intake.clone()),
-                intake,
-                by_address: RefCell::default(),
-            });
-            let accepting = listeners.into_iter().map(|(service, listener, tls)| {
-                tasks::spawn(accept(server.clone(), service, listener, tls))
-            });
-            let answering = async {
-                while let Some((queries, reply)) = requests.recv().await {
-                    reply.send(server.mqtt.answer(&queries)).ok();
-                }
-            };
-            tokio::join!(join_all(accepting), answering)
+            run(intake, listeners, requests).await;
         });
     })?;
     Ok(handle)
 }
 
-async fn accept(
-    server: Rc<Server>,
-    service: Service,
-    listener: tokio::net::TcpListener,
-    tls: Option<Arc<TlsListener>>,
+/// Accepts connections on all listeners, and answers the other brokers.
+async fn run(
+    intake: Rc<Intake>,
+    listeners: Vec<Listener>,
+    mut requests: mpsc::Receiver<SessionsRequest>,
 ) {
+    let server = Rc::new(Server {
+        mqtt: mqtt::Service::new(intake.clone()),
+        intake,
+        connections_by_address: RefCell::default(),
+    });
+    let accepting = listeners
+        .into_iter()
+        .map(|listener| tasks::spawn(accept(server.clone(), listener)));
+    let answering = async {
+        while let Some(SessionsRequest { queries, reply }) = requests.recv().await {
+            reply.send(server.mqtt.answer(&queries)).ok();
+        }
+    };
+    tokio::join!(join_all(accepting), answering);
+}
+
+async fn accept(server: Rc<Server>, listener: Listener) {
+    let Listener { kind, socket, tls } = listener;
     loop {
-        let (stream, address) = match listener.accept().await {
+        let (stream, address) = match socket.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                server.refuse(None, "accept", &error);
+                server.report_refused_connection(None, "accept", &error);
                 tokio::time::sleep(ACCEPT_ERROR_PAUSE).await;
                 continue;
             }
         };
-        let Some(admission) = server.admit(service, address.ip()) else {
+        let Some(permit) = server.admit(kind, address.ip()) else {
             continue;
         };
-        let opening = server
-            .clone()
-            .open(stream, service, tls.clone())
-            .boxed_local();
-        // Two kinds of task, so that each has only the size of its own protocol.
-        match service {
-            Service::Http => spawn_local(async move {
+        let opening = server.clone().open(stream, kind, tls.clone()).boxed_local();
+        // One task for both protocols would always take the memory of the larger one.
+        match kind {
+            PortKind::Http => spawn_local(async move {
                 if let Some(connection) = opening.await {
-                    http::serve(&admission.server.intake, connection).await;
+                    http::serve(&permit.server.intake, connection).await;
                 }
             }),
-            Service::Mqtt => spawn_local(async move {
-                let server = &admission.server;
+            PortKind::Mqtt => spawn_local(async move {
+                let server = &permit.server;
                 let Some(AcceptedConnection::Ready(socket, peer)) = opening.await else {
                     return;
                 };
@@ -208,89 +225,98 @@ async fn accept(
 }
 
 impl Server {
-    fn admit(self: &Rc<Self>, service: Service, address: IpAddr) -> Option<Admission> {
+    /// Counts a new connection. Returns `None` if a connection limit is reached.
+    fn admit(self: &Rc<Self>, kind: PortKind, address: IpAddr) -> Option<ConnectionPermit> {
         let config = &self.intake.config;
-        let open =
-            [Service::Http, Service::Mqtt].map(|one| self.open_of(one).load(Ordering::Relaxed));
-        let mut by_address = self.by_address.borrow_mut();
+        let open = [PortKind::Http, PortKind::Mqtt]
+            .map(|kind| self.connection_gauge(kind).load(Ordering::Relaxed));
+        let mut connections_by_address = self.connections_by_address.borrow_mut();
         let limit = if open.iter().sum::<u64>() >= config.settings.connections_max as u64 {
             "klamm.ingest.connections.max is reached"
-        } else if by_address.get(&address).unwrap_or(&0) >= &config.connections_of_address_max {
+        } else if connections_by_address.get(&address).unwrap_or(&0)
+            >= &config.connections_of_address_max
+        {
             "max.connections.per.ip is reached"
         } else {
-            *by_address.entry(address).or_default() += 1;
-            self.open_of(service).fetch_add(1, Ordering::Relaxed);
-            return Some(Admission {
+            *connections_by_address.entry(address).or_default() += 1;
+            self.connection_gauge(kind).fetch_add(1, Ordering::Relaxed);
+            return Some(ConnectionPermit {
                 server: self.clone(),
-                service,
+                kind,
                 address,
             });
         };
-        self.refuse(Some(address), limit, &limit);
+        self.report_refused_connection(Some(address), limit, &limit);
         None
     }
 
-    fn open_of(&self, service: Service) -> &AtomicU64 {
-        match service {
-            Service::Http => &self.intake.counters().http_connections,
-            Service::Mqtt => &self.intake.counters().mqtt_connections,
+    fn connection_gauge(&self, kind: PortKind) -> &AtomicU64 {
+        match kind {
+            PortKind::Http => &self.intake.counters().http_connections,
+            PortKind::Mqtt => &self.intake.counters().mqtt_connections,
         }
     }
 
-    /// Performs the handshake, if there is TLS.
+    /// Enables TCP keepalive, and performs the TLS handshake if the port has TLS.
     async fn open(
         self: Rc<Self>,
         stream: TcpStream,
-        service: Service,
+        kind: PortKind,
         tls: Option<Arc<TlsListener>>,
     ) -> Option<AcceptedConnection> {
         let address = stream.peer_addr().ok().map(|address| address.ip());
-        let probes = TcpKeepalive::new().with_time(PROBE_AFTER);
+        let probes = TcpKeepalive::new().with_time(TCP_KEEPALIVE_TIME);
         SockRef::from(&stream).set_tcp_keepalive(&probes).ok()?;
         let Some(tls) = tls else {
             return klamm_http::accept(stream, None).await.ok();
         };
-        // Load balancers check a port by connecting and closing.
+        // Load balancers check a port by connecting and closing. Wait for the first byte, so that these checks are
+        // not reported as failed handshakes.
         let first = tokio::time::timeout(HANDSHAKE_TIME, stream.peek(&mut [0])).await;
         first.ok()?.ok().filter(|bytes| *bytes > 0)?;
-        let protocols: &[&str] = match service {
-            Service::Http => &["h2", "http/1.1"],
-            Service::Mqtt => &[],
+        let protocols: &[&str] = match kind {
+            PortKind::Http => &["h2", "http/1.1"],
+            PortKind::Mqtt => &[],
         };
         let accepting = tasks::run_on(&self.intake.config.handshakes, async move {
             let accepting = klamm_http::accept_offering(stream, Some(&tls), protocols);
             tokio::time::timeout(HANDSHAKE_TIME, accepting).await
         });
         let reason = match accepting.await {
-            Ok(Ok(AcceptedConnection::WithoutTls(_))) if service == Service::Mqtt => {
+            Ok(Ok(AcceptedConnection::WithoutTls(_))) if kind == PortKind::Mqtt => {
                 "the port has TLS, and the client has not".to_owned()
             }
             Ok(Ok(connection)) => return Some(connection),
             Ok(Err(error)) => format!("the TLS handshake has failed: {error}"),
             Err(_) => "the TLS handshake took too long".to_owned(),
         };
-        self.refuse(address, "handshake", &reason);
+        self.report_refused_connection(address, "handshake", &reason);
         None
     }
 
-    fn refuse(&self, client: Option<IpAddr>, kind: &str, reason: &dyn std::fmt::Display) {
+    fn report_refused_connection(
+        &self,
+        client: Option<IpAddr>,
+        warning_kind: &str,
+        reason: &dyn std::fmt::Display,
+    ) {
         self.intake.counters().refused_connections.add(1);
-        if let Some(times) = self.intake.warning_due(kind) {
+        if let Some(times) = self.intake.warning_due(warning_kind) {
             let client = client.map(tracing::field::display);
             tracing::warn!(client, times, "a device cannot connect: {reason}");
         }
     }
 }
 
-impl Drop for Admission {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         self.server
-            .open_of(self.service)
+            .connection_gauge(self.kind)
             .fetch_sub(1, Ordering::Relaxed);
-        let mut by_address = self.server.by_address.borrow_mut();
-        match by_address.get_mut(&self.address) {
+        let mut connections_by_address = self.server.connections_by_address.borrow_mut();
+        match connections_by_address.get_mut(&self.address) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => drop(by_address.remove(&self.address)),
+            _ => drop(connections_by_address.remove(&self.address)),
         }
     }
 }

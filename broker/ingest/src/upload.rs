@@ -1,7 +1,8 @@
 //! Collects a body or packet while it arrives, which takes minutes over a slow link.
 //!
-//! Invariant: incomplete uploads hold at most half of the buffer, and never wait for more of it. So complete
-//! messages always find room. What does not fit waits in the spool, a temporary file.
+//! Invariant: incomplete uploads hold at most half of the buffer, and never wait for more of it. So slow senders
+//! cannot keep complete messages from getting memory. An upload that does not fit is moved to the spool, a
+//! temporary file, and is loaded again when it is complete.
 
 mod spool;
 
@@ -21,26 +22,30 @@ use crate::refusal::Refusal;
 
 /// How long a sender may pause, or fall behind the lowest rate.
 const STALL_TIME: Duration = Duration::from_secs(30);
-/// The lowest rate is 8 kbit/s.
-const BYTE_TIME: Duration = Duration::from_millis(1);
-/// An upload that has lasted longer leaves most of the memory to quicker ones.
-const QUICK_TIME: Duration = Duration::from_secs(1);
-/// The size of the uploads that are on their way from the spool to their logs. Other records queue behind them.
+/// The time that each received byte adds to the deadline. This makes the lowest allowed rate 8 kbit/s.
+const TIME_PER_BYTE: Duration = Duration::from_millis(1);
+/// An upload counts as slow after this time. Slow uploads move to the spool sooner, to leave memory for fast ones.
+const SLOW_AFTER: Duration = Duration::from_secs(1);
+/// Limits the bytes that are loaded from the spool and not yet written, because the records of other devices queue
+/// behind them.
 const LOADED_BYTES_MAX: usize = 2 << 20;
-/// Room for the overhead of a few thousand records, which an upload gets when it is loaded.
+/// Extra bytes that a loaded upload reserves, enough for the overhead of a few thousand records.
 const SPARE_BYTES_MAX: usize = 2 << 20;
-/// After this time, one more is loaded anyway. The others may be for a partition without a leader.
-const LOAD_PATIENCE: Duration = Duration::from_millis(100);
+/// After this wait, an upload is loaded in spite of [`LOADED_BYTES_MAX`]. The uploads before it may be stuck on a
+/// partition without a leader.
+const LOAD_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// What all uploads share.
+/// The state that all uploads share.
 pub(crate) struct Uploads {
     buffer: Rc<Buffer>,
     buffer_bytes: usize,
     spool: Spool,
     /// The part of the buffer that incomplete uploads hold.
     bytes_in_memory: Cell<usize>,
-    next_to_load: Mutex<()>,
-    loaded: Arc<Semaphore>,
+    /// Lets one upload at a time wait for `load_permits`, so that their timeouts do not expire together.
+    load_queue: Mutex<()>,
+    /// One permit for each byte of [`LOADED_BYTES_MAX`].
+    load_permits: Arc<Semaphore>,
 }
 
 /// The part of a body or packet that has arrived.
@@ -63,7 +68,7 @@ pub(crate) struct LeasedBytes {
     pub(crate) lease: Lease,
 }
 
-/// When a sender is dropped, unless more of its bytes arrive.
+/// The time at which an upload fails, unless more bytes arrive.
 #[derive(Clone, Copy)]
 pub(crate) struct Deadline(pub(crate) Instant);
 
@@ -72,10 +77,10 @@ impl Deadline {
         Self(Instant::now() + STALL_TIME)
     }
 
+    /// Credits the sender for bytes that have arrived. A fast start cannot earn more than [`STALL_TIME`].
     pub(crate) fn extend(&mut self, arrived_bytes: usize) {
-        self.0 = Self::start()
-            .0
-            .min(self.0 + BYTE_TIME * arrived_bytes as u32);
+        let earned = self.0 + TIME_PER_BYTE * arrived_bytes as u32;
+        self.0 = earned.min(Instant::now() + STALL_TIME);
     }
 }
 
@@ -86,15 +91,15 @@ impl Uploads {
             buffer_bytes,
             spool,
             bytes_in_memory: Cell::new(0),
-            next_to_load: Mutex::default(),
-            loaded: Arc::new(Semaphore::new(LOADED_BYTES_MAX)),
+            load_queue: Mutex::default(),
+            load_permits: Arc::new(Semaphore::new(LOADED_BYTES_MAX)),
         })
     }
 
     pub(crate) fn begin(self: &Rc<Self>, bytes_max: usize) -> Upload {
         assert!(
             bytes_max <= self.buffer_bytes / 2,
-            "it could wait for the buffer forever"
+            "a larger upload could wait for the buffer forever"
         );
         Upload {
             uploads: self.clone(),
@@ -108,15 +113,16 @@ impl Uploads {
         }
     }
 
-    /// Waits for the turn of a complete upload in the spool, and for its part of the buffer.
-    async fn room_to_load(&self, bytes: usize) -> Lease {
-        let _turn = self.next_to_load.lock().await;
-        let loaded = self
-            .loaded
+    /// Waits until a complete upload may be loaded from the spool, and reserves its memory.
+    async fn reserve_for_loading(&self, bytes: usize) -> Lease {
+        let _queue_guard = self.load_queue.lock().await;
+        let load_permits = self
+            .load_permits
             .clone()
             .acquire_many_owned(bytes.min(LOADED_BYTES_MAX) as u32);
-        let permit = timeout(LOAD_PATIENCE, loaded).await;
-        // The next upload takes all that becomes free, so this one would find no room for its records later.
+        let permit = timeout(LOAD_WAIT_MAX, load_permits).await;
+        // Reserve the records' overhead in advance. The next upload in the queue takes every byte that becomes
+        // free, so this lease could not grow later.
         let spare_bytes = bytes.min(SPARE_BYTES_MAX);
         self.buffer
             .reserve_with_spare(bytes, spare_bytes)
@@ -126,7 +132,7 @@ impl Uploads {
 }
 
 impl Upload {
-    /// How many more bytes it takes.
+    /// How many more bytes may be appended.
     pub(crate) fn remaining_bytes(&self) -> usize {
         self.bytes_max - self.received_bytes
     }
@@ -140,26 +146,29 @@ impl Upload {
             return entry.append(chunk).await;
         }
         let half = self.uploads.buffer_bytes / 2;
-        let share = if self.began_at.elapsed() < QUICK_TIME {
+        let memory_limit = if self.began_at.elapsed() < SLOW_AFTER {
             half
         } else {
             half / 4
         };
-        if self.keep_in_memory(&chunk, share) {
+        if self.try_append_in_memory(&chunk, memory_limit) {
             return Ok(());
         }
         match self.uploads.spool.admit(self.bytes_max).await {
-            Ok(entry) => self.move_to(entry, chunk).await,
-            Err(_) if self.keep_in_memory(&chunk, half) => Ok(()),
+            Ok(entry) => self.move_to_spool(entry, chunk).await,
+            // If the spool is unavailable, a slow upload may use as much memory as a fast one.
+            Err(_) if self.try_append_in_memory(&chunk, half) => Ok(()),
             Err(refusal) => Err(refusal),
         }
     }
 
-    /// Returns whether the chunk fits, if all uploads together may have `share` bytes.
-    fn keep_in_memory(&mut self, chunk: &[u8], share: usize) -> bool {
+    /// Appends the chunk if the buffer has room, and all incomplete uploads together stay within `memory_limit`.
+    /// That limit does not apply to a chunk that completes the upload. Returns whether the chunk was appended.
+    fn try_append_in_memory(&mut self, chunk: &[u8], memory_limit: usize) -> bool {
         let total = self.uploads.bytes_in_memory.get() + chunk.len();
         let is_complete = self.remaining_bytes() == 0;
-        if total > share && !is_complete || self.lease.grow(chunk.len()).is_err() {
+        let exceeds_limit = total > memory_limit && !is_complete;
+        if exceeds_limit || self.lease.grow(chunk.len()).is_err() {
             return false;
         }
         self.uploads.bytes_in_memory.set(total);
@@ -167,8 +176,8 @@ impl Upload {
         true
     }
 
-    async fn move_to(&mut self, entry: SpoolEntry, chunk: Bytes) -> Result<(), Refusal> {
-        // A copy, because the bytes have to count as in memory until they are written.
+    async fn move_to_spool(&mut self, entry: SpoolEntry, chunk: Bytes) -> Result<(), Refusal> {
+        // Write a copy, and release the memory afterwards: the bytes must stay counted until they are in the file.
         entry
             .append([&self.in_memory[..], &chunk].concat().into())
             .await?;
@@ -187,12 +196,12 @@ impl Upload {
         }
     }
 
-    /// All bytes that have arrived.
+    /// Returns all bytes that have arrived. If they are in the spool, this waits for memory and loads them.
     pub(crate) async fn finish(mut self) -> Result<LeasedBytes, Refusal> {
         let Some(entry) = self.in_spool.take() else {
             return Ok(self.take_memory());
         };
-        let lease = self.uploads.room_to_load(self.received_bytes).await;
+        let lease = self.uploads.reserve_for_loading(self.received_bytes).await;
         let bytes = entry.read().await?;
         assert_eq!(bytes.len(), self.received_bytes);
         Ok(LeasedBytes { bytes, lease })

@@ -17,28 +17,28 @@ use crate::refusal::Refusal;
 
 /// The unit in which the file is divided among uploads.
 const BLOCK_BYTES: usize = 64 << 10;
-/// This much of an upload is reserved at once, so that most of those that are admitted can end. A chunked one has
-/// no size, and is mostly far below the limit.
+/// How much space an upload reserves in advance, so that most admitted uploads can finish. Reserving the full size
+/// would waste the spool: a chunked upload has no known size, and is usually far below the limit.
 const RESERVED_BYTES_MAX: usize = 1 << 20;
 /// The spool takes at most this fraction of the disk's free space, because the logs need the rest.
 const FREE_SPACE_DIVISOR: u64 = 4;
-/// Jobs that wait for the thread. Senders wait while there are more.
+/// How many jobs may be queued for the thread. Further senders wait.
 const JOBS_MAX: usize = 1_024;
-/// How long a job may take, with its wait. The disk may hang.
+/// How long a job may take, including its time in the queue. The disk may hang.
 const JOB_TIME: Duration = Duration::from_secs(10);
 
 type Job = Box<dyn FnOnce(&mut BlockFile) + Send>;
 
-/// A channel to the thread.
+/// A handle to the spool's thread.
 #[derive(Clone)]
 pub(crate) struct Spool(mpsc::Sender<Job>);
 
-/// The place of one upload, until it is dropped.
+/// One upload's space in the spool. Dropping the entry frees the space.
 pub(super) struct SpoolEntry {
     spool: Spool,
     slot: usize,
-    /// Closing it tells the thread that the slot is unused.
-    presence: oneshot::Receiver<()>,
+    /// Carries no message. Closing the channel tells the thread that the slot can be freed.
+    in_use: oneshot::Receiver<()>,
 }
 
 /// The state of the thread.
@@ -48,15 +48,17 @@ struct BlockFile {
     file: Option<File>,
     slots: Vec<Option<Slot>>,
     /// The size of the file, once all its blocks are written.
-    end: u64,
+    size_bytes: u64,
+    /// The positions of the blocks that belong to no slot.
     free_blocks: Vec<u64>,
 }
 
+/// The thread's side of a [`SpoolEntry`].
 struct Slot {
-    /// The positions of its blocks in the file.
+    /// The positions of the upload's blocks in the file.
     blocks: Vec<u64>,
     written_bytes: usize,
-    presence: oneshot::Sender<()>,
+    in_use: oneshot::Sender<()>,
 }
 
 impl Spool {
@@ -68,7 +70,7 @@ impl Spool {
             bytes_max,
             file: None,
             slots: Vec::new(),
-            end: 0,
+            size_bytes: 0,
             free_blocks: Vec::new(),
         };
         std::thread::Builder::new()
@@ -83,22 +85,23 @@ impl Spool {
 
     /// Reserves room for an upload.
     pub(super) async fn admit(&self, bytes: usize) -> Result<SpoolEntry, Refusal> {
-        let (sender, presence) = oneshot::channel();
+        let (sender, in_use) = oneshot::channel();
         let slot = self.run(move |file| file.admit(bytes, sender)).await?;
         Ok(SpoolEntry {
             spool: self.clone(),
             slot,
-            presence,
+            in_use,
         })
     }
 
+    /// Runs `work` on the spool's thread, and waits for the result.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut BlockFile) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Refusal> {
         let (sender, result) = oneshot::channel();
         let job = move |file: &mut BlockFile| {
-            // If its upload has ended, the slot may belong to another one by now.
+            // Skip the job if its caller has stopped waiting: the slot may already belong to another upload.
             if !sender.is_closed() {
                 sender.send(work(file)).ok();
             }
@@ -134,14 +137,15 @@ impl SpoolEntry {
 
 impl Drop for SpoolEntry {
     fn drop(&mut self) {
-        self.presence.close();
-        // If the queue is full, the next upload that begins or ends does this.
+        self.in_use.close();
+        // If the queue is full, the slot is freed when the next upload begins or ends.
         self.spool.0.try_send(Box::new(BlockFile::free_unused)).ok();
     }
 }
 
 impl BlockFile {
-    fn admit(&mut self, bytes: usize, presence: oneshot::Sender<()>) -> io::Result<usize> {
+    /// Creates a slot, and returns its index.
+    fn admit(&mut self, bytes: usize, in_use: oneshot::Sender<()>) -> io::Result<usize> {
         self.free_unused();
         let blocks = self.take_blocks(bytes.min(RESERVED_BYTES_MAX).div_ceil(BLOCK_BYTES))?;
         let index = self
@@ -155,7 +159,7 @@ impl BlockFile {
         self.slots[index] = Some(Slot {
             blocks,
             written_bytes: 0,
-            presence,
+            in_use,
         });
         Ok(index)
     }
@@ -168,52 +172,53 @@ impl BlockFile {
     }
 
     fn grow(&mut self, blocks: usize) -> io::Result<()> {
-        let end = self.end + (blocks * BLOCK_BYTES) as u64;
-        if end > self.bytes_max as u64 {
+        let size_bytes = self.size_bytes + (blocks * BLOCK_BYTES) as u64;
+        if size_bytes > self.bytes_max as u64 {
             return Err(io::Error::other("klamm.ingest.spool.bytes is used up"));
         }
         let disk = rustix::fs::statvfs(&self.directory)?;
-        if end > disk.f_bavail * disk.f_frsize / FREE_SPACE_DIVISOR {
+        if size_bytes > disk.f_bavail * disk.f_frsize / FREE_SPACE_DIVISOR {
             return Err(io::Error::other("the disk is nearly full"));
         }
         if self.file.is_none() {
             self.file = Some(tempfile::tempfile_in(&self.directory)?);
         }
         self.free_blocks
-            .extend((self.end..end).step_by(BLOCK_BYTES));
-        self.end = end;
+            .extend((self.size_bytes..size_bytes).step_by(BLOCK_BYTES));
+        self.size_bytes = size_bytes;
         Ok(())
     }
 
+    /// Frees the slots of dropped entries. After the last one, closes the file, which returns its disk space.
     fn free_unused(&mut self) {
         let unused = self
             .slots
             .iter_mut()
-            .filter_map(|slot| slot.take_if(|slot| slot.presence.is_closed()));
+            .filter_map(|slot| slot.take_if(|slot| slot.in_use.is_closed()));
         self.free_blocks.extend(unused.flat_map(|slot| slot.blocks));
         if self.slots.iter().all(Option::is_none) {
             self.file = None;
-            self.end = 0;
+            self.size_bytes = 0;
             self.free_blocks = Vec::new();
             self.slots = Vec::new();
         }
     }
 
     fn append(&mut self, index: usize, mut bytes: &[u8]) -> io::Result<()> {
-        let slot = self.slots[index].as_ref().expect("its upload waits");
+        let slot = self.slots[index].as_ref().expect("the entry is in use");
         let missing = (slot.written_bytes + bytes.len())
             .div_ceil(BLOCK_BYTES)
             .saturating_sub(slot.blocks.len());
         let further_blocks = self.take_blocks(missing)?;
-        let file = self.file.as_ref().expect("it has a slot");
-        let slot = self.slots[index].as_mut().expect("its upload waits");
+        let file = self.file.as_ref().expect("a slot keeps the file open");
+        let slot = self.slots[index].as_mut().expect("the entry is in use");
         slot.blocks.extend(further_blocks);
         while !bytes.is_empty() {
-            let within = slot.written_bytes % BLOCK_BYTES;
-            let (part, rest) = bytes.split_at(bytes.len().min(BLOCK_BYTES - within));
+            let position_in_block = slot.written_bytes % BLOCK_BYTES;
+            let (part, rest) = bytes.split_at(bytes.len().min(BLOCK_BYTES - position_in_block));
             file.write_all_at(
                 part,
-                slot.blocks[slot.written_bytes / BLOCK_BYTES] + within as u64,
+                slot.blocks[slot.written_bytes / BLOCK_BYTES] + position_in_block as u64,
             )?;
             slot.written_bytes += part.len();
             bytes = rest;
@@ -222,8 +227,8 @@ impl BlockFile {
     }
 
     fn read(&self, index: usize) -> io::Result<Bytes> {
-        let file = self.file.as_ref().expect("it has a slot");
-        let slot = self.slots[index].as_ref().expect("its upload waits");
+        let file = self.file.as_ref().expect("a slot keeps the file open");
+        let slot = self.slots[index].as_ref().expect("the entry is in use");
         let mut bytes = vec![0; slot.written_bytes];
         for (part, position) in bytes.chunks_mut(BLOCK_BYTES).zip(&slot.blocks) {
             file.read_exact_at(part, *position)?;

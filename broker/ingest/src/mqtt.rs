@@ -1,4 +1,8 @@
-//! The life of an MQTT connection: login, session, messages, will.
+//! The life cycle of an MQTT connection: login, takeover of the session, messages, will. Start with [`Service::serve`].
+//!
+//! A client may reconnect to any broker. Its new connection then *takes over*: the old connection is closed, writes
+//! its remaining messages and its will, and hands over the session. Only then does the client get CONNACK. `visits`
+//! decides what happens if a broker cannot be reached.
 
 mod connection;
 mod login;
@@ -21,7 +25,7 @@ use bytes::Bytes;
 use klamm_http::{Peer, Socket};
 use klamm_mqtt::{Acceptance, Connect};
 
-use self::connection::{CloseCause, IN_FLIGHT_MAX};
+use self::connection::{CloseCause, ClosedConnection, IN_FLIGHT_MAX};
 use self::other_brokers::OtherBrokers;
 use self::publication::Publication;
 use self::queries::{ClientKey, Query, Takeover, micros_now};
@@ -35,17 +39,19 @@ use crate::intake::{Device, Intake};
 /// How many seconds a session outlives its connection at most.
 const SESSION_SECONDS_MAX: u32 = 24 * 60 * 60;
 
-/// What the MQTT connections of this broker share.
+/// The state that the MQTT connections of this broker share.
 pub(crate) struct Service {
     intake: Rc<Intake>,
     sessions: Sessions,
     other_brokers: Rc<OtherBrokers>,
 }
 
-/// What a client has asked for in CONNECT.
+/// The options in a client's CONNECT that concern its session.
 struct ConnectOptions {
     takeover: Takeover,
+    /// Whether the broker has chosen the client identifier, because the client sent none.
     has_assigned_id: bool,
+    /// How many seconds the session outlives the connection.
     session_expiry: u32,
     will: Option<Box<Will>>,
 }
@@ -66,8 +72,10 @@ impl Service {
         }
     }
 
-    /// Serves a connection until it ends. Its start and end are boxed, so that an idle one holds little.
+    /// Serves a connection until it ends. The futures for opening and closing are boxed, so that an idle connection
+    /// does not hold their memory.
     pub(crate) async fn serve(&self, socket: Box<dyn Socket>, peer: Peer) {
+        // 1. Log in first. A session belongs to a user, and nobody else may take it over.
         let Some((mut connection, options)) =
             Box::pin(login::log_in(&self.intake, MqttSocket::new(socket), peer)).await
         else {
@@ -77,39 +85,38 @@ impl Service {
             user: connection.device.client.principal.to_string(),
             client_id: connection.device.client_id().to_owned(),
         };
+        // 2. Tell the client's older connection to this broker to close, and wait until it unlocks the session.
         let claim = self.sessions.claim(client, options.takeover);
-        let mut stored = claim.lock().await;
-        // Without a CONNACK, because some clients never come back after one with an error.
-        let Some(visit) = Box::pin(self.take_over(&claim, &mut stored, &options)).await else {
+        let mut session_guard = claim.lock().await;
+        // 3. Do the same on the other brokers.
+        let Some(visit) = Box::pin(self.take_over(&claim, &mut session_guard, &options)).await
+        else {
+            // Close without a CONNACK, because some clients never reconnect after a CONNACK with an error.
             return;
         };
+        // 4. Send CONNACK, and handle packets. After steps 2 and 3, new messages follow the messages and the will
+        //    of the older connection in the log.
         connection.accept(visit.session, &options);
-        let end = connection.serve(claim.replaced()).await;
+        let cause = connection.serve(claim.replaced()).await;
         Box::pin(async {
-            let (socket, outcomes) = connection.end(&end);
-            let leaving = async {
-                let (device, unreleased) = outcomes.await;
-                let options = options.after(&end);
-                let seconds = options.session_expiry.min(SESSION_SECONDS_MAX);
-                let ends_at = self.now() + Micros::from(seconds) * 1_000_000;
-                *stored = (seconds > 0).then_some(StoredSession {
-                    unreleased,
-                    ends_at,
-                });
-                if let Some(mut will) = options.will {
-                    will.delay = will.delay.min(Duration::from_secs(seconds.into()));
-                    will.publish(self, &device, &claim, visit.began_at).await;
-                }
-                drop(stored);
+            let (socket, closed) = connection.close(&cause);
+            let ending = async {
+                // 5. Store the session, and publish the will.
+                let options = options.after_close(&cause);
+                self.end_visit(closed, options, &claim, &mut session_guard, visit.began_at)
+                    .await;
+                // 6. Unlock last, so that the client's next connection cannot write before the will.
+                drop(session_guard);
             };
-            // Side by side, because the client's next connection waits for the session.
-            tokio::join!(socket.close(), leaving);
+            // Close the socket concurrently. That can take a second, and the next connection may be waiting for the
+            // lock.
+            tokio::join!(socket.close(), ending);
         })
         .await;
     }
 
-    /// Makes this connection the client's only one in the cluster. `None` if a still newer one comes in between,
-    /// or this broker is stopping or stuck.
+    /// Makes this connection the client's only one in the cluster. Returns `None` if an even newer connection
+    /// replaces it meanwhile, or if this broker is stopping or stuck.
     async fn take_over(
         &self,
         claim: &Claim<'_>,
@@ -117,6 +124,7 @@ impl Service {
         options: &ConnectOptions,
     ) -> Option<NewVisit> {
         let mut histories = Vec::new();
+        // No other broker can know an identifier that this one has just generated.
         if !options.has_assigned_id {
             histories = tokio::select! {
                 biased;
@@ -126,6 +134,7 @@ impl Service {
             };
         }
         let now = self.now();
+        // This broker's own history counts like any other. Read it before the new visit overwrites the last one.
         histories.push(Some(claim.hand_over(stored, now).into_history(now, now)));
         claim.record_visit(Visit {
             began_at: now,
@@ -139,7 +148,33 @@ impl Service {
         })
     }
 
-    /// Answers the queries of another broker; `None` if they cannot be read.
+    /// Stores the session of a closed connection, and publishes its will if that is due.
+    async fn end_visit(
+        &self,
+        connection: ClosedConnection,
+        options: ConnectOptions,
+        claim: &Claim<'_>,
+        stored: &mut Option<StoredSession>,
+        began_at: Micros,
+    ) {
+        let device = connection.device.clone();
+        // Wait for the messages in flight first. The session has to say which were written, and the will has to
+        // follow them.
+        let unreleased = connection.wait_for_messages().await;
+        let expiry_seconds = options.session_expiry.min(SESSION_SECONDS_MAX);
+        let ends_at = self.now() + Micros::from(expiry_seconds) * 1_000_000;
+        *stored = (expiry_seconds > 0).then_some(StoredSession {
+            unreleased,
+            ends_at,
+        });
+        if let Some(mut will) = options.will {
+            // In MQTT 5, a delayed will is due at the latest when the session ends.
+            will.delay = will.delay.min(Duration::from_secs(expiry_seconds.into()));
+            will.publish(self, &device, claim, began_at).await;
+        }
+    }
+
+    /// Answers the queries of another broker. Returns `None` if they cannot be parsed.
     pub(crate) fn answer(&self, request: &[u8]) -> Option<Bytes> {
         let queries: Vec<Query> = serde_json::from_slice(request).ok()?;
         let now = self.now();
@@ -147,11 +182,8 @@ impl Service {
             .into_iter()
             .map(|query| self.sessions.answer(query, now))
             .collect();
-        Some(
-            serde_json::to_vec(&reports)
-                .expect("they have only numbers")
-                .into(),
-        )
+        let json = serde_json::to_vec(&reports).expect("reports always serialize");
+        Some(json.into())
     }
 
     fn now(&self) -> Micros {
@@ -160,11 +192,11 @@ impl Service {
 }
 
 impl ConnectOptions {
-    fn of(connect: &Connect<'_>, intake: &Intake, device: &Device) -> Self {
+    fn new(connect: &Connect<'_>, intake: &Intake, device: &Device) -> Self {
         let will = connect.will.as_ref().map(|will| {
-            // Copied, because the packet has the password.
+            // Copy the bytes. A slice would keep the whole packet in memory, including the password.
             let publication =
-                Publication::of(&will.message, intake, device, Bytes::copy_from_slice);
+                Publication::new(&will.message, intake, device, Bytes::copy_from_slice);
             Box::new(Will {
                 publication,
                 delay: Duration::from_secs(will.delay.into()),
@@ -182,12 +214,12 @@ impl ConnectOptions {
         }
     }
 
-    /// The terms as DISCONNECT has changed them.
-    fn after(mut self, end: &CloseCause) -> Self {
+    /// Applies the client's DISCONNECT, which can change the session expiry and usually cancels the will.
+    fn after_close(mut self, cause: &CloseCause) -> Self {
         if let CloseCause::ClientDisconnect {
             keeps_will,
             session_expiry,
-        } = *end
+        } = *cause
         {
             self.session_expiry = session_expiry.unwrap_or(self.session_expiry);
             self.will = self.will.filter(|_| keeps_will);
@@ -212,7 +244,8 @@ impl ConnectOptions {
     }
 }
 
-/// Logs a problem of a client. Those of MQTT 3.1.1 cannot be told why their connection ends.
+/// Logs a client's problem, with a rate limit for each `kind`. MQTT 3.1.1 cannot tell a client why its connection
+/// is closed, so the log is the only place to find out.
 fn warn(intake: &Intake, device: &Device, kind: &str, problem: &dyn Display) {
     if let Some(times) = intake.warning_due(kind) {
         let (client, user) = (device.client.address, &device.client.principal);

@@ -17,47 +17,56 @@ use crate::sequence::{self, Sequence};
 
 const TRUE: Option<Bytes> = Some(Bytes::from_static(b"true"));
 
-/// A message that has a destination.
+/// A message that a rule has routed to a Kafka topic.
 #[derive(Clone)]
 pub(super) struct Publication {
     topic: TopicName,
     record: Record,
-    /// For a retained message: the topic that also gets it, and its key there.
-    retained: Option<(TopicName, Bytes)>,
+    /// Set if the message has the RETAIN flag and its rule has `retain=`.
+    retained: Option<RetainTarget>,
     sequence: Option<Sequence>,
 }
 
-/// The record of a retained message for the topic in its rule's `retain=`.
+/// The destination of a retained message's second record.
+#[derive(Clone)]
+struct RetainTarget {
+    topic: TopicName,
+    /// The MQTT topic.
+    key: Bytes,
+}
+
+/// The second record of a retained message, ready to be written.
 struct RetainedCopy {
     topic: Arc<TopicImage>,
     record: Record,
 }
 
 impl Publication {
-    /// `own` makes parts of the message outlive it.
-    pub(super) fn of(
+    /// Routes a message. `to_bytes` turns a borrowed part of the message into owned bytes, by copying or by sharing
+    /// the packet.
+    pub(super) fn new(
         message: &Message<'_>,
         intake: &Intake,
         device: &Device,
-        own: impl Fn(&[u8]) -> Bytes,
+        to_bytes: impl Fn(&[u8]) -> Bytes,
     ) -> Result<Self, Refusal> {
         let route = route_of(message, intake, device)?;
         let property = |wanted: &str| {
             let mut headers = message.headers.iter();
-            Some(
-                headers
-                    .find(|(name, _)| name.eq_ignore_ascii_case(wanted))?
-                    .1,
-            )
+            let (_, value) = headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
+            Some(*value)
         };
         let retain_in = route.retain_in.filter(|_| message.is_retained);
         Ok(Self {
             topic: route.topic.clone(),
-            retained: retain_in.map(|topic| (topic.clone(), own(message.topic.as_bytes()))),
+            retained: retain_in.map(|topic| RetainTarget {
+                topic: topic.clone(),
+                key: to_bytes(message.topic.as_bytes()),
+            }),
             sequence: Sequence::parse(sequence::FIELDS.map(property))?,
             record: Record {
                 key: route.key.map(Bytes::from),
-                ..record_of(message, intake, device, own)
+                ..record_of(message, intake, device, to_bytes)
             },
         })
     }
@@ -69,17 +78,18 @@ impl Publication {
         self
     }
 
-    /// The part of the buffer that it needs.
+    /// The size of the lease that the message needs.
     pub(super) fn size_bytes(&self) -> usize {
         self.record.size_bytes() + RECORD_OVERHEAD
     }
 
-    /// Whether the client's next message has to wait for this one, which could be overtaken.
+    /// Whether the message has the user properties for exactly-once.
     pub(super) fn has_sequence(&self) -> bool {
         self.sequence.is_some()
     }
 
-    /// Passes the records to the producer, for a receipt of one record. Nothing is written if this is cancelled.
+    /// Passes the message to the producer as record 0 of `receipt`. A retained copy is added to the receipt. If
+    /// this future is cancelled, nothing is written.
     pub(super) async fn write(self, intake: &Rc<Intake>, device: &Device, receipt: &Rc<Receipt>) {
         if let Err(refusal) = self.try_write(intake, device, receipt).await {
             receipt.set_outcome(0, Err(refusal));
@@ -92,6 +102,7 @@ impl Publication {
         device: &Device,
         receipt: &Rc<Receipt>,
     ) -> Result<(), Refusal> {
+        // Look up both topics before writing to either, so that a refusal or cancellation here writes nothing.
         let topic = intake.writable_topic(device, self.topic.as_str()).await?;
         let retained = self.retained_copy(intake, device).await?;
         let write_retained = move |intake: &Intake, receipt: &Rc<Receipt>| {
@@ -100,7 +111,8 @@ impl Publication {
             }
         };
         match self.sequence {
-            // A message that is out of sequence must not become the latest state.
+            // Write the retained copy only after the log has accepted the sequence. An outdated message must not
+            // become the device's latest state.
             Some(sequence) => intake.write_sequenced(
                 device,
                 sequence,
@@ -122,7 +134,7 @@ impl Publication {
         intake: &Intake,
         device: &Device,
     ) -> Result<Option<RetainedCopy>, Refusal> {
-        let Some((name, key)) = &self.retained else {
+        let Some(RetainTarget { topic: name, key }) = &self.retained else {
             return Ok(None);
         };
         Ok(Some(RetainedCopy {
@@ -166,13 +178,19 @@ pub(super) fn record_of(
     message: &Message<'_>,
     intake: &Intake,
     device: &Device,
-    own: impl Fn(&[u8]) -> Bytes,
+    to_bytes: impl Fn(&[u8]) -> Bytes,
 ) -> Record {
     let mut headers = Vec::with_capacity(message.headers.len() + 3);
-    let given = message.headers.iter();
-    headers.extend(given.map(|(name, value)| (Cow::Owned((*name).to_owned()), Some(own(value)))));
-    // Last, because consumers take the last header of a name, and a client can send any.
-    headers.push(("mqtt.topic".into(), Some(own(message.topic.as_bytes()))));
+    let properties = message.headers.iter();
+    headers.extend(
+        properties.map(|(name, value)| (Cow::Owned((*name).to_owned()), Some(to_bytes(value)))),
+    );
+    // The broker's headers come last. A client can forge them as user properties, and consumers use the last header
+    // with a given name.
+    headers.push((
+        "mqtt.topic".into(),
+        Some(to_bytes(message.topic.as_bytes())),
+    ));
     headers.push((
         "mqtt.client".into(),
         Some(Bytes::copy_from_slice(device.client_id().as_bytes())),
@@ -183,7 +201,7 @@ pub(super) fn record_of(
     Record {
         timestamp: intake.config.clock.wall(),
         key: None,
-        value: Some(own(message.payload)),
+        value: Some(to_bytes(message.payload)),
         headers,
     }
 }

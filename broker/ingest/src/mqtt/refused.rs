@@ -1,7 +1,7 @@
-//! What happens to refused messages. Those that can never be written are kept in `klamm.mqtt.refused.topic`.
+//! Decides how to answer a refused message, and keeps a copy in `klamm.mqtt.refused.topic` if a retry cannot succeed.
 //!
-//! MQTT 3.1.1 cannot refuse a message, so its client would send it forever, and none after it. A client of MQTT 5
-//! drops it.
+//! MQTT 3.1.1 has no negative acknowledgement, so a client would resend such a message forever and never get to the
+//! next one. An MQTT 5 client would drop the message. With the copy, the broker can answer both without losing it.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use crate::buffer::Lease;
 use crate::intake::{Device, Fallback, Intake, Receipt};
 use crate::refusal::Refusal;
 
-const SIZE_LIMIT: &str = "max.message.bytes";
-/// The topic takes the largest packet that a broker can allow, with its headers.
+const MAX_MESSAGE_BYTES_SETTING: &str = "max.message.bytes";
+/// `max.message.bytes` of the topic for refused messages: the largest packet that a broker can allow, plus headers.
 const MESSAGE_BYTES_MAX: usize = 17 << 20;
 
 /// The fallback for the messages of one connection.
@@ -37,17 +37,18 @@ impl Fallback for RefusedMessages {
         refusal: Refusal,
         lease: Lease,
     ) -> Option<Rc<Receipt>> {
-        let is_sent_again = refusal.is_temporary() || matches!(refusal, Refusal::NeedsLogin(_));
+        let client_will_retry = refusal.is_temporary() || matches!(refusal, Refusal::NeedsLogin(_));
         let topic = self
             .intake
             .config
             .settings
             .refused_topic
             .clone()
-            .filter(|_| !is_sent_again)?;
+            .filter(|_| !client_will_retry)?;
         let receipt = Receipt::new(&self.intake, Protocol::Mqtt, 1, lease);
         let result = receipt.clone();
-        // In a task, because the producer is calling, and the topic may have to be created.
+        // Write in a separate task: this method runs in the producer's callback, and the topic may have to be
+        // created first.
         tokio::task::spawn_local(async move {
             if let Err(problem) = self.write(&topic, &packet, &refusal, &receipt).await {
                 receipt.set_outcome_uncounted(0, Err(problem));
@@ -58,9 +59,11 @@ impl Fallback for RefusedMessages {
 }
 
 impl RefusedMessages {
-    /// The code and text in the acknowledgement of a message; `None` for success. Fails if the connection has to
-    /// end instead: there is no acknowledgement with a code, or one would make the client drop a message that it
-    /// should send again.
+    /// Decides how to answer a message whose receipt is complete:
+    ///
+    /// - `Ok(None)`: acknowledge it as a success. With QoS 0, nothing is sent.
+    /// - `Ok(Some(_))`: acknowledge it with this reason code and text, which only MQTT 5 allows.
+    /// - `Err(_)`: close the connection without an acknowledgement.
     pub(super) fn problem_of(
         &self,
         receipt: &Receipt,
@@ -69,23 +72,26 @@ impl RefusedMessages {
         let Some(refusal) = receipt.refusal() else {
             return Ok(None);
         };
-        let failed_copy = receipt.fallback_receipt().and_then(Receipt::refusal);
-        let is_kept = receipt.fallback_receipt().is_some() && failed_copy.is_none();
-        let text = match (&failed_copy, &self.intake.config.settings.refused_topic) {
+        let copy_error = receipt.fallback_receipt().and_then(Receipt::refusal);
+        let is_kept = receipt.fallback_receipt().is_some() && copy_error.is_none();
+        let text = match (&copy_error, &self.intake.config.settings.refused_topic) {
             (Some(problem), _) => format!("{refusal}; the message is not kept: {problem}"),
             (None, Some(topic)) if is_kept => {
                 format!("{refusal}; the message is kept in topic {topic}")
             }
             (None, _) => refusal.to_string(),
         };
-        if failed_copy.as_ref().unwrap_or(&refusal).is_temporary() {
+        // Any acknowledgement would make the client drop the message, so closing is the only way to get a retry. A
+        // message with QoS 0 is never resent, and closing would not save it.
+        if copy_error.as_ref().unwrap_or(&refusal).is_temporary() {
             return match delivery {
                 Delivery::AtMostOnce => Ok(None),
                 _ => Err(CloseCause::ServerDisconnect(Reason::ServerBusy, text)),
             };
         }
-        let has_code = self.version == Version::V5 && delivery != Delivery::AtMostOnce;
-        if matches!(refusal, Refusal::NeedsLogin(_)) || !(has_code || is_kept) {
+        let can_send_reason_code = self.version == Version::V5 && delivery != Delivery::AtMostOnce;
+        // A new login needs a new connection. And a message that is stored nowhere must never look like a success.
+        if matches!(refusal, Refusal::NeedsLogin(_)) || !(can_send_reason_code || is_kept) {
             return Err(CloseCause::ServerDisconnect(reason_of(&refusal), text));
         }
         warn(
@@ -94,7 +100,7 @@ impl RefusedMessages {
             refusal.cause().label(),
             &format_args!("a message is refused: {text}"),
         );
-        Ok(has_code.then(|| (reason_of(&refusal), text)))
+        Ok(can_send_reason_code.then(|| (reason_of(&refusal), text)))
     }
 
     async fn write(
@@ -104,16 +110,16 @@ impl RefusedMessages {
         refusal: &Refusal,
         receipt: &Rc<Receipt>,
     ) -> Result<(), Refusal> {
-        // Decoded again, so that a message that is written costs no copy.
+        // Decode the packet again. Keeping the decoded message would cost a copy for every message that succeeds.
         let frame = Frame::peek(packet, usize::MAX)
             .ok()
             .flatten()
-            .expect("it was decoded before");
+            .expect("the connection has decoded this packet");
         let Ok(Packet::Publish(message, _)) = Packet::decode(frame, packet, self.version) else {
-            unreachable!("it was decoded before");
+            unreachable!("the connection has decoded this packet");
         };
-        self.check(&message, topic).await?;
-        let topic = self.find_or_create(topic).await?;
+        self.check_may_keep(&message, topic).await?;
+        let topic = self.find_or_create_topic(topic).await?;
         let mut record = record_of(&message, &self.intake, &self.device, |part| {
             packet.slice_ref(part)
         });
@@ -129,7 +135,13 @@ impl RefusedMessages {
         Ok(())
     }
 
-    async fn check(&self, message: &Message<'_>, topic: &TopicName) -> Result<(), Refusal> {
+    /// Checks that the message may be copied to `topic`. The device needs Write on either the message's own topic
+    /// or on `topic`.
+    async fn check_may_keep(
+        &self,
+        message: &Message<'_>,
+        topic: &TopicName,
+    ) -> Result<(), Refusal> {
         let view = self.intake.view().await?;
         self.intake.check_session(&self.device, &view)?;
         if let Ok(route) = route_of(message, &self.intake, &self.device) {
@@ -138,7 +150,10 @@ impl RefusedMessages {
                 .image
                 .configs(ResourceKind::Topic, route.topic.as_str());
             // A mirror has fenced the topic. The device has to keep its messages for the other cluster.
-            if settings.get(SIZE_LIMIT).is_some_and(|limit| limit == "0") {
+            if settings
+                .get(MAX_MESSAGE_BYTES_SETTING)
+                .is_some_and(|limit| limit == "0")
+            {
                 return Err(Refusal::Denied(format!("topic {} is fenced", route.topic)));
             }
             if view.allows_write(&self.device, route.topic.as_str()) {
@@ -154,12 +169,13 @@ impl RefusedMessages {
         }
     }
 
-    async fn find_or_create(&self, name: &TopicName) -> Result<Arc<TopicImage>, Refusal> {
+    async fn find_or_create_topic(&self, name: &TopicName) -> Result<Arc<TopicImage>, Refusal> {
         let view = self.intake.view().await?;
         if let Some(topic) = view.cluster.image.topic(name.as_str()) {
             return Ok(topic.clone());
         }
-        // Everybody could read there what was meant for a protected topic.
+        // With `allow.everyone.if.no.acl.found`, anybody could read the new topic, including messages that were
+        // meant for a protected topic.
         if view
             .cluster
             .authorizer
@@ -172,7 +188,10 @@ impl RefusedMessages {
         }
         let topic = NewTopic {
             configs: vec![
-                (SIZE_LIMIT.to_owned(), Some(MESSAGE_BYTES_MAX.to_string())),
+                (
+                    MAX_MESSAGE_BYTES_SETTING.to_owned(),
+                    Some(MESSAGE_BYTES_MAX.to_string()),
+                ),
                 ("cleanup.policy".to_owned(), Some("delete".to_owned())),
             ],
             ..NewTopic::with_defaults(name.as_str())

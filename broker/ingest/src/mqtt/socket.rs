@@ -1,4 +1,4 @@
-//! The socket of an MQTT client. An idle one holds no buffer.
+//! Buffered reads and writes on the socket of an MQTT client. An idle socket holds no input buffer.
 
 use std::future::poll_fn;
 use std::io;
@@ -18,9 +18,9 @@ use tokio::time::timeout;
 const WRITE_TIME: Duration = Duration::from_secs(30);
 /// How long a client has to read the last replies and close its end.
 const CLOSE_TIME: Duration = Duration::from_secs(1);
-/// The bytes of one read, on the stack.
+/// The size of the stack buffer for one read.
 const READ_BYTES: usize = 16 << 10;
-/// An output buffer of this size is kept: it takes a few acknowledgements.
+/// The capacity that the output buffer keeps between writes, enough for a few acknowledgements.
 const KEPT_BYTES: usize = 64;
 
 pub(super) struct MqttSocket {
@@ -66,7 +66,8 @@ impl MqttSocket {
 
     /// Whether the client has closed the connection, and nothing is left to be read.
     pub(super) async fn is_closed_by_client(&mut self) -> bool {
-        // A new socket is read before the runtime has polled its events, and only those announce its end.
+        // A new socket is read before the runtime has polled for its events, and only those events report that the
+        // client has closed it. Yielding lets the runtime poll.
         tokio::task::yield_now().await;
         self.input.is_empty() && self.read().now_or_never().is_some_and(|read| read.is_err())
     }
@@ -90,8 +91,10 @@ impl MqttSocket {
         }
     }
 
-    /// Sends the queued replies, or drops them if the client has gone: [`read`](Self::read) reports that after
-    /// its last packet, which may be DISCONNECT. Cancel-safe.
+    /// Sends the queued replies. Cancel-safe.
+    ///
+    /// If the client has gone, the replies are dropped without an error, so that its remaining packets are still
+    /// read. The last one may be DISCONNECT. [`read`](Self::read) then reports the end of the connection.
     pub(super) async fn flush(&mut self) -> io::Result<()> {
         if self.output.is_empty() {
             return Ok(());

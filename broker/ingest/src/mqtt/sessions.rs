@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - One connection at a time holds a session, until its messages and its will have their outcomes.
-//! - A visit that another broker has missed is remembered, or `complete_since` says that it may not be.
+//! - A visit whose takeover another broker has missed is remembered. If it has to be evicted, `complete_since`
+//!   advances to its time.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,18 +18,21 @@ use super::visits::Micros;
 pub(super) struct Sessions {
     slots: RefCell<BTreeMap<Rc<ClientKey>, Rc<Slot>>>,
     connections_max: usize,
-    claims: Cell<u64>,
+    last_claim_number: Cell<u64>,
+    /// Missed visits up to this time may have been forgotten. Initially 0, the broker's start.
     complete_since: Cell<Micros>,
 }
 
-/// All that this broker knows of one client.
+/// This broker's state for one client.
 #[derive(Default)]
 struct Slot {
-    /// The number of the newest claim, and its purpose.
-    claim: Cell<u64>,
+    /// The number of the newest claim. All older claims are replaced.
+    newest_claim: Cell<u64>,
+    /// Whether the newest claim continues the session.
     takeover: Cell<Takeover>,
-    claimed: Notify,
+    claim_changed: Notify,
     last_visit: Cell<Option<Visit>>,
+    /// Locked by the client's connection from its takeover until its will is dealt with.
     stored: Mutex<Option<StoredSession>>,
 }
 
@@ -36,7 +40,8 @@ struct Slot {
 #[derive(Clone, Copy)]
 pub(super) struct Visit {
     pub(super) began_at: Micros,
-    /// Whether a broker has not confirmed the takeover. It may still have an earlier session and will.
+    /// Whether some broker has not confirmed the takeover. That broker may still hold an older session and will,
+    /// and only this visit shows that they are outdated.
     pub(super) was_missed: bool,
 }
 
@@ -46,7 +51,8 @@ pub(super) struct StoredSession {
     pub(super) ends_at: Micros,
 }
 
-/// The request of one connection for a session. That connection may be to another broker.
+/// A connection's request to own a session. A takeover query creates a short-lived claim on behalf of a connection
+/// to another broker.
 pub(super) struct Claim<'a> {
     sessions: &'a Sessions,
     pub(super) client: Rc<ClientKey>,
@@ -60,14 +66,14 @@ impl Sessions {
         Self {
             slots: RefCell::default(),
             connections_max,
-            claims: Cell::new(0),
+            last_claim_number: Cell::new(0),
             complete_since: Cell::new(0),
         }
     }
 
-    /// Claims a session, and tells its present connection to end.
+    /// Claims a session, and signals its current connection to close.
     pub(super) fn claim(&self, client: ClientKey, takeover: Takeover) -> Claim<'_> {
-        self.forget_oldest();
+        self.evict_if_full();
         let client = Rc::new(client);
         let slot = self
             .slots
@@ -75,19 +81,20 @@ impl Sessions {
             .entry(client.clone())
             .or_default()
             .clone();
-        self.claims.update(|claims| claims + 1);
-        slot.claim.set(self.claims.get());
+        self.last_claim_number
+            .update(|last_claim_number| last_claim_number + 1);
+        slot.newest_claim.set(self.last_claim_number.get());
         slot.takeover.set(takeover);
-        slot.claimed.notify_waiters();
+        slot.claim_changed.notify_waiters();
         Claim {
             sessions: self,
             client,
-            number: slot.claim.get(),
+            number: slot.newest_claim.get(),
             slot,
         }
     }
 
-    /// Answers another broker.
+    /// Answers a query of another broker, without waiting.
     pub(super) fn answer(&self, query: Query, now: Micros) -> Report {
         let Some(takeover) = query.takeover else {
             let visit = self
@@ -97,6 +104,8 @@ impl Sessions {
                 .and_then(|slot| slot.last_visit.get());
             return self.report(visit, now);
         };
+        // The claim makes a local connection close. Until that connection unlocks the session, the other broker has
+        // to ask again.
         let claim = self.claim(query.client, takeover);
         match claim.slot.stored.try_lock() {
             Ok(mut stored) => claim.hand_over(&mut stored, now),
@@ -115,18 +124,20 @@ impl Sessions {
         }
     }
 
-    fn forget_oldest(&self) {
+    /// Bounds the number of slots by evicting the older half of those that have no claim.
+    fn evict_if_full(&self) {
         let mut slots = self.slots.borrow_mut();
         if slots.len() <= 3 * self.connections_max {
             return;
         }
         let is_unused = |slot: &Rc<Slot>| Rc::strong_count(slot) == 1;
         let unused = slots.values().filter(|slot| is_unused(slot));
-        let mut claims: Vec<_> = unused.map(|slot| slot.claim.get()).collect();
-        let middle = claims.len() / 2;
-        let (_, &mut oldest_kept, _) = claims.select_nth_unstable(middle);
+        // Each connection claims one slot, so most slots are unused, and this list is not empty.
+        let mut claim_numbers: Vec<_> = unused.map(|slot| slot.newest_claim.get()).collect();
+        let middle = claim_numbers.len() / 2;
+        let (_, &mut oldest_kept, _) = claim_numbers.select_nth_unstable(middle);
         for (_, slot) in slots.extract_if(.., |_, slot| {
-            is_unused(slot) && slot.claim.get() < oldest_kept
+            is_unused(slot) && slot.newest_claim.get() < oldest_kept
         }) {
             if let Some(visit) = slot.missed_visit() {
                 self.complete_since
@@ -148,7 +159,7 @@ impl Claim<'_> {
         self.slot.stored.lock().await
     }
 
-    /// Takes the session out of this broker's memory.
+    /// Removes the stored session, and reports it with the last visit. An expired session is left out.
     pub(super) fn hand_over(&self, stored: &mut Option<StoredSession>, now: Micros) -> Report {
         let session = stored.take().filter(|session| now < session.ends_at);
         Report {
@@ -162,13 +173,13 @@ impl Claim<'_> {
     }
 
     pub(super) fn is_replaced(&self) -> bool {
-        self.slot.claim.get() != self.number
+        self.slot.newest_claim.get() != self.number
     }
 
     /// Waits until a newer connection claims the session.
     pub(super) async fn replaced(&self) -> Takeover {
         while !self.is_replaced() {
-            self.slot.claimed.notified().await;
+            self.slot.claim_changed.notified().await;
         }
         self.slot.takeover.get()
     }
@@ -182,8 +193,9 @@ impl Drop for Claim<'_> {
                 .try_lock()
                 .is_ok_and(|stored| stored.is_none())
         };
-        // The map has one reference, and this is the other.
-        if Rc::strong_count(&self.slot) == 2 && self.slot.missed_visit().is_none() && is_empty() {
+        // The map holds one reference to the slot, and each claim another.
+        let is_last_claim = Rc::strong_count(&self.slot) == 2;
+        if is_last_claim && self.slot.missed_visit().is_none() && is_empty() {
             self.sessions.slots.borrow_mut().remove(&self.client);
         }
     }

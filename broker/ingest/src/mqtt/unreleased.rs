@@ -1,4 +1,5 @@
-//! The messages with QoS 2 that are written, and that their client may send again.
+//! Detects duplicates of messages with QoS 2. A message is *unreleased* from its write until the client sends
+//! PUBREL. During that time the client may resend it.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::refusal::Refusal;
 
-/// The whole state of a session: the checksum of each such message, by its packet identifier.
+/// The whole state of a session: the checksum of each unreleased message, by packet identifier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct UnreleasedMessages(BTreeMap<u16, u32>);
 
-/// What a message has in common with its repetitions.
+/// Identifies a message with QoS 2. A resent message has the same fingerprint as the original.
 ///
-/// The flag DUP is not a part of it, because some clients never set it. The identifier alone is not enough, because
-/// a device that has lost its session uses it for another message.
+/// The DUP flag is ignored, because some clients never set it. The packet identifier alone is not enough, because a
+/// device that has lost its session reuses identifiers for new messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Fingerprint {
     pub(super) id: u16,
@@ -51,7 +52,8 @@ impl UnreleasedMessages {
         self.0.insert(message.id, message.checksum);
     }
 
-    /// Takes the outcomes of the last messages of a connection, in their order. Their client will repeat them all.
+    /// Adds the messages that were written but not acknowledged when their connection closed. `outcomes` must be in
+    /// message order. The client will resend all of them.
     pub(super) fn insert_unacknowledged(
         &mut self,
         outcomes: impl IntoIterator<Item = Result<Fingerprint, Refusal>>,
@@ -59,7 +61,8 @@ impl UnreleasedMessages {
         for outcome in outcomes {
             match outcome {
                 Ok(message) => self.insert(message),
-                // The later ones have to be written again after its repetition, or it would be the device's last state.
+                // This message will be written when it is resent. The later messages must then be written again
+                // too, or this older one would end up as the device's latest state.
                 Err(refusal) if refusal.is_temporary() => return,
                 Err(_) => {}
             }

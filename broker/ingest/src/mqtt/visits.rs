@@ -1,28 +1,30 @@
-//! Decides about a client's session and will from what all brokers remember of it. Pure.
+//! Decides which session a client continues and whether its will is published, from the histories of all brokers. Pure.
 //!
 //! A *visit* is a connection that a broker has accepted. Usually only one broker remembers a client, because each
 //! visit takes over from the one before. But a broker that was unreachable then still has an outdated session,
 //! and perhaps a will.
 //!
-//! Invariant: a message counts as a repetition only by the session of a visit that is certain to be the last one.
-//! Any doubt leads to a duplicate, and never to a loss.
+//! Invariant: only the session of a visit that is certainly the client's last may suppress a message as a
+//! duplicate. An outdated session could suppress a new message. So in case of doubt a message is written twice, and
+//! never lost.
 
 use super::unreleased::UnreleasedMessages;
 
 /// A time on this broker's clock, in microseconds. It is negative before the broker's start.
 pub(super) type Micros = i64;
 
-/// What one broker remembers of a client.
+/// One broker's knowledge of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ClientHistory {
     /// The broker may have forgotten visits before this time.
     pub(super) complete_since: Micros,
     pub(super) last_visit: Option<VisitTime>,
-    /// The session of that visit, which the broker has given up.
+    /// The session of that visit, if the broker has handed it over.
     pub(super) session: Option<UnreleasedMessages>,
 }
 
-/// When a visit began. Brokers tell each other ages, so their clocks need not agree, but an answer takes time.
+/// Bounds on the time at which a visit began. Brokers exchange ages, so their clocks need not agree, but the result
+/// is uncertain by the request's round trip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct VisitTime {
     pub(super) earliest: Micros,
@@ -34,7 +36,7 @@ pub(super) struct VisitTime {
 pub(super) enum WillDecision {
     /// No broker has had a later visit.
     Due,
-    /// The same, but a minority of the brokers has not answered.
+    /// No later visit is known. Some brokers have not answered, but at most half of the cluster.
     ProbablyDue,
     /// Most brokers have not answered, so this one may be cut off.
     Unknown,
@@ -43,7 +45,7 @@ pub(super) enum WillDecision {
 }
 
 impl ClientHistory {
-    /// That of a broker that has had no visit since this time.
+    /// The history of a broker that has had no visit since `complete_since`.
     pub(super) fn empty_since(complete_since: Micros) -> Self {
         Self {
             complete_since,
@@ -57,10 +59,12 @@ impl ClientHistory {
     }
 }
 
-/// The session that a new visit continues. There is one memory for each broker; `None` if it has not answered.
+/// Chooses the session that a new visit continues; `None` if no broker has one. `histories` has an entry for each
+/// broker, which is `None` if that broker has not answered.
 pub(super) fn session_to_continue(
     mut histories: Vec<Option<ClientHistory>>,
 ) -> Option<UnreleasedMessages> {
+    // 1. Pick the session with the newest visit.
     let with_session = histories.iter().enumerate().filter_map(|(index, history)| {
         let history = history
             .as_ref()
@@ -69,12 +73,15 @@ pub(super) fn session_to_continue(
     });
     let (visited_at, newest) = with_session.max()?;
     let session = histories.swap_remove(newest)?.session?;
+    // 2. Trust that session only if every other broker rules out a later visit. A broker that has not answered, or
+    //    has restarted since, cannot.
     let is_last_visit = histories.iter().all(|other| {
         other
             .as_ref()
             .is_some_and(|other| other.rules_out_visit_after(visited_at))
     });
-    // Even then the client is told that it has a session. Otherwise it would drop its unacknowledged messages.
+    // 3. In case of doubt, continue an empty session. A client that is told that it has no session drops its
+    //    unacknowledged messages.
     Some(if is_last_visit {
         session
     } else {
@@ -82,7 +89,8 @@ pub(super) fn session_to_continue(
     })
 }
 
-/// Judges the will of a visit to this broker, by the memories of the others.
+/// Decides whether to publish the will of a visit to this broker, from the other brokers' histories. Half of the
+/// cluster is enough, counting this broker. Otherwise one dead broker would block all wills.
 pub(super) fn decide_will(visited_at: Micros, others: &[Option<ClientHistory>]) -> WillDecision {
     let mut visits = others
         .iter()
@@ -91,10 +99,10 @@ pub(super) fn decide_will(visited_at: Micros, others: &[Option<ClientHistory>]) 
     if visits.any(|visit| visit.earliest > visited_at) {
         return WillDecision::Outdated;
     }
-    let brokers = others.len() + 1;
+    let broker_count = others.len() + 1;
     match others.iter().filter(|history| history.is_none()).count() {
         0 => WillDecision::Due,
-        silent if 2 * silent <= brokers => WillDecision::ProbablyDue,
+        unanswered if 2 * unanswered <= broker_count => WillDecision::ProbablyDue,
         _ => WillDecision::Unknown,
     }
 }

@@ -16,16 +16,19 @@ use super::{Service, warn};
 use crate::intake::{Device, Receipt};
 use crate::refusal::Refusal;
 
-/// The pause before the other brokers are asked again. Links that were cut come back within it of each other.
+/// The pause before a query or write is retried. After a network partition, the links to the other brokers come
+/// back within this time of each other.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 pub(super) struct Will {
+    /// An error if the will has no route or invalid properties. The error is reported when the will is due.
     pub(super) publication: Result<Publication, Refusal>,
     /// How long the client has to continue its session.
     pub(super) delay: Duration,
 }
 
 impl Will {
+    /// Returns when the will is written, cancelled or lost. The caller must hold the session's lock.
     pub(super) async fn publish(
         self,
         service: &Service,
@@ -33,15 +36,21 @@ impl Will {
         claim: &Claim<'_>,
         visited_at: Micros,
     ) {
+        // 1. Wait for the delay. A client that continues its session in time cancels the will. A clean start ends
+        //    the session, which makes the will due at once.
         if !self.delay.is_zero()
             && timeout(self.delay, claim.replaced()).await == Ok(Takeover::Continue)
         {
             return;
         }
+        // 2. Ask the other brokers before every attempt. The client may have reconnected to a broker whose takeover
+        //    has not reached this one.
         while is_due(service, claim, visited_at).await {
+            // 3. Write the will.
             let Err(refusal) = self.write(service, device).await else {
                 return;
             };
+            // 4. Retry a temporary failure, unless the client is back: its new connection is waiting for the lock.
             if !refusal.is_temporary() || timeout(RETRY_PAUSE, claim.replaced()).await.is_ok() {
                 return warn(
                     &service.intake,
@@ -70,7 +79,8 @@ impl Will {
     }
 }
 
-/// Waits until enough brokers have said whether they have accepted a later connection of the client.
+/// Returns whether to publish the will. Retries until enough brokers have said whether they have had a later visit,
+/// or until the client reconnects.
 async fn is_due(service: &Service, claim: &Claim<'_>, visited_at: Micros) -> bool {
     let mut previous = WillDecision::Unknown;
     loop {
@@ -81,6 +91,8 @@ async fn is_due(service: &Service, claim: &Claim<'_>, visited_at: Micros) -> boo
         match decision {
             WillDecision::Due => return true,
             WillDecision::Outdated => return false,
+            // Require this result twice in a row, unless the client is waiting. The broker with a later visit may
+            // be the one whose link comes back last.
             WillDecision::ProbablyDue if previous == decision || claim.is_replaced() => {
                 return true;
             }

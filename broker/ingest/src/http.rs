@@ -30,9 +30,9 @@ use self::call::{Call, IdleTimer};
 use crate::intake::Intake;
 use crate::refusal::Refusal;
 
-/// The longest head of a request.
+/// The size limit of a request's line and headers.
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// Concurrent requests of a connection with HTTP/2.
+/// The limit on concurrent requests of one HTTP/2 connection.
 const STREAMS_MAX: u32 = 100;
 
 #[derive(Clone, Copy)]
@@ -70,7 +70,7 @@ static ROUTER: LazyLock<Router<Route>> = LazyLock::new(|| {
     ])
 });
 
-/// Runs the requests of HTTP/2 on this thread.
+/// Runs the tasks of HTTP/2 connections on the ingest thread.
 #[derive(Clone)]
 struct LocalExecutor;
 
@@ -113,7 +113,7 @@ pub(crate) async fn serve(intake: &Rc<Intake>, connection: AcceptedConnection) {
                 tracing::debug!(%error, "the connection of a device has ended");
             }
         }
-        () = idle_timer.ended() => {}
+        () = idle_timer.expired() => {}
     }
 }
 
@@ -124,14 +124,19 @@ async fn respond(
     request: Request<Incoming>,
 ) -> Response {
     let (head, mut body) = request.into_parts();
-    let (peer, route, segments) = match find_route(&intake, peer, &head) {
+    let RouteMatch {
+        client,
+        route,
+        path_parameters,
+    } = match find_route(&intake, peer, &head) {
         Ok(found) => found,
         Err(response) => {
+            // With HTTP/2, curl loses a response that arrives before it has sent its body.
             body::discard(&head.headers, &mut body).await;
             return *response;
         }
     };
-    let mut call = Call::new(intake, peer, idle_timer, (head, body), segments);
+    let mut call = Call::new(intake, client, idle_timer, head, body, path_parameters);
     let response = match route {
         Route::Health => {
             let health = call.intake.check_health().await;
@@ -158,13 +163,18 @@ async fn respond(
     response
 }
 
-/// The client of a request, its route, and the values of the route's placeholders.
-type Target = (Peer, Route, Vec<(&'static str, String)>);
+struct RouteMatch {
+    /// The connection's peer, or the client that a trusted proxy names.
+    client: Peer,
+    route: Route,
+    path_parameters: Vec<(&'static str, String)>,
+}
 
-fn find_route(intake: &Intake, peer: &Peer, head: &Parts) -> Result<Target, Box<Response>> {
+/// Routes a request. The error is the response to send instead.
+fn find_route(intake: &Intake, peer: &Peer, head: &Parts) -> Result<RouteMatch, Box<Response>> {
     let client = proxy::client(peer, &head.headers, &intake.config.trusted_proxies);
     let client = client.map_err(|error| refuse(&Refusal::malformed(error)))?;
-    // A port may need no login, and any page can make a browser send a POST to it.
+    // Reject browsers: the port may need no login, and any web page can make a browser send a POST to it.
     if head.headers.contains_key(ORIGIN) {
         let text = "requests from web pages are rejected: leave out the header Origin";
         return Err(refuse(&Refusal::Denied(text.to_owned())).into());
@@ -180,7 +190,11 @@ fn find_route(intake: &Intake, peer: &Peer, head: &Parts) -> Result<Target, Box<
     let segments = segments
         .into_iter()
         .map(|(name, text)| (name, decode(&text)));
-    Ok((client, *route, segments.collect()))
+    Ok(RouteMatch {
+        client,
+        route: *route,
+        path_parameters: segments.collect(),
+    })
 }
 
 fn no_route(missing: NoRoute, path: &str) -> Response {
@@ -229,7 +243,7 @@ fn refuse(refusal: &Refusal) -> Response {
     refuse_with(status_of(refusal), &body, refusal)
 }
 
-/// A response with the headers that tell the client what to do.
+/// An error response, with `WWW-Authenticate` or `Retry-After` if the refusal calls for it.
 fn refuse_with(status: StatusCode, body: &Value, refusal: &Refusal) -> Response {
     let mut response = response::json(status, body);
     match refusal {

@@ -1,4 +1,4 @@
-//! Reads bodies within their limits.
+//! Reads, decompresses and parses request bodies, with limits on their size and memory.
 
 use std::fmt;
 use std::io::Read;
@@ -27,7 +27,7 @@ pub(super) const RECORDS_MAX: usize = 10_000;
 pub(super) const FIELDS_MAX: usize = 1_000;
 /// How long the response to a refused request waits for the rest of its body.
 const DISCARD_TIME: Duration = Duration::from_secs(2);
-/// The bytes that are decompressed before other devices get a turn.
+/// How many bytes are decompressed before the task yields to other connections.
 const INFLATE_STEP: usize = 64 << 10;
 
 /// The next bytes of a body; `None` at its end.
@@ -51,8 +51,8 @@ pub(super) async fn read(
     if announced > bytes_max as u64 {
         return Err(too_large(bytes_max));
     }
-    // With a status of 4xx, agents would drop the records.
-    let late = |_| {
+    // A timeout has to be a 503. After a 4xx such as 408, agents would drop the records.
+    let timed_out = |_| {
         Refusal::Unavailable(
             "the body has stalled for 30 s, or is slower than 8 kbit/s: try again".to_owned(),
         )
@@ -60,7 +60,7 @@ pub(super) async fn read(
     let mut upload = uploads.begin(announced as usize);
     while let Some(chunk) = timeout_at(upload.deadline.0, next_chunk(body))
         .await
-        .map_err(late)??
+        .map_err(timed_out)??
     {
         if chunk.len() > upload.remaining_bytes() {
             return Err(too_large(bytes_max));
@@ -70,7 +70,8 @@ pub(super) async fn read(
     upload.finish().await
 }
 
-/// Reads and drops the rest of a body, unless the client waits for a go-ahead. Returns false if that takes long.
+/// Reads and drops the rest of a body, unless the client has sent `Expect: 100-continue` and may never send one.
+/// Returns `false` if the body has not ended within [`DISCARD_TIME`].
 pub(super) async fn discard(headers: &HeaderMap, body: &mut Incoming) -> bool {
     let reading = async |body: &mut Incoming| while let Ok(Some(_)) = next_chunk(body).await {};
     body.is_end_stream()
@@ -78,7 +79,7 @@ pub(super) async fn discard(headers: &HeaderMap, body: &mut Incoming) -> bool {
         || timeout(DISCARD_TIME, reading(body)).await.is_ok()
 }
 
-/// Reads and drops the rest of a body that arrives slowly, up to the size of any that is allowed.
+/// Reads and drops the rest of a slow body. Gives up if the sender stalls, or sends more than any route allows.
 pub(super) async fn discard_slowly(body: &mut Incoming) {
     let mut deadline = Deadline::start();
     let mut bytes = 0;
@@ -140,19 +141,19 @@ pub(super) fn too_large(bytes_max: usize) -> Refusal {
     ))
 }
 
-/// A text without the byte-order mark that some editors write.
+/// Removes the UTF-8 byte-order mark that some editors write.
 pub(super) fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
-/// The parts of a text between its line feeds. Several times as fast as `split`.
+/// Splits a text at its line feeds. Several times as fast as `slice::split`.
 pub(super) fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     let ends = memchr::memchr_iter(b'\n', text).chain([text.len()]);
     let mut start = 0;
     ends.map(move |end| &text[std::mem::replace(&mut start, end + 1)..end])
 }
 
-/// `None` unless the body begins like gzip or UTF-16.
+/// Advice for the sender of a body that starts like gzip or UTF-16.
 pub(super) fn advice_for_other_encoding(body: &[u8]) -> Option<&'static str> {
     match body {
         [0x1f, 0x8b, ..] => Some("the body looks compressed: add Content-Encoding: gzip"),
@@ -171,7 +172,7 @@ pub(super) fn json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Refusal>
     })
 }
 
-/// Follows the strings in a text of JSON.
+/// Tracks whether a byte-by-byte scan of JSON is inside a string.
 #[derive(Default)]
 pub(super) struct JsonStringTracker {
     in_string: bool,
@@ -179,7 +180,8 @@ pub(super) struct JsonStringTracker {
 }
 
 impl JsonStringTracker {
-    /// Takes the next byte. Returns whether it is inside a string, or its first quote.
+    /// Advances by one byte. Returns `true` for a string's opening quote and its content, but not for its closing
+    /// quote.
     pub(super) fn is_in_string(&mut self, byte: u8) -> bool {
         if !std::mem::take(&mut self.is_escaped) {
             self.is_escaped = self.in_string && byte == b'\\';
@@ -189,36 +191,38 @@ impl JsonStringTracker {
     }
 }
 
-/// Whether a text of JSON has more than `parts_max` elements or fields, down to this depth.
-pub(super) fn has_more_parts(json: &[u8], depth_max: usize, parts_max: usize) -> bool {
-    if memchr::memchr_iter(b',', json).count() < parts_max {
+/// Whether JSON has more than `elements_max` list elements and fields, down to `depth_max`. Counts commas, so that
+/// nothing has to be parsed or allocated.
+pub(super) fn exceeds_element_limit(json: &[u8], depth_max: usize, elements_max: usize) -> bool {
+    if memchr::memchr_iter(b',', json).count() < elements_max {
         return false;
     }
     let mut strings = JsonStringTracker::default();
     let mut depth = 0_usize;
-    let mut parts = 1;
+    let mut element_count = 1;
     for byte in json.iter().filter(|byte| !strings.is_in_string(**byte)) {
         match byte {
             b'{' | b'[' => depth += 1,
             b'}' | b']' => depth = depth.saturating_sub(1),
-            b',' if depth <= depth_max => parts += 1,
+            b',' if depth <= depth_max => element_count += 1,
             _ => {}
         }
     }
-    parts > parts_max
+    element_count > elements_max
 }
 
-/// A list that stops being stored after `N` elements: tiny ones take many times their size in memory.
+/// A list that stores only its first `N` elements. Tiny elements take many times their encoded size in memory, so
+/// the size limit of a body is not enough.
 #[derive(Debug)]
 pub(super) struct BoundedList<T, const N: usize> {
     elements: Vec<T>,
-    is_cut: bool,
+    is_truncated: bool,
 }
 
 impl<T, const N: usize> BoundedList<T, N> {
-    /// The elements, which are called `name` in the refusal of too many.
+    /// Returns the elements, or refuses a list with more than `N`. `name` describes the elements in the error.
     pub(super) fn within_limit(self, name: &str) -> Result<Vec<T>, Refusal> {
-        if self.is_cut {
+        if self.is_truncated {
             return Err(Refusal::TooLarge(format!("there are more than {N} {name}")));
         }
         Ok(self.elements)
@@ -234,12 +238,12 @@ impl<T, const N: usize> BoundedList<T, N> {
 }
 
 impl<T, const N: usize> FromIterator<T> for BoundedList<T, N> {
-    fn from_iter<I: IntoIterator<Item = T>>(all: I) -> Self {
-        let mut all = all.into_iter();
-        let elements = all.by_ref().take(N).collect();
+    fn from_iter<I: IntoIterator<Item = T>>(source: I) -> Self {
+        let mut source = source.into_iter();
+        let elements = source.by_ref().take(N).collect();
         Self {
             elements,
-            is_cut: all.next().is_some(),
+            is_truncated: source.next().is_some(),
         }
     }
 }
@@ -255,14 +259,15 @@ impl<'de, T: Deserialize<'de>, const N: usize> Deserialize<'de> for BoundedList<
                 f.write_str("a list")
             }
 
-            fn visit_seq<A: SeqAccess<'de>>(self, mut all: A) -> Result<Self::Value, A::Error> {
+            fn visit_seq<A: SeqAccess<'de>>(self, mut source: A) -> Result<Self::Value, A::Error> {
                 let mut list = BoundedList {
                     elements: Vec::new(),
-                    is_cut: false,
+                    is_truncated: false,
                 };
-                while let Some(element) = all.next_element()? {
-                    list.is_cut = list.elements.len() == N;
-                    list.elements.extend((!list.is_cut).then_some(element));
+                while let Some(element) = source.next_element()? {
+                    list.is_truncated = list.elements.len() == N;
+                    list.elements
+                        .extend((!list.is_truncated).then_some(element));
                 }
                 Ok(list)
             }
@@ -272,7 +277,7 @@ impl<'de, T: Deserialize<'de>, const N: usize> Deserialize<'de> for BoundedList<
     }
 }
 
-/// Bytes, which JSON has in base64.
+/// Binary data: a base64 string in JSON, or a byte string in CBOR.
 #[derive(Debug)]
 pub(super) struct Blob(pub(super) Bytes);
 

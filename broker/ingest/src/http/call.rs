@@ -1,4 +1,11 @@
-//! One request, with the steps that all routes take.
+//! An HTTP request in progress, and the steps that the routes share.
+//!
+//! A route that writes records usually takes these steps:
+//!
+//! 1. [`Call::identify`] the sender. This comes first, so that unidentified clients get no part of the buffer.
+//! 2. Check the topic with [`Intake::writable_topic`], and the quota with [`Call::check_quota`].
+//! 3. [`Call::read_body`], which leases memory as the bytes arrive, and [`parse`] it.
+//! 4. [`Call::write`] the records, and respond only when all of them have an outcome.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -23,22 +30,24 @@ use crate::intake::{Device, Intake, NewRecord, Outcome};
 use crate::refusal::Refusal;
 use crate::upload::LeasedBytes;
 
-/// How long a connection stays open until a request on it has been identified.
+/// How long a new connection stays open without a request from an identified sender.
 const LOGIN_TIME: Duration = Duration::from_secs(10);
 /// How long a connection may wait for its next request. Proxies have to close theirs first, and most
 /// do so after a minute.
 pub(super) const IDLE_TIME: Duration = Duration::from_secs(120);
 /// Larger bodies are parsed on another thread, so that other devices need not wait.
 const INLINE_BYTES_MAX: usize = 256 << 10;
-/// Tiny records take many times their size in memory.
+/// How many records [`Call::write_in_parts`] holds at a time. Tiny records take many times their size in memory.
 const PART_RECORDS_MAX: usize = 4_000;
 
 /// Decides when a connection is closed. Only identified requests keep it open.
 pub(super) struct IdleTimer {
     deadline: Cell<Instant>,
-    calls: Cell<usize>,
+    /// The number of requests in progress whose sender is identified.
+    active_calls: Cell<usize>,
 }
 
+/// An HTTP request in progress.
 pub(super) struct Call {
     pub(super) intake: Rc<Intake>,
     pub(super) peer: Peer,
@@ -47,7 +56,7 @@ pub(super) struct Call {
     /// The part of the buffer for the body and its records.
     pub(super) lease: Lease,
     /// The decoded values of the placeholders in the path.
-    segments: Vec<(&'static str, String)>,
+    path_parameters: Vec<(&'static str, String)>,
     idle_timer: Rc<IdleTimer>,
     is_identified: Cell<bool>,
 }
@@ -56,15 +65,15 @@ impl IdleTimer {
     pub(super) fn new() -> Self {
         Self {
             deadline: Cell::new(Instant::now() + LOGIN_TIME),
-            calls: Cell::new(0),
+            active_calls: Cell::new(0),
         }
     }
 
     /// Waits until the connection should be closed.
-    pub(super) async fn ended(&self) {
+    pub(super) async fn expired(&self) {
         while Instant::now() < self.deadline.get() {
             sleep_until(self.deadline.get()).await;
-            if self.calls.get() > 0 {
+            if self.active_calls.get() > 0 {
                 self.deadline.set(Instant::now() + IDLE_TIME);
             }
         }
@@ -76,8 +85,9 @@ impl Call {
         intake: Rc<Intake>,
         peer: Peer,
         idle_timer: Rc<IdleTimer>,
-        (head, body): (Parts, Incoming),
-        segments: Vec<(&'static str, String)>,
+        head: Parts,
+        body: Incoming,
+        path_parameters: Vec<(&'static str, String)>,
     ) -> Self {
         let (lease, is_identified) = (intake.buffer.lease(), Cell::new(false));
         Self {
@@ -86,25 +96,30 @@ impl Call {
             head,
             body,
             lease,
-            segments,
+            path_parameters,
             idle_timer,
             is_identified,
         }
     }
 
-    pub(super) fn segment(&self, name: &str) -> Option<&str> {
-        let found = self.segments.iter().find(|(other, _)| *other == name);
+    pub(super) fn path_parameter(&self, name: &str) -> Option<&str> {
+        let found = self
+            .path_parameters
+            .iter()
+            .find(|(other, _)| *other == name);
         found.map(|(_, value)| value.as_str())
     }
 
     pub(super) fn topic_name(&self) -> &str {
-        self.segment("topic").expect("the route has one")
+        self.path_parameter("topic").expect("the route has a topic")
     }
 
     /// The content type in lower case, without parameters; empty if there is none.
     pub(super) fn media_type(&self) -> String {
         let header = self.head.headers.get(CONTENT_TYPE);
-        let text = header.and_then(|one| one.to_str().ok()).unwrap_or_default();
+        let text = header
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default();
         let name = text.split(';').next().unwrap_or_default();
         name.trim().to_ascii_lowercase()
     }
@@ -126,10 +141,12 @@ impl Call {
         Ok(device)
     }
 
-    /// Notes that the sender is no stranger.
+    /// Keeps the connection open while this request lasts, and for [`IDLE_TIME`] afterwards.
     pub(super) fn mark_identified(&self) {
         if !self.is_identified.replace(true) {
-            self.idle_timer.calls.set(self.idle_timer.calls.get() + 1);
+            self.idle_timer
+                .active_calls
+                .set(self.idle_timer.active_calls.get() + 1);
         }
     }
 
@@ -145,7 +162,7 @@ impl Call {
         body::decode(bytes, &self.head.headers, body::BYTES_MAX, &mut self.lease).await
     }
 
-    /// Reads the whole body, with its `Content-Encoding`.
+    /// Reads the whole body without decompressing it.
     pub(super) async fn read_encoded_body(&mut self, bytes_max: usize) -> Result<Bytes, Refusal> {
         let body = body::read(&mut self.body, bytes_max, &self.intake.uploads).await;
         if let Err(refusal) = &body
@@ -158,15 +175,19 @@ impl Call {
         Ok(bytes)
     }
 
-    /// Counts records towards quota and buffer. Returns their part of the buffer.
+    /// Charges records to the buffer and the device's quota. Returns the lease for the body and the records.
     pub(super) fn charge_records<'a>(
         &mut self,
         device: &Device,
         records: impl ExactSizeIterator<Item = &'a NewRecord>,
     ) -> Result<Lease, Refusal> {
         self.lease.grow(records.len() * RECORD_OVERHEAD)?;
-        self.intake
-            .charge_quota(device, records.map(|one| one.record.size_bytes()).sum());
+        self.intake.charge_quota(
+            device,
+            records
+                .map(|new_record| new_record.record.size_bytes())
+                .sum(),
+        );
         Ok(self.lease.split_off_all())
     }
 
@@ -185,8 +206,9 @@ impl Call {
             .await)
     }
 
-    /// Writes any number of records, a few thousand at a time, and reports their outcomes in order. It stops
-    /// after a part with a temporary refusal, because the sender has to repeat the request anyway.
+    /// Writes any number of records, a few thousand at a time, and reports their outcomes in order. Stops after a
+    /// part with a temporary refusal, because the sender has to retry the request anyway. The remaining records
+    /// then get no outcome.
     pub(super) async fn write_in_parts(
         &mut self,
         device: &Device,
@@ -196,7 +218,8 @@ impl Call {
     ) {
         let mut next_part = || records.by_ref().take(PART_RECORDS_MAX).collect::<Vec<_>>();
         let mut part = next_part();
-        // The later parts use the room of the first. If one found none, the sender would repeat those that are written.
+        // Reserve the overhead once, and reuse it for all parts. If a later part found the buffer full, the
+        // sender's retry would duplicate the parts that are already written.
         if let Err(refusal) = self.lease.grow(part.len() * RECORD_OVERHEAD) {
             self.intake.count_refusal(device.protocol, &refusal);
             return report(Err(refusal));
@@ -204,8 +227,12 @@ impl Call {
         // Records share the memory of the body, so each part holds the whole lease.
         let whole_lease = Rc::new(self.lease.split_off_all());
         while !part.is_empty() {
-            self.intake
-                .charge_quota(device, part.iter().map(|new| new.record.size_bytes()).sum());
+            self.intake.charge_quota(
+                device,
+                part.iter()
+                    .map(|new_record| new_record.record.size_bytes())
+                    .sum(),
+            );
             let lease = self
                 .intake
                 .buffer
@@ -216,11 +243,11 @@ impl Call {
                 .write(device, topic, part, lease)
                 .outcomes()
                 .await;
-            let has_to_be_repeated = outcomes
+            let needs_retry = outcomes
                 .iter()
                 .any(|outcome| outcome.as_ref().is_err_and(Refusal::is_temporary));
             outcomes.into_iter().for_each(&mut report);
-            if has_to_be_repeated {
+            if needs_retry {
                 return;
             }
             part = next_part();
@@ -238,7 +265,7 @@ impl Call {
         respond(refusal)
     }
 
-    /// Reads the rest of the body. A client that is still sending would not see its response.
+    /// Reads and drops the rest of the body, because a client that is still sending may not see the response.
     pub(super) async fn discard_body(mut self) {
         self.lease = self.intake.buffer.lease();
         let has_ended = body::discard(&self.head.headers, &mut self.body).await;
@@ -256,7 +283,9 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         if self.is_identified.get() {
-            self.idle_timer.calls.set(self.idle_timer.calls.get() - 1);
+            self.idle_timer
+                .active_calls
+                .set(self.idle_timer.active_calls.get() - 1);
             self.idle_timer.deadline.set(Instant::now() + IDLE_TIME);
         }
     }

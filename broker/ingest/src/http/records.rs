@@ -14,7 +14,7 @@ use klamm_http::Parameters;
 use klamm_http::response::Response;
 use klamm_metadata::{ResourceKind, TopicImage};
 
-use self::json_record::Certainty;
+use self::json_record::RecordFormat;
 use self::layout::{Layout, text_lines};
 use self::report::Report;
 use super::call::{Call, parse};
@@ -22,19 +22,22 @@ use crate::intake::{Device, NewRecord, Outcome, Receipt};
 use crate::refusal::Refusal;
 use crate::sequence::{self, Sequence};
 
-/// What the query and the headers of a request say about its records.
+/// The options in a request's query and headers.
 struct Options {
+    /// The default for records without a key.
     key: Option<Bytes>,
+    /// The default for records without a partition.
     partition: Option<i32>,
     has_format: bool,
     layout: Layout,
+    /// Set if the headers describe a CloudEvent in binary mode.
     event: Option<cloud_events::Attributes>,
     sequence: Option<Sequence>,
 }
 
 pub(super) async fn produce(call: &mut Call) -> Result<Response, Refusal> {
     let device = call.identify(Protocol::Http).await?;
-    let mut options = Options::of(call)?;
+    let mut options = Options::parse(call)?;
     let topic = call
         .intake
         .writable_topic(&device, call.topic_name())
@@ -43,7 +46,8 @@ pub(super) async fn produce(call: &mut Call) -> Result<Response, Refusal> {
     let body = call.read_body().await?;
     let mut report = Report::default();
     if options.layout == Layout::Text && options.sequence.is_none() {
-        // Agents limit their batches by size, and drop one that is refused for its number of lines.
+        // Lines have no limit on their number: agents limit their batches only by size, and drop a batch that is
+        // refused.
         let records = text_lines(&body, call.now())?.map(|record| options.with_defaults(record));
         call.write_in_parts(&device, &topic, records, |outcome| report.add(outcome))
             .await;
@@ -56,7 +60,7 @@ pub(super) async fn produce(call: &mut Call) -> Result<Response, Refusal> {
         outcomes.into_iter().for_each(|outcome| report.add(outcome));
     }
     let partial_status = match options.layout {
-        // Fluent Bit takes only 200 to 205 for success, and would repeat the good lines forever.
+        // Fluent Bit accepts only 200 to 205 as success, and would resend the valid lines forever after a 207.
         Layout::Text => StatusCode::ACCEPTED,
         _ => StatusCode::MULTI_STATUS,
     };
@@ -64,17 +68,17 @@ pub(super) async fn produce(call: &mut Call) -> Result<Response, Refusal> {
 }
 
 impl Options {
-    fn of(call: &Call) -> Result<Self, Refusal> {
+    fn parse(call: &Call) -> Result<Self, Refusal> {
         let mut parameters =
             Parameters::decoded(call.head.uri.query().unwrap_or_default()).unique()?;
         let headers = &call.head.headers;
         let format = parameters.text("format");
-        let event = cloud_events::of_headers(headers)?;
+        let event = cloud_events::parse_headers(headers)?;
         let options = Self {
             key: parameters.text("key").map(Bytes::from),
             partition: parameters.number("partition")?,
             has_format: format.is_some(),
-            layout: Layout::of(&call.media_type(), format.as_deref(), event.is_some())?,
+            layout: Layout::for_request(&call.media_type(), format.as_deref(), event.is_some())?,
             event,
             sequence: Sequence::parse(
                 sequence::FIELDS.map(|name| Some(headers.get(name)?.as_bytes())),
@@ -89,18 +93,18 @@ impl Options {
         call: &mut Call,
         body: Bytes,
     ) -> Result<Vec<NewRecord>, Refusal> {
-        let certainty = if self.has_format {
-            Certainty::Declared
+        let record_format = if self.has_format {
+            RecordFormat::Declared
         } else {
-            undeclared(call).await?
+            undeclared_format(call).await?
         };
         let layout = self.layout;
         let now = call.now();
-        let mut records = parse(body, move |body| layout.records(body, certainty, now)).await?;
+        let mut records = parse(body, move |body| layout.records(body, record_format, now)).await?;
         if let Some(event) = self.event.take() {
-            event.describe(&mut records[0].record);
+            event.apply_to(&mut records[0].record);
         }
-        // The key in the query is sent once, and written with each record.
+        // The key in the query is written with every record, and the lease for the body does not cover those copies.
         call.lease
             .grow(self.key.as_ref().map_or(0, Bytes::len) * records.len())?;
         Ok(records
@@ -109,26 +113,27 @@ impl Options {
             .collect())
     }
 
-    fn with_defaults(&self, mut new: NewRecord) -> NewRecord {
-        new.partition = new.partition.or(self.partition);
-        new.record.key = new.record.key.or_else(|| self.key.clone());
-        new
+    fn with_defaults(&self, mut new_record: NewRecord) -> NewRecord {
+        new_record.partition = new_record.partition.or(self.partition);
+        new_record.record.key = new_record.record.key.or_else(|| self.key.clone());
+        new_record
     }
 }
 
-async fn undeclared(call: &Call) -> Result<Certainty, Refusal> {
+async fn undeclared_format(call: &Call) -> Result<RecordFormat, Refusal> {
     let view = call.intake.view().await?;
     let settings = view
         .cluster
         .image
         .configs(ResourceKind::Topic, call.topic_name());
-    Ok(Certainty::Undeclared {
+    Ok(RecordFormat::Undeclared {
         keeps_old_records: settings
             .get("retention.ms")
             .is_some_and(|time| time == "-1"),
     })
 }
 
+/// Writes the records of an exactly-once request, and waits for their outcomes.
 async fn write_sequenced(
     call: &mut Call,
     device: &Device,
@@ -136,22 +141,25 @@ async fn write_sequenced(
     topic: &TopicImage,
     records: Vec<NewRecord>,
 ) -> Result<Vec<Outcome>, Refusal> {
-    let is_foreign = |new: &NewRecord| {
-        new.partition.is_some()
-            || new
+    let conflicts_with_producer = |new_record: &NewRecord| {
+        new_record.partition.is_some()
+            || new_record
                 .record
                 .key
                 .as_ref()
                 .is_some_and(|key| *key != sequence.name)
     };
-    if records.iter().any(is_foreign) {
+    if records.iter().any(conflicts_with_producer) {
         return Err(Refusal::malformed(
             "Klamm-Producer is the key of its records: leave out other keys, and partitions",
         ));
     }
     let lease = call.charge_records(device, records.iter())?;
     let receipt = Receipt::new(&call.intake, Protocol::Http, records.len(), lease);
-    let records = records.into_iter().map(|new| new.record).collect();
+    let records = records
+        .into_iter()
+        .map(|new_record| new_record.record)
+        .collect();
     call.intake
         .write_sequenced(device, sequence, &receipt, topic, records, |_, _| ());
     Ok(receipt.outcomes().await)

@@ -14,15 +14,15 @@ use crate::intake::NewRecord;
 use crate::refusal::Refusal;
 
 const DATA_TYPE: &str = "datacontenttype";
-/// As many as a request may have headers.
+/// Matches the limit on a request's headers, which carry the attributes in binary mode.
 const ATTRIBUTES_MAX: usize = 100;
 const TOO_MANY: &str = "a CloudEvent has more than 100 attributes";
 
 /// The attributes of an event.
 pub(super) struct Attributes(Vec<(String, Bytes)>);
 
-/// The attributes in the headers of a request; `None` if it is no event in binary mode.
-pub(super) fn of_headers(headers: &HeaderMap) -> Result<Option<Attributes>, Refusal> {
+/// Parses the `ce-` headers of an event in binary mode. Returns `None` if the request has none.
+pub(super) fn parse_headers(headers: &HeaderMap) -> Result<Option<Attributes>, Refusal> {
     let attributes = headers.iter().filter_map(|(name, value)| {
         let name = name.as_str().strip_prefix("ce-")?.to_owned();
         Some((name, percent_decode(value.as_bytes()).collect()))
@@ -33,16 +33,16 @@ pub(super) fn of_headers(headers: &HeaderMap) -> Result<Option<Attributes>, Refu
     }
     let data_type = headers
         .get(CONTENT_TYPE)
-        .map(|one| Bytes::copy_from_slice(one.as_bytes()));
+        .map(|value| Bytes::copy_from_slice(value.as_bytes()));
     attributes.extend(data_type.map(|value| (DATA_TYPE.to_owned(), value)));
-    Attributes::checked(attributes)
+    Attributes::validated(attributes)
         .map(Some)
         .map_err(Refusal::Malformed)
 }
 
-/// The record of an event in JSON.
-pub(super) fn of_document(document: &[u8], timestamp: Timestamp) -> Result<NewRecord, String> {
-    if body::has_more_parts(document, 1, body::FIELDS_MAX) {
+/// Converts an event in structured mode, which is a JSON document, to a record.
+pub(super) fn parse_document(document: &[u8], timestamp: Timestamp) -> Result<NewRecord, String> {
+    if body::exceeds_element_limit(document, 1, body::FIELDS_MAX) {
         return Err(TOO_MANY.to_owned());
     }
     let mut fields = json::fields(document)?;
@@ -51,7 +51,7 @@ pub(super) fn of_document(document: &[u8], timestamp: Timestamp) -> Result<NewRe
     let attributes = fields
         .into_iter()
         .map(|(name, value)| Ok((name, json::payload(value)?.unwrap_or_default().into())));
-    let mut attributes = Attributes::checked(attributes.collect::<Result<_, String>>()?)?;
+    let mut attributes = Attributes::validated(attributes.collect::<Result<_, String>>()?)?;
     let value = match (data, encoded) {
         (Some(_), Some(_)) => return Err("give either data or data_base64, not both".to_owned()),
         (None, Some(text)) => {
@@ -79,7 +79,7 @@ pub(super) fn of_document(document: &[u8], timestamp: Timestamp) -> Result<NewRe
         value,
         headers: Vec::new(),
     };
-    attributes.describe(&mut record);
+    attributes.apply_to(&mut record);
     Ok(NewRecord {
         partition: None,
         record,
@@ -96,7 +96,7 @@ fn is_json(content_type: &[u8]) -> bool {
 }
 
 impl Attributes {
-    fn checked(attributes: Vec<(String, Bytes)>) -> Result<Self, String> {
+    fn validated(attributes: Vec<(String, Bytes)>) -> Result<Self, String> {
         let attributes = Self(attributes);
         let is_missing = |name: &&str| attributes.get(name).is_none_or(Bytes::is_empty);
         if let Some(name) = ["specversion", "id", "source", "type"]
@@ -124,8 +124,8 @@ impl Attributes {
             .map(|(_, value)| value)
     }
 
-    /// Gives a record the headers and the key of the event.
-    pub(super) fn describe(self, record: &mut Record) {
+    /// Sets a record's key and headers from the event's attributes.
+    pub(super) fn apply_to(self, record: &mut Record) {
         record.key = self.get("partitionkey").cloned();
         record
             .headers
@@ -142,7 +142,7 @@ mod tests {
 
     fn record(more: &str) -> Result<Record, String> {
         let event = format!(r#"{{"specversion":"1.0","id":"1","source":"/s","type":"t"{more}}}"#);
-        Ok(of_document(event.as_bytes(), Timestamp(1))?.record)
+        Ok(parse_document(event.as_bytes(), Timestamp(1))?.record)
     }
 
     #[test]

@@ -1,7 +1,8 @@
-//! Parses a record in JSON, and tells it from a reading.
+//! Parses a record in JSON, and refuses sensor readings that only look like records.
 //!
-//! A sensor's `{"timestamp":1798615915,"value":21.5}` has the fields of a record. As one, it would be dated 1970,
-//! and retention would delete it. So a document that would lose anything has to show that it is a record.
+//! A sensor's `{"timestamp":1798615915,"value":21.5}` has the fields of a record. Parsed as a record, it would be
+//! dated 1970, and retention would delete it. So a document that could lose data in this way is refused, unless the
+//! request or the document's other fields show that it is a record.
 
 use bytes::Bytes;
 use klamm_client::Record;
@@ -15,20 +16,20 @@ use crate::intake::NewRecord;
 const ADVICE: &str = "a record has key, value, headers, partition and timestamp; to write each document as it is, add ?format=value";
 /// The fields that are written. The others that [`Input`] knows only describe a record that was read.
 const WRITTEN_FIELDS: [&str; 5] = ["key", "value", "headers", "partition", "timestamp"];
-/// Read as seconds, these are the years from 2001 on. Read as milliseconds, they end in 1973.
-const SECONDS: std::ops::Range<i64> = 1_000_000_000..100_000_000_000;
+/// Timestamps that are probably in seconds. As seconds they start in 2001; as milliseconds they end in 1973.
+const LIKELY_SECONDS: std::ops::Range<i64> = 1_000_000_000..100_000_000_000;
 /// September 2001.
 pub(super) const PLAUSIBLE_MILLIS_MIN: i64 = 1_000_000_000_000;
 /// Larger numbers are microseconds or nanoseconds.
 pub(super) const PLAUSIBLE_MILLIS_MAX: i64 = 100_000_000_000_000;
 const HEADERS_MAX: usize = 10_000;
 
-/// What the request says about its documents.
+/// Whether the request declares its documents to be records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Certainty {
-    /// They are records (`?format=record`).
+pub(super) enum RecordFormat {
+    /// The request has `?format=record`.
     Declared,
-    /// They may be readings.
+    /// The documents may be sensor readings.
     Undeclared {
         /// Whether the topic has no retention by time.
         keeps_old_records: bool,
@@ -37,38 +38,30 @@ pub(super) enum Certainty {
 
 pub(super) fn parse(
     document: &[u8],
-    certainty: Certainty,
+    record_format: RecordFormat,
     now: Timestamp,
 ) -> Result<NewRecord, String> {
-    let explain = |problem: String| match problem.contains("--format")
-        || problem.contains("not a JSON object")
-    {
-        // The advice in these is for the command line.
-        true => format!("this is not a record: {ADVICE}"),
-        false if problem.starts_with("timestamp") => format!("{problem}: {ADVICE}"),
-        false => problem,
-    };
     // Each field and header takes many times its size in memory, so they are counted before they are parsed.
-    if body::has_more_parts(document, 1, body::FIELDS_MAX) {
+    if body::exceeds_element_limit(document, 1, body::FIELDS_MAX) {
         return Err(format!("this is not a record: {ADVICE}"));
     }
-    let fields = json::fields(document).map_err(explain)?;
+    let fields = json::fields(document).map_err(with_http_advice)?;
     if fields
         .get("headers")
-        .is_some_and(|list| body::has_more_parts(list.get().as_bytes(), 2, 2 * HEADERS_MAX))
+        .is_some_and(|list| body::exceeds_element_limit(list.get().as_bytes(), 2, 2 * HEADERS_MAX))
     {
         return Err(format!("a record has more than {HEADERS_MAX} headers"));
     }
-    let (input, unknown) = Input::of_fields(&fields).map_err(explain)?;
+    let (input, unknown) = Input::of_fields(&fields).map_err(with_http_advice)?;
     if let Some(name) = unknown {
         return Err(format!("unknown field {name:?}: {ADVICE}"));
     }
     if input.timestamp.is_some_and(i64::is_negative) {
         return Err("timestamp must not be negative".to_owned());
     }
-    if let Some(doubt) = doubt(&fields, input.timestamp, certainty) {
+    if let Some(possible_loss) = possible_loss(&fields, input.timestamp, record_format) {
         return Err(format!(
-            "{doubt}: {ADVICE}; if this is a record, add ?format=record"
+            "{possible_loss}: {ADVICE}; if this is a record, add ?format=record"
         ));
     }
     let headers = input.headers.into_iter();
@@ -85,17 +78,33 @@ pub(super) fn parse(
     })
 }
 
-/// What would be lost if the document is a reading.
-fn doubt(fields: &Fields<'_>, timestamp: Option<i64>, certainty: Certainty) -> Option<String> {
-    let Certainty::Undeclared { keeps_old_records } = certainty else {
+/// Adds advice to an error of the parser that `klamm produce` also uses. Advice about command-line options is replaced.
+fn with_http_advice(problem: String) -> String {
+    if problem.contains("--format") || problem.contains("not a JSON object") {
+        format!("this is not a record: {ADVICE}")
+    } else if problem.starts_with("timestamp") {
+        format!("{problem}: {ADVICE}")
+    } else {
+        problem
+    }
+}
+
+/// Describes the data that would be lost if the document is a sensor reading. Returns `None` if it is safe to write
+/// as a record.
+fn possible_loss(
+    fields: &Fields<'_>,
+    timestamp: Option<i64>,
+    record_format: RecordFormat,
+) -> Option<String> {
+    let RecordFormat::Undeclared { keeps_old_records } = record_format else {
         return None;
     };
     let has = |name| fields.contains_key(name);
-    if has("headers")
+    let has_record_only_fields = has("headers")
         || has("key_base64")
         || has("value_base64")
-        || has("partition") && has("offset")
-    {
+        || (has("partition") && has("offset"));
+    if has_record_only_fields {
         return None;
     }
     if let Some(name) = fields
@@ -112,11 +121,12 @@ fn doubt(fields: &Fields<'_>, timestamp: Option<i64>, certainty: Certainty) -> O
             "timestamp is in milliseconds, so {time} would be after the year 5000"
         ));
     }
-    // Other small numbers are the time since a device has started, a date in digits, or a clock that was reset.
-    let is_lost =
-        |time: &i64| SECONDS.contains(time) || *time < PLAUSIBLE_MILLIS_MIN && !keeps_old_records;
+    // Other small numbers may be a device's uptime, a date written as digits, or the time of a clock that was reset.
+    let is_too_old = |time: &i64| {
+        LIKELY_SECONDS.contains(time) || *time < PLAUSIBLE_MILLIS_MIN && !keeps_old_records
+    };
     timestamp
-        .filter(is_lost)
+        .filter(is_too_old)
         .map(|time| format!("timestamp is in milliseconds, so {time} would be before 2002"))
 }
 
@@ -124,12 +134,12 @@ fn doubt(fields: &Fields<'_>, timestamp: Option<i64>, certainty: Certainty) -> O
 mod tests {
     use super::*;
 
-    const UNDECLARED: Certainty = Certainty::Undeclared {
+    const UNDECLARED: RecordFormat = RecordFormat::Undeclared {
         keeps_old_records: false,
     };
 
-    fn problem(document: &str, certainty: Certainty) -> Option<String> {
-        parse(document.as_bytes(), certainty, Timestamp(1)).err()
+    fn problem(document: &str, record_format: RecordFormat) -> Option<String> {
+        parse(document.as_bytes(), record_format, Timestamp(1)).err()
     }
 
     #[test]
@@ -150,7 +160,7 @@ mod tests {
                     .expect(document)
                     .contains("?format=value")
             );
-            assert_eq!(problem(document, Certainty::Declared), None);
+            assert_eq!(problem(document, RecordFormat::Declared), None);
         }
     }
 

@@ -6,7 +6,7 @@ use klamm_http::response::JSON;
 use klamm_model::Timestamp;
 use serde_json::value::RawValue;
 
-use super::json_record::{self, Certainty};
+use super::json_record::{self, RecordFormat};
 use super::{cloud_events, plain_record};
 use crate::http::body::{self, BoundedList, RECORDS_MAX};
 use crate::intake::NewRecord;
@@ -25,17 +25,18 @@ pub(super) enum Layout {
     Text,
 }
 
-/// What a JSON document is.
+/// How each JSON document is interpreted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Element {
     /// As for `klamm produce --format json`.
     Record,
+    /// The document is stored unchanged as a record's value.
     Value,
     CloudEvent,
 }
 
 impl Layout {
-    pub(super) fn of(
+    pub(super) fn for_request(
         media_type: &str,
         format: Option<&str>,
         has_event_headers: bool,
@@ -75,65 +76,81 @@ impl Layout {
         })
     }
 
-    /// At least one record. If one is malformed, all are refused.
+    /// Parses a body into at least one record. One malformed record fails the whole body.
     pub(super) fn records(
         self,
         body: Bytes,
-        certainty: Certainty,
+        record_format: RecordFormat,
         now: Timestamp,
     ) -> Result<Vec<NewRecord>, Refusal> {
-        let (element, unit, documents): (_, _, BoundedList<(usize, &[u8]), RECORDS_MAX>) =
-            match self {
-                Self::Whole => return Ok(vec![of_value(body, now)]),
-                Self::Text => {
-                    return text_lines(&body, now)?
-                        .collect::<BoundedList<_, RECORDS_MAX>>()
-                        .non_empty_within_limit("records");
-                }
-                Self::Json(element) => {
-                    let is_list = body::strip_byte_order_mark(&body)
-                        .trim_ascii_start()
-                        .starts_with(b"[");
-                    let documents = if is_list {
-                        body::json::<BoundedList<&RawValue, RECORDS_MAX>>(&body)?
-                            .non_empty_within_limit("records")?
-                    } else {
-                        vec![body::json(&body)?]
-                    };
-                    let documents = documents.into_iter().map(|one| one.get().as_bytes());
-                    (element, "index", (0..).zip(documents).collect())
-                }
-                Self::Lines(element) => {
-                    let lines = body::lines(body::strip_byte_order_mark(&body));
-                    let lines = (1..).zip(lines.map(<[u8]>::trim_ascii));
-                    (
-                        element,
-                        "line",
-                        lines.filter(|(_, line)| !line.is_empty()).collect(),
-                    )
-                }
-            };
-        let record = |(number, document): (usize, &[u8])| {
-            let record = match element {
-                Element::Record => plain_record::parse(&body, document, now)
-                    .map_or_else(|| json_record::parse(document, certainty, now), Ok),
-                Element::CloudEvent => cloud_events::of_document(document, now),
-                Element::Value => {
-                    let checked =
-                        body::json::<&RawValue>(document).map_err(|error| error.to_string());
-                    checked.map(|_| of_value(body.slice_ref(document), now))
-                }
-            };
-            record.map_err(|problem| {
-                Refusal::malformed(format!("nothing was written: {unit} {number}: {problem}"))
-            })
+        let parse = |element: Element, document: &[u8], unit: &str, number: usize| {
+            element
+                .parse(&body, document, record_format, now)
+                .map_err(|problem| {
+                    Refusal::malformed(format!("nothing was written: {unit} {number}: {problem}"))
+                })
         };
-        documents
-            .non_empty_within_limit("records")?
-            .into_iter()
-            .map(record)
-            .collect()
+        match self {
+            Self::Whole => Ok(vec![record_with_value(body, now)]),
+            Self::Text => text_lines(&body, now)?
+                .collect::<BoundedList<_, RECORDS_MAX>>()
+                .non_empty_within_limit("records"),
+            Self::Json(element) => json_documents(&body)?
+                .into_iter()
+                .enumerate()
+                .map(|(index, document)| parse(element, document.get().as_bytes(), "index", index))
+                .collect(),
+            Self::Lines(element) => numbered_lines(&body)?
+                .into_iter()
+                .map(|(number, line)| parse(element, line, "line", number))
+                .collect(),
+        }
     }
+}
+
+impl Element {
+    /// Converts `document`, which must be a slice of `body`, to a record.
+    fn parse(
+        self,
+        body: &Bytes,
+        document: &[u8],
+        record_format: RecordFormat,
+        now: Timestamp,
+    ) -> Result<NewRecord, String> {
+        match self {
+            Self::Record => match plain_record::parse(body, document, now) {
+                Some(record) => Ok(record),
+                None => json_record::parse(document, record_format, now),
+            },
+            Self::CloudEvent => cloud_events::parse_document(document, now),
+            Self::Value => {
+                body::json::<&RawValue>(document).map_err(|error| error.to_string())?;
+                Ok(record_with_value(body.slice_ref(document), now))
+            }
+        }
+    }
+}
+
+/// The elements of a JSON list, or else the body as a single document.
+fn json_documents(body: &[u8]) -> Result<Vec<&RawValue>, Refusal> {
+    let is_list = body::strip_byte_order_mark(body)
+        .trim_ascii_start()
+        .starts_with(b"[");
+    if is_list {
+        body::json::<BoundedList<&RawValue, RECORDS_MAX>>(body)?.non_empty_within_limit("records")
+    } else {
+        Ok(vec![body::json(body)?])
+    }
+}
+
+/// The lines that are not blank, trimmed, each with its line number.
+fn numbered_lines(body: &[u8]) -> Result<Vec<(usize, &[u8])>, Refusal> {
+    let lines = body::lines(body::strip_byte_order_mark(body)).map(<[u8]>::trim_ascii);
+    (1..)
+        .zip(lines)
+        .filter(|(_, line)| !line.is_empty())
+        .collect::<BoundedList<_, RECORDS_MAX>>()
+        .non_empty_within_limit("records")
 }
 
 /// One record for each line that is not empty, without its line break.
@@ -141,7 +158,7 @@ pub(super) fn text_lines(
     body: &Bytes,
     now: Timestamp,
 ) -> Result<impl Iterator<Item = NewRecord>, Refusal> {
-    // A line feed means nothing in these, so splitting would destroy them.
+    // Splitting gzip or UTF-16 at the byte of a line feed would corrupt the data.
     if let Some(advice) = body::advice_for_other_encoding(body) {
         return Err(Refusal::malformed(format!(
             "the body is not text; {advice}"
@@ -151,10 +168,10 @@ pub(super) fn text_lines(
         .map(|line| line.strip_suffix(b"\r").unwrap_or(line));
     Ok(lines
         .filter(|line| !line.is_empty())
-        .map(move |line| of_value(body.slice_ref(line), now)))
+        .map(move |line| record_with_value(body.slice_ref(line), now)))
 }
 
-fn of_value(value: Bytes, timestamp: Timestamp) -> NewRecord {
+fn record_with_value(value: Bytes, timestamp: Timestamp) -> NewRecord {
     let record = Record {
         timestamp,
         key: None,
@@ -173,14 +190,14 @@ mod tests {
 
     /// The values of a body, or the refusal.
     fn values(media_type: &str, format: Option<&str>, body: &str) -> Result<Vec<Bytes>, String> {
-        let records = Layout::of(media_type, format, false).and_then(|layout| {
+        let records = Layout::for_request(media_type, format, false).and_then(|layout| {
             layout.records(Bytes::from(body.to_owned()), UNDECLARED, Timestamp(1))
         });
         let records = records.map_err(|refusal| refusal.to_string())?.into_iter();
         Ok(records.filter_map(|new| new.record.value).collect())
     }
 
-    const UNDECLARED: Certainty = Certainty::Undeclared {
+    const UNDECLARED: RecordFormat = RecordFormat::Undeclared {
         keeps_old_records: false,
     };
     const LINES: &str = "application/x-ndjson";

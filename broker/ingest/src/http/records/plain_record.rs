@@ -24,7 +24,7 @@ struct PlainRecord<'a> {
     timestamp: Option<i64>,
 }
 
-/// The record in `document`, which is a part of `body`; `None` if it is not a plain and valid one.
+/// Parses `document`, which must be a slice of `body`. Returns `None` if the general parser has to decide.
 pub(super) fn parse(body: &Bytes, document: &[u8], now: Timestamp) -> Option<NewRecord> {
     // The derived parser would also take a list of four values.
     let document = str::from_utf8(document)

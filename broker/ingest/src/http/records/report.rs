@@ -1,4 +1,4 @@
-//! The response to a request whose records have their outcomes.
+//! Builds the response of Klamm's own route from the outcomes of its records.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::refusal::Refusal;
 /// Sums up outcomes, in the order of their records.
 #[derive(Default)]
 pub(super) struct Report {
-    records: usize,
+    record_count: usize,
     partitions: BTreeMap<i32, PartitionReport>,
     errors: Vec<RecordError>,
     /// The first temporary refusal, or else the first of all.
@@ -49,18 +49,21 @@ struct RecordError {
 impl Report {
     pub(super) fn add(&mut self, outcome: Outcome) {
         match outcome {
-            Ok(at) => {
+            Ok(position) => {
                 let first = PartitionReport {
-                    partition: at.partition.0,
-                    offset: at.offset.get(),
+                    partition: position.partition.0,
+                    offset: position.offset.get(),
                     count: 0,
                 };
-                self.partitions.entry(at.partition.0).or_insert(first).count += 1;
+                self.partitions
+                    .entry(position.partition.0)
+                    .or_insert(first)
+                    .count += 1;
             }
             Err(refusal) => {
                 if self.errors.len() < RECORDS_MAX {
                     self.errors.push(RecordError {
-                        index: self.records,
+                        index: self.record_count,
                         status: status_of(&refusal).as_u16(),
                         error: refusal.to_string(),
                     });
@@ -74,10 +77,10 @@ impl Report {
                 }
             }
         }
-        self.records += 1;
+        self.record_count += 1;
     }
 
-    /// `partial_status` is for a request of which some records can never be written.
+    /// `partial_status` is the status to use if some records are permanently refused.
     pub(super) fn into_response(self, topic: &str, partial_status: StatusCode) -> Response {
         let count = self
             .partitions
@@ -105,7 +108,7 @@ impl Report {
                 .filter(Refusal::is_temporary)
                 .map(|refusal| refusal.to_string()),
         };
-        let mut json = serde_json::to_vec(&body).expect("it has only texts and numbers");
+        let mut json = serde_json::to_vec(&body).expect("a report always serializes");
         json.push(b'\n');
         let mut response = response::whole(status, JSON, json);
         if body.error.is_some() {

@@ -136,12 +136,12 @@ async fn read(
 
 async fn next_chunk(call: &mut Call, arriving: Option<&Upload>) -> Result<Option<Bytes>, Refusal> {
     let deadline = arriving.map_or(Instant::now() + IDLE_TIME, |upload| upload.deadline.0);
-    let late = |_| {
+    let timed_out = |_| {
         Refusal::Unavailable("a record has stalled, or none has begun for two minutes".to_owned())
     };
     timeout_at(deadline, body::next_chunk(&mut call.body))
         .await
-        .map_err(late)?
+        .map_err(timed_out)?
 }
 
 async fn submit(

@@ -79,7 +79,7 @@ async fn produce(call: &mut Call) -> Result<Vec<Outcome>, Refusal> {
         .intake
         .writable_topic(&device, call.topic_name())
         .await?;
-    let partition = call.segment("partition").map(|text| {
+    let partition = call.path_parameter("partition").map(|text| {
         let exists = |index: &i32| topic.partition(PartitionIndex(*index)).is_some();
         let missing =
             || Refusal::NoPartition(format!("topic {} has no such partition", topic.name));

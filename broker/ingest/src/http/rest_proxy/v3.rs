@@ -79,7 +79,7 @@ impl Target {
     pub(super) async fn of(call: &Call) -> Result<(Device, Self), Refusal> {
         let device = call.identify(Protocol::RestProxy).await?;
         let cluster = cluster_id(call).await?;
-        if call.segment("cluster") != Some(&cluster) {
+        if call.path_parameter("cluster") != Some(&cluster) {
             return Err(Refusal::NoTopic(format!(
                 "there is no such cluster: this one is {cluster}"
             )));

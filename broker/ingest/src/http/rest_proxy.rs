@@ -30,7 +30,7 @@ enum Format {
 }
 
 impl Format {
-    /// The bytes of a key that is not null.
+    /// Encodes a key that is not null.
     fn key_bytes(self, data: &RawValue) -> Result<Bytes, Refusal> {
         match self {
             Self::Json => Ok(json_key::normalize(data).into()),
@@ -38,12 +38,12 @@ impl Format {
         }
     }
 
-    /// The same for a value.
+    /// Encodes a value that is not null.
     fn value_bytes(self, data: &RawValue) -> Result<Bytes, Refusal> {
         let bytes = match self {
             Self::Binary => serde_json::from_str(data.get()).map(|Blob(bytes)| bytes),
             Self::Text => serde_json::from_str::<String>(data.get()).map(Bytes::from),
-            // Without spaces, as the proxy writes it. But numbers keep all their digits.
+            // Remove whitespace, as the proxy does. Unlike the proxy, keep all digits of numbers.
             Self::Json => {
                 let mut strings = JsonStringTracker::default();
                 let bytes = data.get().bytes();

@@ -1,11 +1,11 @@
-//! Spells a key in JSON as the proxy does, which parses it and writes it again with Jackson. Otherwise two
-//! spellings of one key would have different partitions.
+//! Normalizes a JSON key as the proxy does, which parses the key and serializes it again with Jackson. Otherwise
+//! two spellings of one key would go to different partitions.
 
 use std::fmt::Write;
 
 use serde_json::value::RawValue;
 
-/// Fields stay in their order.
+/// Normalizes whitespace, strings and numbers. Fields stay in their order.
 pub(super) fn normalize(key: &RawValue) -> String {
     let mut rest = key.get();
     let mut out = String::with_capacity(rest.len());
@@ -33,7 +33,7 @@ pub(super) fn normalize(key: &RawValue) -> String {
 
 fn put_string(out: &mut String, token: &str) {
     let Ok(text) = serde_json::from_str::<String>(token) else {
-        // It has half of a surrogate pair.
+        // The string contains an unpaired surrogate.
         return out.push_str(token);
     };
     out.push('"');

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::refuse;
-use super::v3::{Entry, Sizes, Target};
+use super::v3::{Entry, RecordSummary, Target};
 use crate::buffer::RECORD_OVERHEAD;
 use crate::http::body::{self, BYTES_MAX, JsonStringTracker};
 use crate::http::call::{Call, IDLE_TIME, parse};
@@ -20,7 +20,7 @@ use crate::intake::{Device, Receipt};
 use crate::refusal::Refusal;
 use crate::upload::{LeasedBytes, Upload};
 
-/// Records of a stream without a report, at which it is no longer read.
+/// A stream is not read while this many of its records wait for their reports.
 const IN_FLIGHT_MAX: usize = 1_000;
 
 /// Finds the ends of the JSON objects in a stream. Each byte is scanned once, however the stream is divided.
@@ -32,12 +32,25 @@ struct Splitter {
     strings: JsonStringTracker,
 }
 
-type Reports = mpsc::Sender<(Rc<Receipt>, Sizes)>;
+/// A record whose report has not been sent yet.
+struct PendingReport {
+    receipt: Rc<Receipt>,
+    summary: RecordSummary,
+}
+
+impl PendingReport {
+    fn refused(call: &Call, refusal: Refusal) -> Self {
+        Self {
+            receipt: Receipt::refused(&call.intake, Protocol::RestProxy, refusal),
+            summary: RecordSummary::default(),
+        }
+    }
+}
 
 pub(in crate::http) async fn respond(mut call: Call) -> Response {
     // The first bytes are read before the response begins, or the client would wait for 100 Continue.
     let opening = async {
-        let (device, target) = Target::of(&call).await?;
+        let (device, target) = Target::identify(&call).await?;
         if body::is_gzip(&call.head.headers)? {
             return Ok((device, target, Some(call.read_body().await?)));
         }
@@ -56,19 +69,22 @@ pub(in crate::http) async fn respond(mut call: Call) -> Response {
         .headers_mut()
         .insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
     tokio::task::spawn_local(async move {
-        let (reports, receipts) = mpsc::channel(IN_FLIGHT_MAX);
+        let (reports, pending_reports) = mpsc::channel(IN_FLIGHT_MAX);
         let reading = async {
-            if let Err(refusal) = read(&mut call, (&device, &target), first, &reports).await {
-                let receipt = Receipt::refused(&call.intake, Protocol::RestProxy, refusal);
-                reports.send((receipt, Sizes::default())).await.ok();
+            if let Err(refusal) = read_records(&mut call, &device, &target, first, &reports).await {
+                reports
+                    .send(PendingReport::refused(&call, refusal))
+                    .await
+                    .ok();
             }
+            // Close the channel, but do not end the `select!`: `send_reports` still has to send the remaining reports.
             drop(reports);
             std::future::pending().await
         };
         tokio::select! {
             biased;
             () = reading => {}
-            _ = report(&target, receipts, &parts) => {}
+            _ = send_reports(&target, pending_reports, &parts) => {}
         }
         call.discard_body().await;
     });
@@ -76,55 +92,44 @@ pub(in crate::http) async fn respond(mut call: Call) -> Response {
 }
 
 /// Passes each record to the producer. Fails if the rest of the stream cannot be read.
-async fn read(
+async fn read_records(
     call: &mut Call,
-    (device, target): (&Device, &Target),
+    device: &Device,
+    target: &Target,
     mut chunk: Option<Bytes>,
-    reports: &Reports,
+    reports: &mpsc::Sender<PendingReport>,
 ) -> Result<(), Refusal> {
     let mut splitter = Splitter::default();
     let mut is_empty = true;
-    let mut arriving: Option<Upload> = None;
+    let mut incomplete: Option<Upload> = None;
     while let Some(mut bytes) = chunk {
         while !bytes.is_empty() {
             let end = splitter.end_of_object(&bytes)?;
             let part = bytes.split_to(end.unwrap_or(bytes.len()));
             if end.is_none() && splitter.depth == 0 && part.is_ascii() {
-                // Only spaces between two objects, after which the stream may be idle.
+                // Whitespace between objects must not start an upload, whose deadline would end an idle stream.
                 break;
             }
-            let mut upload = arriving.take().unwrap_or_else(|| {
-                let rest = call
-                    .body
-                    .size_hint()
-                    .exact()
-                    .unwrap_or(u64::MAX)
-                    .min(BYTES_MAX as u64);
-                call.intake
-                    .uploads
-                    .begin(end.unwrap_or(BYTES_MAX.min(part.len() + rest as usize)))
+            let mut upload = incomplete.take().unwrap_or_else(|| {
+                let bytes_max = end.unwrap_or_else(|| object_bytes_max(call, part.len()));
+                call.intake.uploads.begin(bytes_max)
             });
             upload.append(part).await?;
             if end.is_none() {
-                arriving = Some(upload);
+                incomplete = Some(upload);
                 break;
             }
             let object = upload.finish().await?;
             is_empty = false;
             let pause = call.intake.charge_quota(device, object.bytes.len());
             let submitted = submit(call, device, target, object).await;
-            let submitted = submitted.unwrap_or_else(|refusal| {
-                (
-                    Receipt::refused(&call.intake, Protocol::RestProxy, refusal),
-                    Sizes::default(),
-                )
-            });
-            reports.send(submitted).await.ok();
+            let report = submitted.unwrap_or_else(|refusal| PendingReport::refused(call, refusal));
+            reports.send(report).await.ok();
             if let Some(pause) = pause {
                 sleep(pause).await;
             }
         }
-        chunk = next_chunk(call, arriving.as_ref()).await?;
+        chunk = next_chunk(call, incomplete.as_ref()).await?;
     }
     if is_empty || splitter.depth > 0 {
         return Err(Refusal::malformed(
@@ -134,8 +139,22 @@ async fn read(
     Ok(())
 }
 
-async fn next_chunk(call: &mut Call, arriving: Option<&Upload>) -> Result<Option<Bytes>, Refusal> {
-    let deadline = arriving.map_or(Instant::now() + IDLE_TIME, |upload| upload.deadline.0);
+/// The largest possible size of an incomplete object, of which `received_bytes` have arrived.
+fn object_bytes_max(call: &Call, received_bytes: usize) -> usize {
+    let unread_bytes = call
+        .body
+        .size_hint()
+        .exact()
+        .unwrap_or(u64::MAX)
+        .min(BYTES_MAX as u64);
+    BYTES_MAX.min(received_bytes + unread_bytes as usize)
+}
+
+async fn next_chunk(
+    call: &mut Call,
+    incomplete: Option<&Upload>,
+) -> Result<Option<Bytes>, Refusal> {
+    let deadline = incomplete.map_or(Instant::now() + IDLE_TIME, |upload| upload.deadline.0);
     let timed_out = |_| {
         Refusal::Unavailable("a record has stalled, or none has begun for two minutes".to_owned())
     };
@@ -144,43 +163,43 @@ async fn next_chunk(call: &mut Call, arriving: Option<&Upload>) -> Result<Option
         .map_err(timed_out)?
 }
 
+/// Parses one object, and starts to write its record.
 async fn submit(
     call: &mut Call,
     device: &Device,
     target: &Target,
     object: LeasedBytes,
-) -> Result<(Rc<Receipt>, Sizes), Refusal> {
+) -> Result<PendingReport, Refusal> {
     let mut lease = object.lease;
     let now = call.now();
     let parsing = parse(object.bytes, move |object| {
         body::json::<Entry<'_>>(&object)?.into_record(now)
     });
-    let (record, sizes) = parsing.await?;
-    // For each record, because a stream outlasts permissions.
+    let (record, summary) = parsing.await?;
+    // Check every record, because a permission can be revoked while the stream is open.
     let topic = call.intake.writable_topic(device, &target.topic).await?;
     lease.grow(RECORD_OVERHEAD)?;
-    Ok((
-        call.intake.write(device, &topic, vec![record], lease),
-        sizes,
-    ))
+    let receipt = call.intake.write(device, &topic, vec![record], lease);
+    Ok(PendingReport { receipt, summary })
 }
 
-/// Sends the reports. Returns `None` if the client no longer takes them.
-async fn report(
+/// Sends the reports in the order of their records. Returns `None` if the client has stopped reading.
+async fn send_reports(
     target: &Target,
-    mut receipts: mpsc::Receiver<(Rc<Receipt>, Sizes)>,
+    mut pending_reports: mpsc::Receiver<PendingReport>,
     parts: &mpsc::Sender<Part>,
 ) -> Option<()> {
     let send = async |part| timeout(IDLE_TIME, parts.send(part)).await.ok()?.ok();
-    while let Some((receipt, sizes)) = receipts.recv().await {
-        let report = target.report(&receipt.outcomes().await[0], sizes);
+    while let Some(PendingReport { receipt, summary }) = pending_reports.recv().await {
+        let report = target.report(&receipt.outcomes().await[0], summary);
         send(Part::Data(format!("{report}\r\n").into())).await?;
     }
     send(Part::End).await
 }
 
 impl Splitter {
-    /// Scans the next bytes, up to the end of an object. Returns their number, if one ends.
+    /// Scans `bytes` up to the end of the current object. Returns the number of bytes scanned, or `None` if no
+    /// object ends in them.
     fn end_of_object(&mut self, bytes: &[u8]) -> Result<Option<usize>, Refusal> {
         for (index, &byte) in bytes.iter().enumerate() {
             self.scanned += 1;

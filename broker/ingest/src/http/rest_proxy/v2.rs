@@ -45,7 +45,7 @@ pub(in crate::http) async fn respond(call: &mut Call) -> Response {
             let offsets: Value = outcomes.iter().map(offset).collect();
             let body =
                 json!({ "offsets": offsets, "key_schema_id": null, "value_schema_id": null });
-            // Agents look only at the status.
+            // Agents look only at the status, and would not retry after a 200.
             let is_unavailable = outcomes
                 .iter()
                 .all(|outcome| outcome.as_ref().is_err_and(Refusal::is_temporary));
@@ -87,12 +87,16 @@ async fn produce(call: &mut Call) -> Result<Vec<Outcome>, Refusal> {
     });
     let partition = partition.transpose()?;
     call.check_quota(&device)?;
-    let (body, now) = (call.read_body().await?, call.now());
-    let records = parse(body, move |body| records(&body, format, partition, now)).await?;
+    let body = call.read_body().await?;
+    let now = call.now();
+    let records = parse(body, move |body| {
+        parse_records(&body, format, partition, now)
+    })
+    .await?;
     call.write(&device, &topic, records).await
 }
 
-fn records(
+fn parse_records(
     body: &[u8],
     format: Format,
     partition: Option<i32>,
@@ -108,18 +112,18 @@ fn records(
     if schemas.iter().any(Option::is_some) {
         return Err(Refusal::malformed(NO_SCHEMAS));
     }
-    let record = |one: RequestRecord<'_>| {
+    let record = |entry: RequestRecord<'_>| {
         let record = Record {
             timestamp,
-            key: one.key.map(|key| format.key_bytes(key)).transpose()?,
-            value: one
+            key: entry.key.map(|key| format.key_bytes(key)).transpose()?,
+            value: entry
                 .value
                 .map(|value| format.value_bytes(value))
                 .transpose()?,
             headers: Vec::new(),
         };
         Ok(NewRecord {
-            partition: partition.or(one.partition),
+            partition: partition.or(entry.partition),
             record,
         })
     };
@@ -133,8 +137,8 @@ fn records(
 
 fn offset(outcome: &Outcome) -> Value {
     match outcome {
-        Ok(at) => {
-            json!({ "partition": at.partition.0, "offset": at.offset.get(), "error_code": null, "error": null })
+        Ok(position) => {
+            json!({ "partition": position.partition.0, "offset": position.offset.get(), "error_code": null, "error": null })
         }
         Err(refusal) => {
             // The proxy's codes for errors of its producer: retriable, and others.

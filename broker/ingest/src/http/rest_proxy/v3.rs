@@ -66,7 +66,23 @@ struct Data<'a> {
 
 /// The type and size of the key and the value, which the report repeats.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Sizes([Option<(&'static str, usize)>; 2]);
+pub(super) struct RecordSummary {
+    key: Option<DataSummary>,
+    value: Option<DataSummary>,
+}
+
+#[derive(Clone, Copy)]
+struct DataSummary {
+    type_name: &'static str,
+    size_bytes: usize,
+}
+
+/// A key or value as it is stored. The default stands for one that the entry leaves out.
+#[derive(Default)]
+struct EncodedData {
+    bytes: Option<Bytes>,
+    summary: Option<DataSummary>,
+}
 
 /// The cluster and the topic of a request.
 pub(super) struct Target {
@@ -76,7 +92,7 @@ pub(super) struct Target {
 
 impl Target {
     /// Identifies the sender, and checks the id of the cluster.
-    pub(super) async fn of(call: &Call) -> Result<(Device, Self), Refusal> {
+    pub(super) async fn identify(call: &Call) -> Result<(Device, Self), Refusal> {
         let device = call.identify(Protocol::RestProxy).await?;
         let cluster = cluster_id(call).await?;
         if call.path_parameter("cluster") != Some(&cluster) {
@@ -94,9 +110,9 @@ impl Target {
     }
 
     /// The report of one record.
-    pub(super) fn report(&self, outcome: &Outcome, Sizes(sizes): Sizes) -> Value {
-        let at = match outcome {
-            Ok(at) => at,
+    pub(super) fn report(&self, outcome: &Outcome, summary: RecordSummary) -> Value {
+        let position = match outcome {
+            Ok(position) => position,
             Err(refusal) => {
                 return json!({ "error_code": error_code(refusal), "message": refusal.to_string() });
             }
@@ -105,13 +121,13 @@ impl Target {
             "error_code": 200,
             "cluster_id": self.cluster,
             "topic_name": self.topic,
-            "partition_id": at.partition.0,
-            "offset": at.offset.get(),
-            "timestamp": time::format(at.timestamp.millis()),
+            "partition_id": position.partition.0,
+            "offset": position.offset.get(),
+            "timestamp": time::format(position.timestamp.millis()),
         });
-        for (name, size) in ["key", "value"].into_iter().zip(sizes) {
-            if let Some((format, size)) = size {
-                report[name] = json!({ "type": format, "size": size });
+        for (name, data) in [("key", summary.key), ("value", summary.value)] {
+            if let Some(data) = data {
+                report[name] = json!({ "type": data.type_name, "size": data.size_bytes });
             }
         }
         report
@@ -119,15 +135,15 @@ impl Target {
 }
 
 impl Entry<'_> {
-    pub(super) fn into_record(self, now: Timestamp) -> Result<(NewRecord, Sizes), Refusal> {
-        let (key, key_size) = self
+    pub(super) fn into_record(self, now: Timestamp) -> Result<(NewRecord, RecordSummary), Refusal> {
+        let key = self
             .key
-            .map(|key| key.into_bytes(Format::key_bytes))
+            .map(|key| key.encode(Format::key_bytes))
             .transpose()?
             .unwrap_or_default();
-        let (value, value_size) = self
+        let value = self
             .value
-            .map(|value| value.into_bytes(Format::value_bytes))
+            .map(|value| value.encode(Format::value_bytes))
             .transpose()?
             .unwrap_or_default();
         let timestamp = self.timestamp.map(|text| time::parse(&text)).transpose();
@@ -140,10 +156,10 @@ impl Entry<'_> {
         let headers = headers.into_iter().flatten();
         let record = Record {
             timestamp: timestamp.map_or(now, Timestamp),
-            key,
-            value,
+            key: key.bytes,
+            value: value.bytes,
             headers: headers
-                .map(|one| (one.name.into(), one.value.map(|blob| blob.0)))
+                .map(|header| (header.name.into(), header.value.map(|blob| blob.0)))
                 .collect(),
         };
         Ok((
@@ -151,26 +167,27 @@ impl Entry<'_> {
                 partition: self.partition_id,
                 record,
             },
-            Sizes([key_size, value_size]),
+            RecordSummary {
+                key: key.summary,
+                value: value.summary,
+            },
         ))
     }
 }
 
-type SizedBytes = (Option<Bytes>, Option<(&'static str, usize)>);
-
 impl Data<'_> {
-    fn into_bytes(
+    fn encode(
         self,
         encode: fn(Format, &RawValue) -> Result<Bytes, Refusal>,
-    ) -> Result<SizedBytes, Refusal> {
-        let (format, name) = match self.format.as_deref() {
+    ) -> Result<EncodedData, Refusal> {
+        let (format, type_name) = match self.format.as_deref() {
             _ if self.schema.is_some() || self.subject.is_some() => {
                 return Err(Refusal::malformed(NO_SCHEMAS));
             }
             Some("BINARY") => (Format::Binary, "BINARY"),
             Some("JSON") => (Format::Json, "JSON"),
             Some("STRING") => (Format::Text, "STRING"),
-            None if self.data.is_none() => return Ok((None, None)),
+            None if self.data.is_none() => return Ok(EncodedData::default()),
             _ => {
                 return Err(Refusal::malformed(format!(
                     "type must be BINARY, JSON or STRING; {NO_SCHEMAS}"
@@ -178,8 +195,14 @@ impl Data<'_> {
             }
         };
         let bytes = self.data.map(|data| encode(format, data)).transpose()?;
-        let size = bytes.as_ref().map_or(0, Bytes::len);
-        Ok((bytes, Some((name, size))))
+        let size_bytes = bytes.as_ref().map_or(0, Bytes::len);
+        Ok(EncodedData {
+            bytes,
+            summary: Some(DataSummary {
+                type_name,
+                size_bytes,
+            }),
+        })
     }
 }
 
@@ -219,31 +242,26 @@ pub(in crate::http) async fn batch(call: &mut Call) -> Response {
 }
 
 async fn write_batch(call: &mut Call) -> Result<Response, Refusal> {
-    let (device, target) = Target::of(call).await?;
+    let (device, target) = Target::identify(call).await?;
     let topic = call.intake.writable_topic(&device, &target.topic).await?;
     call.check_quota(&device)?;
-    let (body, now) = (call.read_body().await?, call.now());
-    let (mut records, mut entries) = (Vec::new(), Vec::new());
-    for (id, parsed) in parse(body, move |body| entries_of(&body, now)).await? {
-        entries.push((
-            id,
-            parsed.map(|(record, sizes)| {
-                records.push(record);
-                sizes
-            }),
-        ));
-    }
+    let body = call.read_body().await?;
+    let now = call.now();
+    let ParsedBatch { entries, records } = parse(body, move |body| parse_batch(&body, now)).await?;
     let mut outcomes = call.write(&device, &topic, records).await?.into_iter();
     let (mut successes, mut failures) = (Vec::new(), Vec::new());
-    for (id, parsed) in entries {
-        let (outcome, sizes) = match parsed {
-            Ok(sizes) => (outcomes.next().expect("each record has one"), sizes),
+    for ParsedEntry { id, summary } in entries {
+        let (outcome, summary) = match summary {
+            Ok(summary) => (
+                outcomes.next().expect("each record has an outcome"),
+                summary,
+            ),
             Err(refusal) => {
                 call.intake.count_refusal(Protocol::RestProxy, &refusal);
-                (Err(refusal), Sizes::default())
+                (Err(refusal), RecordSummary::default())
             }
         };
-        let mut report = target.report(&outcome, sizes);
+        let mut report = target.report(&outcome, summary);
         report["id"] = id.into();
         if let (Ok(_), Some(fields)) = (outcome, report.as_object_mut()) {
             fields.remove("error_code");
@@ -258,22 +276,34 @@ async fn write_batch(call: &mut Call) -> Result<Response, Refusal> {
     ))
 }
 
-type ParsedEntry = (String, Result<(NewRecord, Sizes), Refusal>);
+#[derive(Default)]
+struct ParsedBatch {
+    entries: Vec<ParsedEntry>,
+    /// The records of the valid entries, in the same order.
+    records: Vec<NewRecord>,
+}
 
-fn entries_of(body: &[u8], now: Timestamp) -> Result<Vec<ParsedEntry>, Refusal> {
+struct ParsedEntry {
+    id: String,
+    /// An error if the entry is invalid. The other entries are still written.
+    summary: Result<RecordSummary, Refusal>,
+}
+
+fn parse_batch(body: &[u8], now: Timestamp) -> Result<ParsedBatch, Refusal> {
     let batch: Batch<'_> = body::json(body)?;
     let mut ids = BTreeSet::new();
-    let entries = batch
-        .entries
-        .non_empty_within_limit("entries")?
-        .into_iter()
-        .map(|mut entry| {
-            let id = entry
-                .id
-                .take()
-                .filter(|id| !id.is_empty() && ids.insert(id.clone()));
-            let id = id.ok_or_else(|| Refusal::malformed("each entry needs an id of its own"))?;
-            Ok((id, entry.into_record(now)))
+    let mut parsed = ParsedBatch::default();
+    for mut entry in batch.entries.non_empty_within_limit("entries")? {
+        let id = entry
+            .id
+            .take()
+            .filter(|id| !id.is_empty() && ids.insert(id.clone()));
+        let id = id.ok_or_else(|| Refusal::malformed("each entry needs an id of its own"))?;
+        let summary = entry.into_record(now).map(|(record, summary)| {
+            parsed.records.push(record);
+            summary
         });
-    entries.collect()
+        parsed.entries.push(ParsedEntry { id, summary });
+    }
+    Ok(parsed)
 }

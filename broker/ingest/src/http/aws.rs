@@ -7,6 +7,7 @@ mod describing;
 mod request;
 
 mod aggregate;
+mod exception;
 mod shards;
 
 use bytes::Bytes;
@@ -20,7 +21,8 @@ use serde_json::{Value, json};
 
 use self::credentials::Signer;
 use self::describing::{Question, Subject};
-use self::request::Request;
+use self::exception::{Exception, ExceptionKind};
+use self::request::PutRequest;
 use super::body;
 use super::call::{Call, parse};
 use crate::intake::{Device, Outcome};
@@ -32,7 +34,7 @@ const JSON: &str = "application/x-amz-json-1.1";
 /// The default of the SDK for Java with Kinesis.
 const CBOR: &str = "application/x-amz-cbor-1.1";
 
-/// What the header `X-Amz-Target` asks for.
+/// The operation that the header `X-Amz-Target` names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Operation {
     /// Firehose or Kinesis.
@@ -54,10 +56,6 @@ enum Encoding {
     Cbor,
 }
 
-/// An error of AWS: its name, and the refusal that it stands for.
-#[derive(Debug, PartialEq, Eq)]
-struct Exception(&'static str, Refusal);
-
 pub(super) async fn respond(call: &mut Call) -> Response {
     let encoding = if call.media_type() == CBOR {
         Encoding::Cbor
@@ -65,11 +63,11 @@ pub(super) async fn respond(call: &mut Call) -> Response {
         Encoding::Json
     };
     let target = call.head.headers.get("x-amz-target");
-    let operation = target.and_then(|target| Operation::of(target.as_bytes()));
+    let operation = target.and_then(|target| Operation::parse(target.as_bytes()));
     let result = match operation {
         Some(operation) => perform(call, operation, encoding).await,
-        None => Err(Exception(
-            "UnknownOperationException",
+        None => Err(Exception::new(
+            ExceptionKind::UnknownOperation,
             Refusal::malformed(
                 "only the operations that put records, describe a stream or list its shards are served here; \
                  other clients use POST /v1/topics/TOPIC/records",
@@ -80,18 +78,12 @@ pub(super) async fn respond(call: &mut Call) -> Response {
         Ok(body) => (StatusCode::OK, body.clone()),
         Err(exception) => (
             exception.status(),
-            json!({ "__type": exception.0, "message": exception.1.to_string() }),
+            json!({ "__type": exception.name(), "message": exception.refusal.to_string() }),
         ),
     };
-    let mut response = if encoding == Encoding::Cbor {
-        let mut bytes = Vec::new();
-        ciborium::into_writer(&body, &mut bytes).expect("a vector takes any bytes");
-        response::whole(status, CBOR, bytes)
-    } else {
-        response::whole(status, JSON, body.to_string())
-    };
-    let id =
-        HeaderValue::try_from(format!("{:016x}", entropy::seed())).expect("it has only digits");
+    let mut response = encoding.response(status, &body);
+    let id = HeaderValue::try_from(format!("{:016x}", entropy::seed()))
+        .expect("hex digits are a valid header");
     response.headers_mut().insert("x-amzn-requestid", id);
     response
 }
@@ -102,8 +94,7 @@ async fn perform(
     encoding: Encoding,
 ) -> Result<Value, Exception> {
     let intake = call.intake.clone();
-    let count =
-        |Exception(_, refusal): &Exception| intake.count_refusal(operation.service, refusal);
+    let count = |exception: &Exception| intake.count_refusal(operation.service, &exception.refusal);
     let (device, body) = read_signed(call, operation).await.inspect_err(count)?;
     if let Action::Describe(subject) = operation.action {
         let question: Question = parse(body, move |body| encoding.decode(&body)).await?;
@@ -115,7 +106,7 @@ async fn perform(
     }
     let now = call.now();
     let request = parse(body, move |body| {
-        Request::parse(&body, operation, encoding, now)
+        PutRequest::parse(&body, operation, encoding, now)
     })
     .await
     .inspect_err(count)?;
@@ -125,14 +116,17 @@ async fn perform(
     operation.report(&outcomes)
 }
 
-/// The sender of a request, and its body.
+/// Reads the body, and verifies the request's signature. Returns the sender and the decompressed body.
 async fn read_signed(call: &mut Call, operation: Operation) -> Result<(Device, Bytes), Exception> {
     let fail = |refusal| operation.exception(refusal);
-    // The signature covers the body, so a known access key has to be enough to upload it.
-    let signer = Signer::of(call, operation).await?;
+    // 1. The signature covers the body, so it cannot be checked yet. A known access key has to be enough to upload
+    //    the body.
+    let signer = Signer::look_up(call, operation).await?;
     call.mark_identified();
+    // 2. Verify the body as it was sent, because the SDK has signed the compressed bytes.
     let body = call.read_encoded_body(BODY_BYTES_MAX).await.map_err(fail)?;
     let device = signer.verify(call, &body).await?;
+    // 3. Decompress the verified body.
     let body = body::decode(body, &call.head.headers, BODY_BYTES_MAX, &mut call.lease).await;
     Ok((device, body.map_err(fail)?))
 }
@@ -142,7 +136,7 @@ async fn put(
     call: &mut Call,
     operation: Operation,
     device: &Device,
-    request: &Request,
+    request: &PutRequest,
 ) -> Result<Vec<Outcome>, Exception> {
     let fail = |refusal| operation.exception(refusal);
     let topic = call
@@ -151,8 +145,8 @@ async fn put(
         .await
         .map_err(fail)?;
     if request.is_dry_run {
-        return Err(Exception(
-            "DryRunOperationException",
+        return Err(Exception::new(
+            ExceptionKind::DryRunOperation,
             Refusal::malformed("the request would have succeeded"),
         ));
     }
@@ -169,7 +163,7 @@ async fn put(
 }
 
 fn invalid(problem: impl ToString) -> Exception {
-    Exception("ValidationException", Refusal::malformed(problem))
+    Exception::new(ExceptionKind::Validation, Refusal::malformed(problem))
 }
 
 fn stream_in_arn(arn: &str) -> Option<&str> {
@@ -177,6 +171,17 @@ fn stream_in_arn(arn: &str) -> Option<&str> {
 }
 
 impl Encoding {
+    fn response(self, status: StatusCode, body: &Value) -> Response {
+        match self {
+            Self::Json => response::whole(status, JSON, body.to_string()),
+            Self::Cbor => {
+                let mut bytes = Vec::new();
+                ciborium::into_writer(body, &mut bytes).expect("a vector takes any bytes");
+                response::whole(status, CBOR, bytes)
+            }
+        }
+    }
+
     /// Unknown fields are ignored, as by AWS, because newer SDKs add some.
     fn decode<T: DeserializeOwned>(self, body: &[u8]) -> Result<T, Exception> {
         let decoded = match self {
@@ -184,12 +189,12 @@ impl Encoding {
             Self::Cbor => ciborium::from_reader(body)
                 .map_err(|error| Refusal::malformed(format!("invalid CBOR: {error}"))),
         };
-        decoded.map_err(|refusal| Exception("SerializationException", refusal))
+        decoded.map_err(|refusal| Exception::new(ExceptionKind::Serialization, refusal))
     }
 }
 
 impl Operation {
-    fn of(target: &[u8]) -> Option<Self> {
+    fn parse(target: &[u8]) -> Option<Self> {
         use Protocol::{Firehose, Kinesis};
         let (service, action) = match target {
             b"Firehose_20150804.PutRecord" => (Firehose, Action::PutOne),
@@ -218,24 +223,26 @@ impl Operation {
     }
 
     fn exception(self, refusal: Refusal) -> Exception {
-        let name = match refusal {
-            Refusal::NeedsLogin(_) => "MissingAuthenticationTokenException",
-            Refusal::Denied(_) => "AccessDeniedException",
-            Refusal::NoTopic(_) => "ResourceNotFoundException",
-            Refusal::Throttled(_) if self.is_kinesis() => "ProvisionedThroughputExceededException",
-            Refusal::Unavailable(_) if self.is_kinesis() => "InternalFailureException",
-            Refusal::Throttled(_) | Refusal::Unavailable(_) => "ServiceUnavailableException",
+        let kind = match refusal {
+            Refusal::NeedsLogin(_) => ExceptionKind::MissingAuthenticationToken,
+            Refusal::Denied(_) => ExceptionKind::AccessDenied,
+            Refusal::NoTopic(_) => ExceptionKind::ResourceNotFound,
+            Refusal::Throttled(_) if self.is_kinesis() => {
+                ExceptionKind::ProvisionedThroughputExceeded
+            }
+            Refusal::Unavailable(_) if self.is_kinesis() => ExceptionKind::InternalFailure,
+            Refusal::Throttled(_) | Refusal::Unavailable(_) => ExceptionKind::ServiceUnavailable,
             Refusal::Malformed(_)
             | Refusal::TooLarge(_)
             | Refusal::Unsupported(_)
             | Refusal::NoPartition(_)
-            | Refusal::OutOfSequence { .. } => "InvalidArgumentException",
+            | Refusal::OutOfSequence { .. } => ExceptionKind::InvalidArgument,
         };
-        Exception(name, refusal)
+        Exception::new(kind, refusal)
     }
 
-    /// The response. If no record is written, the request fails as a whole, so that the SDK repeats it
-    /// or raises an error.
+    /// Builds the response from the outcomes of the entries. If all have failed, the request fails as a whole, so
+    /// that the SDK retries it or raises an error.
     fn report(self, outcomes: &[Outcome]) -> Result<Value, Exception> {
         let failed = outcomes.iter().filter(|outcome| outcome.is_err()).count();
         let refusals = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
@@ -245,14 +252,12 @@ impl Operation {
             return Err(self.exception(refusal.clone()));
         }
         let mut entries = outcomes.iter().map(|outcome| self.entry(outcome));
-        let mut report = match (self.is_batch(), self.is_kinesis()) {
-            (false, _) => entries.next().unwrap_or_default(),
-            (true, true) => {
-                json!({ "FailedRecordCount": failed, "Records": entries.collect::<Value>() })
-            }
-            (true, false) => {
-                json!({ "FailedPutCount": failed, "RequestResponses": entries.collect::<Value>() })
-            }
+        let mut report = if !self.is_batch() {
+            entries.next().unwrap_or_default()
+        } else if self.is_kinesis() {
+            json!({ "FailedRecordCount": failed, "Records": entries.collect::<Value>() })
+        } else {
+            json!({ "FailedPutCount": failed, "RequestResponses": entries.collect::<Value>() })
         };
         if self.is_kinesis() {
             report["EncryptionType"] = "NONE".into();
@@ -264,31 +269,22 @@ impl Operation {
 
     fn entry(self, outcome: &Outcome) -> Value {
         match outcome {
-            Ok(at) if self.is_kinesis() => json!({
-                "ShardId": shards::shard_id(at.partition.0),
-                "SequenceNumber": at.offset.get().to_string(),
+            Ok(position) if self.is_kinesis() => json!({
+                "ShardId": shards::shard_id(position.partition.0),
+                "SequenceNumber": position.offset.get().to_string(),
             }),
-            Ok(at) => json!({ "RecordId": format!("{}-{}", at.partition.0, at.offset.get()) }),
+            Ok(position) => {
+                json!({ "RecordId": format!("{}-{}", position.partition.0, position.offset.get()) })
+            }
             Err(refusal) => {
                 let code = match refusal.is_temporary() {
                     true if self.is_kinesis() => "InternalFailure",
                     true => "ServiceUnavailableException",
-                    // AWS has no code for a record that can never be written, and agents repeat those that it has.
+                    // AWS has no code for a record that can never be written, and agents retry all of AWS's own codes.
                     false => "InvalidArgumentException",
                 };
                 json!({ "ErrorCode": code, "ErrorMessage": refusal.to_string() })
             }
-        }
-    }
-}
-
-impl Exception {
-    fn status(&self) -> StatusCode {
-        match self.0 {
-            "InternalFailureException" | "ServiceUnavailableException" => {
-                StatusCode::INTERNAL_SERVER_ERROR
-            }
-            _ => StatusCode::BAD_REQUEST,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Opens the aggregated records of the Kinesis Producer Library, which other agents write too.
+//! Unpacks the aggregated records of the Kinesis Producer Library, which other agents write too.
 //!
 //! ```text
 //! aggregate  F3 89 9A C2, a message in Protobuf, its MD5
@@ -19,7 +19,8 @@ use md5::{Digest, Md5};
 use prost::encoding::decode_varint;
 
 const MAGIC: &[u8] = b"\xf3\x89\x9a\xc2";
-/// The 256 characters of a partition key. Each record can repeat it with two bytes.
+/// Enough for the 256 characters of a partition key. A record refers to its key with two bytes, so longer keys
+/// would let a small request expand enormously.
 const KEY_BYTES_MAX: usize = 1 << 10;
 const TAGS_MAX: usize = 100;
 
@@ -27,14 +28,14 @@ const TAGS_MAX: usize = 100;
 #[derive(Debug)]
 pub(super) struct Aggregate {
     message: Bytes,
-    /// Their places in the message.
+    /// The byte ranges of the keys in `message`.
     partition_keys: Vec<Range<u32>>,
     hash_keys: Vec<Range<u32>>,
-    /// At least one.
+    /// The number of records, at least one.
     pub(super) count: usize,
 }
 
-/// A record as its application has put it.
+/// A record as the application has written it, before any aggregation. The term is Kinesis's.
 #[derive(Clone, Debug)]
 pub(super) struct UserRecord {
     pub(super) record: Record,
@@ -48,7 +49,8 @@ enum Field<'a> {
 }
 
 impl Aggregate {
-    /// `None` for any other data. As for Kinesis's consumers, that is an ordinary record.
+    /// Returns `None` unless `data` is a valid aggregate. Any other data is an ordinary record, as it is for
+    /// Kinesis's own consumers.
     pub(super) fn open(data: &Bytes) -> Option<Self> {
         let (message, checksum) = data.strip_prefix(MAGIC)?.split_last_chunk::<16>()?;
         if md5(message) != u128::from_be_bytes(*checksum) {
@@ -131,10 +133,10 @@ impl Aggregate {
     }
 
     fn key(&self, table: &[Range<u32>], index: u64) -> Option<Bytes> {
-        let place = table
+        let range = table
             .get(usize::try_from(index).ok()?)
-            .filter(|place| place.len() <= KEY_BYTES_MAX)?;
-        Some(self.message.slice(place.start as usize..place.end as usize))
+            .filter(|range| range.len() <= KEY_BYTES_MAX)?;
+        Some(self.message.slice(range.start as usize..range.end as usize))
     }
 }
 

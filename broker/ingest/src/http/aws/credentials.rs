@@ -1,7 +1,7 @@
 //! The access keys with which AWS SDKs sign, and the check of their signatures.
 //!
-//! A signature can only be checked with the secret itself, and the broker keeps no passwords. So each
-//! secret follows from `delegation.token.secret.key`, and is never stored:
+//! A signature can only be checked with the secret itself, and the broker keeps no passwords. So each secret is
+//! derived from `delegation.token.secret.key`, and is never stored:
 //!
 //! | access key | secret | ends |
 //! |---|---|---|
@@ -20,16 +20,16 @@ use klamm_metadata::MetadataImage;
 use klamm_model::{Principal, ScramMechanism, Timestamp};
 use serde_json::json;
 
-use super::{Exception, Operation};
+use super::{Exception, ExceptionKind, Operation};
 use crate::http::call::Call;
 use crate::intake::Device;
 use crate::refusal::Refusal;
 
-/// The id of a delegation token has no dot.
+/// Marks the access key of a user. The id of a delegation token has no dot, so the two cannot be confused.
 const USER_PREFIX: &str = "user.";
 const NO_KEY: &str = "access keys need delegation.token.secret.key, the same on all brokers";
 
-/// The sender that a request names.
+/// The sender that a request claims to have. Only [`verify`](Self::verify) releases its [`Device`].
 pub(super) struct Signer {
     device: Device,
     /// `None` if the sender is served without a signature.
@@ -38,10 +38,10 @@ pub(super) struct Signer {
 
 impl Signer {
     /// Finds the owner of the request's access key.
-    pub(super) async fn of(call: &Call, operation: Operation) -> Result<Self, Exception> {
+    pub(super) async fn look_up(call: &Call, operation: Operation) -> Result<Self, Exception> {
         let (intake, fail) = (&call.intake, |refusal| operation.exception(refusal));
         let view = intake.view().await.map_err(fail)?;
-        // An SDK always signs, also where there are no users.
+        // An SDK always signs its requests, so a cluster without accounts has to ignore the signature.
         if !view.has_accounts || !call.head.headers.contains_key(AUTHORIZATION) {
             let device = intake.identify_by_connection(&call.peer, operation.service);
             return Ok(Self {
@@ -55,8 +55,8 @@ impl Signer {
                 "the signature must be for the service {}",
                 operation.service.label()
             );
-            return Err(Exception(
-                "InvalidSignatureException",
+            return Err(Exception::new(
+                ExceptionKind::InvalidSignature,
                 Refusal::NeedsLogin(text),
             ));
         }
@@ -64,16 +64,17 @@ impl Signer {
         let find = |image: &MetadataImage| owner(key?, scope.access_key, image, call.now());
         let mut found = find(&view.cluster.image);
         if found.is_none() {
+            // The user or token may be newer than the cached view.
             found = find(&intake.fresh_view().await.map_err(fail)?.cluster.image);
         }
-        let Some((principal, secret)) = found else {
+        let Some(KeyOwner { principal, secret }) = found else {
             let text = match key {
                 Some(_) => {
                     "the access key is unknown or has expired: get one from /v1/aws-credentials"
                 }
                 None => NO_KEY,
             };
-            return Err(refuse(call, "UnrecognizedClientException", text.to_owned()).await);
+            return Err(refuse(call, ExceptionKind::UnrecognizedClient, text.to_owned()).await);
         };
         let mut device = Device::new(principal, &call.peer, operation.service);
         device.client.by_token = !scope.access_key.starts_with(USER_PREFIX);
@@ -110,12 +111,12 @@ impl Signer {
         };
         match authorization(call)?.verify(request, &secret, call.now()) {
             Ok(()) => Ok(self.device),
-            Err(error) => Err(refuse(call, name_of(&error), error.to_string()).await),
+            Err(error) => Err(refuse(call, exception_kind(&error), error.to_string()).await),
         }
     }
 }
 
-/// The region that the sender believes to be in.
+/// The region in the request's signature, for the ARNs in a response.
 pub(super) fn region(call: &Call) -> &str {
     authorization(call).map_or("us-east-1", |authorization| authorization.scope.region)
 }
@@ -125,49 +126,66 @@ fn authorization(call: &Call) -> Result<Authorization<'_>, Exception> {
     let header = header
         .and_then(|header| header.to_str().ok())
         .unwrap_or_default();
-    Authorization::parse(header)
-        .map_err(|error| Exception(name_of(&error), Refusal::NeedsLogin(error.to_string())))
+    Authorization::parse(header).map_err(|error| {
+        Exception::new(
+            exception_kind(&error),
+            Refusal::NeedsLogin(error.to_string()),
+        )
+    })
 }
 
-fn name_of(error: &SignatureError) -> &'static str {
+fn exception_kind(error: &SignatureError) -> ExceptionKind {
     match error {
-        SignatureError::Incomplete(_) => "IncompleteSignatureException",
-        SignatureError::Expired(_) | SignatureError::Mismatch => "InvalidSignatureException",
+        SignatureError::Incomplete(_) => ExceptionKind::IncompleteSignature,
+        SignatureError::Expired(_) | SignatureError::Mismatch => ExceptionKind::InvalidSignature,
     }
 }
 
-async fn refuse(call: &Call, name: &'static str, reason: String) -> Exception {
+/// Logs and delays the refusal like a failed login, and returns its exception.
+async fn refuse(call: &Call, kind: ExceptionKind, reason: String) -> Exception {
     call.intake
         .host
         .refuse_signature(call.peer.address.ip(), reason.clone())
         .await;
-    Exception(name, Refusal::NeedsLogin(reason))
+    Exception::new(kind, Refusal::NeedsLogin(reason))
 }
 
-/// The user of an access key, and its secret.
+struct KeyOwner {
+    principal: Principal,
+    secret: String,
+}
+
+/// Finds the user of an access key, and derives the secret. Returns `None` if the key is unknown or has expired.
 fn owner(
     key: &TokenKey,
     access_key: &str,
     image: &MetadataImage,
     now: Timestamp,
-) -> Option<(Principal, String)> {
+) -> Option<KeyOwner> {
     let Some(encoded) = access_key.strip_prefix(USER_PREFIX) else {
         let token = image
             .delegation_token(access_key)
             .filter(|token| now < token.expires)?;
-        return Some((token.owner.clone(), key.hmac(access_key).password()));
+        return Some(KeyOwner {
+            principal: token.owner.clone(),
+            secret: key.hmac(access_key).password(),
+        });
     };
     let name = String::from_utf8(BASE64.decode(encoded).ok()?).ok()?;
     let salts = ScramMechanism::ALL
         .map(|mechanism| Some(BASE64.encode(&image.users().credential(&name, mechanism)?.salt)));
     let salts: Vec<_> = salts.into_iter().flatten().collect();
     let secret = key.hmac(&format!("{access_key}.{}", salts.join(".")));
-    (!salts.is_empty()).then(|| (Principal::user(&name), secret.password()))
+    (!salts.is_empty()).then(|| KeyOwner {
+        principal: Principal::user(&name),
+        secret: secret.password(),
+    })
 }
 
 /// `GET /v1/aws-credentials`: the access key of the user, as `credential_process` has to print it.
 pub(in crate::http) async fn respond(call: &Call) -> Result<Response, Refusal> {
-    // A token or certificate may end long before the password, and must not lead to a key that lasts.
+    // Require a password. The key lasts as long as the password does, so a short-lived token or certificate must
+    // not be exchanged for it.
     let header = call
         .head
         .headers
@@ -183,8 +201,8 @@ pub(in crate::http) async fn respond(call: &Call) -> Result<Response, Refusal> {
     let key = key.ok_or_else(|| Refusal::Denied(NO_KEY.to_owned()))?;
     let access_key = format!("{USER_PREFIX}{}", BASE64.encode(user.name()));
     let view = call.intake.view().await?;
-    let (_, secret) =
-        owner(key, &access_key, &view.cluster.image, call.now()).ok_or_else(|| {
+    let KeyOwner { secret, .. } = owner(key, &access_key, &view.cluster.image, call.now())
+        .ok_or_else(|| {
             Refusal::Denied(format!(
                 "{user} has no access key: only users of `klamm user` have one"
             ))

@@ -10,8 +10,9 @@ use super::shards::{hash_keys, shard_id};
 use super::{Exception, invalid, stream_in_arn};
 
 const ACCOUNT: &str = "000000000000";
-/// The most shards in one response of each operation.
+/// The most shards in a response to `DescribeStream`.
 const DESCRIBED_MAX: usize = 100;
+/// The most shards in a response to `ListShards`.
 const LISTED_MAX: usize = 1_000;
 
 /// The operations, without the word "Describe" or "List".
@@ -23,7 +24,7 @@ pub(super) enum Subject {
     Shards,
 }
 
-/// The fields of all operations.
+/// The request fields of all operations that describe a stream.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Question {
@@ -54,11 +55,11 @@ struct Page {
 
 impl Question {
     pub(super) fn stream(&self) -> Result<&str, Exception> {
-        let of_token = self.token().map(|(stream, _)| stream);
-        let of_arn = self.stream_arn.as_deref().and_then(stream_in_arn);
-        of_token
+        let from_token = self.token().map(|(stream, _)| stream);
+        let from_arn = self.stream_arn.as_deref().and_then(stream_in_arn);
+        from_token
             .or(self.stream_name.as_deref())
-            .or(of_arn)
+            .or(from_arn)
             .ok_or_else(|| invalid("the name of the stream is missing"))
     }
 
@@ -104,7 +105,7 @@ impl Question {
     }
 
     fn page(&self, partitions: usize, shards_max: usize) -> Page {
-        let of_filter = self
+        let from_filter = self
             .shard_filter
             .as_ref()
             .and_then(|filter| filter.shard_id.as_deref());
@@ -112,7 +113,7 @@ impl Question {
             .token()
             .map(|(_, shard)| shard)
             .or(self.exclusive_start_shard_id.as_deref())
-            .or(of_filter);
+            .or(from_filter);
         let mut later =
             (0..partitions as i32).skip_while(|partition| Some(&*shard_id(*partition)) <= after);
         let count = self.limit.unwrap_or(shards_max).clamp(1, shards_max);

@@ -13,11 +13,22 @@ use crate::refusal::Refusal;
 
 const RECORDS_MAX: usize = 500;
 const KEY_CHARS_MAX: usize = 256;
-/// The largest record, and the largest sum of a request's records.
-const FIREHOSE_BYTES_MAX: (usize, usize) = (1_000 << 10, 4 << 20);
-const KINESIS_BYTES_MAX: (usize, usize) = (10 << 20, 10 << 20);
+const FIREHOSE_LIMITS: SizeLimits = SizeLimits {
+    record_bytes_max: 1_000 << 10,
+    total_bytes_max: 4 << 20,
+};
+const KINESIS_LIMITS: SizeLimits = SizeLimits {
+    record_bytes_max: 10 << 20,
+    total_bytes_max: 10 << 20,
+};
 
-/// The fields of all operations.
+struct SizeLimits {
+    record_bytes_max: usize,
+    /// For the data and partition keys of all records in a request.
+    total_bytes_max: usize,
+}
+
+/// The request fields of all operations that put records.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Fields {
@@ -43,7 +54,7 @@ struct Entry {
 
 /// A valid request.
 #[derive(Debug)]
-pub(super) struct Request {
+pub(super) struct PutRequest {
     pub(super) stream: String,
     pub(super) is_dry_run: bool,
     entries: Vec<ValidEntry>,
@@ -52,71 +63,38 @@ pub(super) struct Request {
 #[derive(Debug)]
 struct ValidEntry {
     outer: UserRecord,
-    /// If its data is one, these records are written instead.
+    /// Set if the data of `outer` is an aggregate. The aggregate's records are then written instead of `outer`.
     aggregate: Option<Aggregate>,
 }
 
-/// Turns the outcomes of records into those of their entries.
+/// Combines the outcomes of records into one outcome per entry. An entry with an aggregate has many records.
 pub(super) struct EntryOutcomes<'a> {
     entries: &'a [ValidEntry],
     complete: Vec<Outcome>,
-    /// That of the next entry so far: the place of its first record, unless any is refused.
+    /// The outcome of the current entry so far: its most severe refusal, or else the position of its first record.
     partial: Option<Outcome>,
+    /// How many records of the current entry have an outcome.
     partial_records: usize,
 }
 
-impl Request {
+impl PutRequest {
     pub(super) fn parse(
         body: &[u8],
         operation: Operation,
         encoding: Encoding,
         timestamp: Timestamp,
     ) -> Result<Self, Exception> {
-        let fields: Fields = encoding.decode(body)?;
-        let (stream, (record_max, sum_max)) = if operation.is_kinesis() {
-            let of_arn = || stream_in_arn(&fields.stream_arn?).map(str::to_owned);
-            (fields.stream_name.or_else(of_arn), KINESIS_BYTES_MAX)
-        } else {
-            (fields.delivery_stream_name, FIREHOSE_BYTES_MAX)
-        };
-        let entries = if operation.is_batch() {
-            let records = fields
-                .records
-                .ok_or_else(|| invalid("Records is missing"))?;
-            records.non_empty_within_limit("records").map_err(invalid)?
-        } else {
-            let (partition_key, explicit_hash_key) =
-                (fields.partition_key, fields.explicit_hash_key);
-            let own = fields.data.map(|data| Entry {
-                data,
-                partition_key,
-                explicit_hash_key,
-            });
-            vec![
-                fields
-                    .record
-                    .or(own)
-                    .ok_or_else(|| invalid("the record's Data is missing"))?,
-            ]
-        };
-        let size = |entry: &Entry| {
-            entry.data.0.len() + entry.partition_key.as_ref().map_or(0, String::len)
-        };
-        if entries.iter().any(|entry| entry.data.0.len() > record_max) {
-            return Err(invalid(format!(
-                "the Data of a record is larger than {record_max} bytes"
-            )));
-        }
-        if entries.iter().map(size).sum::<usize>() > sum_max {
-            let text = format!("the records are larger than {} MiB together", sum_max >> 20);
-            return Err(operation.exception(Refusal::TooLarge(text)));
-        }
+        let mut fields: Fields = encoding.decode(body)?;
+        let stream = fields.take_stream(operation);
+        let is_dry_run = fields.dry_run == Some(true);
+        let entries = fields.into_entries(operation)?;
+        check_sizes(&entries, operation)?;
         let entries = entries
             .into_iter()
             .map(|entry| entry.validate(operation, timestamp));
         Ok(Self {
             stream: stream.ok_or_else(|| invalid("the name of the stream is missing"))?,
-            is_dry_run: fields.dry_run == Some(true),
+            is_dry_run,
             entries: entries.collect::<Result<_, _>>()?,
         })
     }
@@ -126,11 +104,11 @@ impl Request {
         self.entries
             .iter()
             .flat_map(ValidEntry::records)
-            .map(move |user| NewRecord {
-                partition: user
+            .map(move |user_record| NewRecord {
+                partition: user_record
                     .explicit_hash_key
                     .map(|hash_key| shards::partition_of(hash_key, partitions)),
-                record: user.record,
+                record: user_record.record,
             })
     }
 
@@ -144,19 +122,77 @@ impl Request {
     }
 }
 
+impl Fields {
+    fn take_stream(&mut self, operation: Operation) -> Option<String> {
+        if !operation.is_kinesis() {
+            return self.delivery_stream_name.take();
+        }
+        let from_arn = || stream_in_arn(self.stream_arn.as_ref()?).map(str::to_owned);
+        self.stream_name.take().or_else(from_arn)
+    }
+
+    fn into_entries(self, operation: Operation) -> Result<Vec<Entry>, Exception> {
+        if operation.is_batch() {
+            let records = self.records.ok_or_else(|| invalid("Records is missing"))?;
+            return records.non_empty_within_limit("records").map_err(invalid);
+        }
+        // Firehose nests a single record in `Record`, and Kinesis puts its fields at the top level.
+        let top_level = self.data.map(|data| Entry {
+            data,
+            partition_key: self.partition_key,
+            explicit_hash_key: self.explicit_hash_key,
+        });
+        let entry = self
+            .record
+            .or(top_level)
+            .ok_or_else(|| invalid("the record's Data is missing"))?;
+        Ok(vec![entry])
+    }
+}
+
+fn check_sizes(entries: &[Entry], operation: Operation) -> Result<(), Exception> {
+    let SizeLimits {
+        record_bytes_max,
+        total_bytes_max,
+    } = if operation.is_kinesis() {
+        KINESIS_LIMITS
+    } else {
+        FIREHOSE_LIMITS
+    };
+    if entries
+        .iter()
+        .any(|entry| entry.data.0.len() > record_bytes_max)
+    {
+        return Err(invalid(format!(
+            "the Data of a record is larger than {record_bytes_max} bytes"
+        )));
+    }
+    let size =
+        |entry: &Entry| entry.data.0.len() + entry.partition_key.as_ref().map_or(0, String::len);
+    if entries.iter().map(size).sum::<usize>() > total_bytes_max {
+        let text = format!(
+            "the records are larger than {} MiB together",
+            total_bytes_max >> 20
+        );
+        return Err(operation.exception(Refusal::TooLarge(text)));
+    }
+    Ok(())
+}
+
 impl ValidEntry {
     fn records(&self) -> impl Iterator<Item = UserRecord> {
         let inner = self
             .aggregate
             .iter()
             .flat_map(|aggregate| aggregate.records(self.outer.record.timestamp));
-        let inner = inner.map(|mut user| {
-            // A library that chooses shards sends a lone record with this hash key. A key must have one partition,
-            // whether its records are aggregated or not.
-            if self.outer.explicit_hash_key.is_some() && user.explicit_hash_key.is_none() {
-                user.explicit_hash_key = user.record.key.as_deref().map(md5);
+        let inner = inner.map(|mut user_record| {
+            // A library that chooses shards itself sends an unaggregated record with the MD5 of its key as the hash
+            // key. Use the same hash here, so that a key has one partition whether its records are aggregated or
+            // not.
+            if self.outer.explicit_hash_key.is_some() && user_record.explicit_hash_key.is_none() {
+                user_record.explicit_hash_key = user_record.record.key.as_deref().map(md5);
             }
-            user
+            user_record
         });
         inner.chain(self.aggregate.is_none().then(|| self.outer.clone()))
     }
@@ -165,7 +201,8 @@ impl ValidEntry {
 impl EntryOutcomes<'_> {
     /// Takes the outcome of the next record.
     pub(super) fn add(&mut self, outcome: Outcome) {
-        // An entry with a temporary refusal has to be sent again, whatever its other records have got.
+        // Success < permanent refusal < temporary refusal. One temporary refusal means that the whole entry has to
+        // be sent again.
         let severity = |outcome: &Outcome| outcome.as_ref().err().map(Refusal::is_temporary);
         if self
             .partial
@@ -182,7 +219,8 @@ impl EntryOutcomes<'_> {
         }
     }
 
-    /// Entries of which any record was not tried have to be sent again.
+    /// Returns one outcome per entry. An entry with a record that was never tried gets a temporary refusal, so that
+    /// it is sent again.
     pub(super) fn finish(mut self) -> Vec<Outcome> {
         let untried = || {
             Err(Refusal::Unavailable(
@@ -229,10 +267,10 @@ impl Entry {
 mod tests {
     use super::*;
 
-    fn parse(target: &str, body: &[u8], encoding: Encoding) -> Result<Request, Exception> {
-        Request::parse(
+    fn parse(target: &str, body: &[u8], encoding: Encoding) -> Result<PutRequest, Exception> {
+        PutRequest::parse(
             body,
-            Operation::of(target.as_bytes()).unwrap(),
+            Operation::parse(target.as_bytes()).unwrap(),
             encoding,
             Timestamp(1),
         )
@@ -291,7 +329,7 @@ mod tests {
                 Encoding::Json,
             )
             .unwrap_err();
-            assert_eq!(error.0, expected, "{body}");
+            assert_eq!(error.name(), expected, "{body}");
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Finds where a packet ends.
 
-use crate::{Reason, Violation};
+use crate::{Reason, Violation, packet_type};
 
 /// The fixed header of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// The type of the packet, and its flags.
-    pub(crate) first: u8,
+    pub(crate) first_byte: u8,
     pub(crate) header_bytes: usize,
     /// The size of the whole packet.
     pub bytes: usize,
@@ -15,7 +15,7 @@ pub struct Frame {
 impl Frame {
     /// Reads the header at the start of `input`; `None` if it is incomplete.
     pub fn peek(input: &[u8], bytes_max: usize) -> Result<Option<Self>, Violation> {
-        let Some((&first, rest)) = input.split_first() else {
+        let Some((&first_byte, rest)) = input.split_first() else {
             return Ok(None);
         };
         let Some((length, length_bytes)) = variable_integer(rest)? else {
@@ -28,25 +28,25 @@ impl Frame {
             return Err(Violation::new(Reason::PacketTooLarge, text));
         }
         Ok(Some(Self {
-            first,
+            first_byte,
             header_bytes,
             bytes,
         }))
     }
 
-    /// Whether a connection may begin with this byte. Clients of other protocols are recognised by
-    /// it, and need not wait for a timeout.
-    pub fn begins_connect(first: u8) -> bool {
-        first == 0x10
+    /// Whether this is the first byte of a CONNECT. The check lets a server refuse clients of other protocols at
+    /// once, instead of after a timeout.
+    pub fn begins_connect(first_byte: u8) -> bool {
+        first_byte == packet_type::CONNECT
     }
 
     /// Whether the packet is a PUBLISH.
     pub fn is_publish(self) -> bool {
-        self.first >> 4 == 3
+        self.first_byte & 0xf0 == packet_type::PUBLISH
     }
 }
 
-/// A number of seven bits per byte, and its size; `None` if it is incomplete.
+/// Decodes a Variable Byte Integer. Returns its value and its encoded size, or `None` if it is incomplete.
 pub(crate) fn variable_integer(input: &[u8]) -> Result<Option<(usize, usize)>, Violation> {
     const BYTES_MAX: usize = 4;
     let mut value = 0;

@@ -11,6 +11,7 @@ mod packet;
 mod reply;
 mod rules;
 
+mod packet_type;
 mod properties;
 mod reader;
 
@@ -25,7 +26,7 @@ pub use rules::{NoRoute, Publisher, Route, Rule, RuleError, Rules};
 pub struct Violation {
     /// The code for a client of MQTT 5.
     pub reason: Reason,
-    /// What is wrong.
+    /// The description for the log and the client.
     pub text: &'static str,
 }
 
@@ -39,7 +40,7 @@ impl Violation {
     }
 
     /// A packet that can be read, but is not allowed.
-    const fn forbidden(text: &'static str) -> Self {
+    const fn protocol_error(text: &'static str) -> Self {
         Self::new(Reason::ProtocolError, text)
     }
 }

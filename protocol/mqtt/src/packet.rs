@@ -2,7 +2,16 @@
 
 use crate::properties::{self, Properties};
 use crate::reader::Reader;
-use crate::{Frame, Reason, Violation};
+use crate::{Frame, Reason, Violation, packet_type};
+
+// The flags of CONNECT.
+const RESERVED: u8 = 0x01;
+const CLEAN_START: u8 = 0x02;
+const WILL: u8 = 0x04;
+const WILL_QOS: u8 = 0x18;
+const WILL_RETAIN: u8 = 0x20;
+const PASSWORD: u8 = 0x40;
+const USER_NAME: u8 = 0x80;
 
 /// The version of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,24 +39,24 @@ pub struct Connect<'a> {
     pub user: Option<&'a str>,
     /// The user's password, or a token.
     pub password: Option<&'a [u8]>,
-    /// The message for the case that the connection is lost.
+    /// The message to publish if the connection is lost.
     pub will: Option<Will<'a>>,
     /// The largest packet that the client takes.
     pub packet_bytes_max: u32,
-    /// Whether acknowledgements may explain their errors.
-    pub wants_problems: bool,
+    /// Whether acknowledgements may explain their errors in a text (Request Problem Information).
+    pub wants_reason_strings: bool,
 }
 
-/// The message that is published for a client that has vanished.
+/// The message that the server publishes for a client whose connection ends without a normal DISCONNECT.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Will<'a> {
     /// The message.
     pub message: Message<'a>,
-    /// How many seconds the client has to return.
+    /// How many seconds the client has to reconnect before the will is published.
     pub delay: u32,
 }
 
-/// What a client publishes.
+/// The content of a PUBLISH or a will.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Message<'a> {
     /// The MQTT topic: not empty, and without wildcards.
@@ -67,26 +76,26 @@ pub enum Delivery {
     AtMostOnce,
     /// QoS 1, with the packet identifier.
     AtLeastOnce(u16),
-    /// QoS 2, likewise.
+    /// QoS 2, with the packet identifier.
     ExactlyOnce(u16),
 }
 
-/// A packet after the first.
+/// A packet that a client sends after CONNECT.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Packet<'a> {
     /// PUBLISH.
     Publish(Message<'a>, Delivery),
     /// PUBREL, with its packet identifier.
-    Release(u16),
+    PubRel(u16),
     /// SUBSCRIBE, with its packet identifier and the number of its filters.
     Subscribe(u16, usize),
-    /// UNSUBSCRIBE, likewise.
+    /// UNSUBSCRIBE, with its packet identifier and the number of its filters.
     Unsubscribe(u16, usize),
     /// PINGREQ.
-    Ping,
+    PingReq,
     /// DISCONNECT.
     Disconnect {
-        /// Whether the will is published all the same.
+        /// Whether the will is still published. Only the reason code for a normal disconnection cancels it.
         keeps_will: bool,
         /// Replaces [`Connect::session_expiry`].
         session_expiry: Option<u32>,
@@ -94,13 +103,14 @@ pub enum Packet<'a> {
 }
 
 impl Version {
-    /// The version that the refusal of this CONNECT has, even if the rest of it is damaged.
+    /// The version in which to answer this CONNECT, even if the rest of the packet is malformed. Defaults to MQTT
+    /// 3.1.1.
     pub fn of(frame: Frame, packet: &[u8]) -> Self {
         Self::read(&mut Reader(&packet[frame.header_bytes..])).unwrap_or(Self::V3)
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, Violation> {
-        /// Mosquitto's bridge sets this bit to say that it is one.
+        /// Mosquitto sets this bit in the protocol level when it connects as a bridge.
         const BRIDGE: u8 = 0x80;
         match (reader.text()?, reader.u8()? & !BRIDGE) {
             ("MQTT", 4) => Ok(Self::V3),
@@ -116,31 +126,35 @@ impl Version {
 impl<'a> Connect<'a> {
     /// Decodes the packet that `frame` was found in.
     pub fn decode(frame: Frame, packet: &'a [u8]) -> Result<Self, Violation> {
-        if !Frame::begins_connect(frame.first) {
-            return Err(Violation::forbidden("the first packet must be CONNECT"));
+        if !Frame::begins_connect(frame.first_byte) {
+            return Err(Violation::protocol_error(
+                "the first packet must be CONNECT",
+            ));
         }
         let mut reader = Reader(&packet[frame.header_bytes..]);
         let version = Version::read(&mut reader)?;
         let flags = reader.u8()?;
         let has = |bits: u8| flags & bits != 0;
-        let (is_clean, has_will) = (has(0x02), has(0x04));
-        if has(0x01) || flags & 0x18 == 0x18 || (!has_will && has(0x38)) {
+        let is_clean = has(CLEAN_START);
+        let has_will = has(WILL);
+        let has_will_qos_3 = flags & WILL_QOS == WILL_QOS;
+        if has(RESERVED) || has_will_qos_3 || (!has_will && has(WILL_QOS | WILL_RETAIN)) {
             return Err(Violation::malformed("the flags of CONNECT are invalid"));
         }
         let keep_alive = reader.u16()?;
-        let own = Properties::read(&mut reader, version, properties::OF_CONNECT)?;
+        let properties = Properties::read(&mut reader, version, properties::ALLOWED_IN_CONNECT)?;
         let client_id = reader.text()?;
-        let will = has_will.then(|| Will::read(&mut reader, version, has(0x20)));
+        let will = has_will.then(|| Will::read(&mut reader, version, has(WILL_RETAIN)));
         let connect = Self {
             will: will.transpose()?,
-            user: has(0x80).then(|| reader.text()).transpose()?,
-            password: has(0x40).then(|| reader.binary()).transpose()?,
+            user: has(USER_NAME).then(|| reader.text()).transpose()?,
+            password: has(PASSWORD).then(|| reader.binary()).transpose()?,
             session_expiry: match version {
                 Version::V3 if !is_clean => u32::MAX,
-                _ => own.session_expiry.unwrap_or(0),
+                _ => properties.session_expiry.unwrap_or(0),
             },
-            packet_bytes_max: own.packet_bytes_max.unwrap_or(u32::MAX),
-            wants_problems: !own.declines_problems,
+            packet_bytes_max: properties.packet_bytes_max.unwrap_or(u32::MAX),
+            wants_reason_strings: !properties.declines_reason_strings,
             version,
             client_id,
             is_clean,
@@ -161,7 +175,7 @@ impl<'a> Will<'a> {
         version: Version,
         is_retained: bool,
     ) -> Result<Self, Violation> {
-        let properties = Properties::read(reader, version, properties::OF_WILL)?;
+        let properties = Properties::read(reader, version, properties::ALLOWED_IN_WILL)?;
         Ok(Self {
             delay: properties.will_delay,
             message: Message {
@@ -178,33 +192,37 @@ impl<'a> Packet<'a> {
     /// Decodes the packet that `frame` was found in.
     pub fn decode(frame: Frame, packet: &'a [u8], version: Version) -> Result<Self, Violation> {
         let mut reader = Reader(&packet[frame.header_bytes..]);
-        let packet = match frame.first {
-            0x30..=0x3f => return publish(frame.first, reader, version),
-            0x62 => {
+        let packet = match frame.first_byte {
+            _ if frame.is_publish() => return decode_publish(frame.first_byte, reader, version),
+            packet_type::PUBREL => {
                 let id = reader.packet_id()?;
-                ending(&mut reader, version, properties::OF_RELEASE)?;
-                Self::Release(id)
+                read_reason_and_properties(&mut reader, version, properties::ALLOWED_IN_PUBREL)?;
+                Self::PubRel(id)
             }
-            0x82 => {
+            packet_type::SUBSCRIBE => {
                 let id = reader.packet_id()?;
-                Properties::read(&mut reader, version, properties::OF_SUBSCRIBE)?;
+                Properties::read(&mut reader, version, properties::ALLOWED_IN_SUBSCRIBE)?;
                 Self::Subscribe(id, count_filters(&mut reader, 1)?)
             }
-            0xa2 => {
+            packet_type::UNSUBSCRIBE => {
                 let id = reader.packet_id()?;
                 Properties::read(&mut reader, version, &[])?;
                 Self::Unsubscribe(id, count_filters(&mut reader, 0)?)
             }
-            0xc0 => Self::Ping,
-            0xe0 => {
-                let (code, properties) = ending(&mut reader, version, properties::OF_DISCONNECT)?;
+            packet_type::PINGREQ => Self::PingReq,
+            packet_type::DISCONNECT => {
+                let (code, properties) = read_reason_and_properties(
+                    &mut reader,
+                    version,
+                    properties::ALLOWED_IN_DISCONNECT,
+                )?;
                 Self::Disconnect {
                     keeps_will: code != 0,
                     session_expiry: properties.session_expiry,
                 }
             }
             _ => {
-                return Err(Violation::forbidden(
+                return Err(Violation::protocol_error(
                     "a publisher must not send this packet, or not with these flags",
                 ));
             }
@@ -214,19 +232,23 @@ impl<'a> Packet<'a> {
     }
 }
 
-fn publish(first: u8, mut reader: Reader<'_>, version: Version) -> Result<Packet<'_>, Violation> {
+fn decode_publish(
+    first_byte: u8,
+    mut reader: Reader<'_>,
+    version: Version,
+) -> Result<Packet<'_>, Violation> {
     let topic = reader.text()?;
-    let delivery = match (first >> 1) & 3 {
+    let delivery = match (first_byte >> 1) & 3 {
         0 => Delivery::AtMostOnce,
         1 => Delivery::AtLeastOnce(reader.packet_id()?),
         2 => Delivery::ExactlyOnce(reader.packet_id()?),
         _ => return Err(Violation::malformed("there is no QoS 3")),
     };
-    let properties = Properties::read(&mut reader, version, properties::OF_PUBLISH)?;
+    let properties = Properties::read(&mut reader, version, properties::ALLOWED_IN_PUBLISH)?;
     let message = Message {
         topic: checked_topic(topic)?,
         payload: reader.0,
-        is_retained: first & 0x01 != 0,
+        is_retained: first_byte & 0x01 != 0,
         headers: properties.headers,
     };
     Ok(Packet::Publish(message, delivery))
@@ -240,8 +262,9 @@ fn checked_topic(topic: &str) -> Result<&str, Violation> {
     Ok(topic)
 }
 
-/// The reason code and the properties with which a packet of MQTT 5 may end.
-fn ending<'a>(
+/// Reads the optional reason code and properties at the end of an MQTT 5 packet. A missing code means success,
+/// which is 0.
+fn read_reason_and_properties<'a>(
     reader: &mut Reader<'a>,
     version: Version,
     allowed: &[u8],

@@ -22,11 +22,12 @@ const TOPIC_ALIAS: u8 = 0x23;
 const USER_PROPERTY: u8 = 0x26;
 pub(crate) const MAXIMUM_PACKET_SIZE: u8 = 0x27;
 
-/// Each becomes a header, which takes ten times the memory of an empty property.
+/// Each user property becomes a record header, which takes ten times as much memory as an empty property does in
+/// the packet.
 const USER_PROPERTIES_MAX: usize = 100;
 
 /// The properties that a packet may have, besides user properties.
-pub(crate) const OF_CONNECT: &[u8] = &[
+pub(crate) const ALLOWED_IN_CONNECT: &[u8] = &[
     SESSION_EXPIRY,
     AUTHENTICATION_METHOD,
     REQUEST_PROBLEMS,
@@ -35,7 +36,7 @@ pub(crate) const OF_CONNECT: &[u8] = &[
     TOPIC_ALIAS_MAXIMUM,
     MAXIMUM_PACKET_SIZE,
 ];
-pub(crate) const OF_WILL: &[u8] = &[
+pub(crate) const ALLOWED_IN_WILL: &[u8] = &[
     PAYLOAD_FORMAT,
     MESSAGE_EXPIRY,
     CONTENT_TYPE,
@@ -43,7 +44,7 @@ pub(crate) const OF_WILL: &[u8] = &[
     CORRELATION_DATA,
     WILL_DELAY,
 ];
-pub(crate) const OF_PUBLISH: &[u8] = &[
+pub(crate) const ALLOWED_IN_PUBLISH: &[u8] = &[
     PAYLOAD_FORMAT,
     MESSAGE_EXPIRY,
     CONTENT_TYPE,
@@ -51,9 +52,9 @@ pub(crate) const OF_PUBLISH: &[u8] = &[
     CORRELATION_DATA,
     TOPIC_ALIAS,
 ];
-pub(crate) const OF_RELEASE: &[u8] = &[REASON_STRING];
-pub(crate) const OF_SUBSCRIBE: &[u8] = &[SUBSCRIPTION_ID];
-pub(crate) const OF_DISCONNECT: &[u8] = &[SESSION_EXPIRY, REASON_STRING];
+pub(crate) const ALLOWED_IN_PUBREL: &[u8] = &[REASON_STRING];
+pub(crate) const ALLOWED_IN_SUBSCRIBE: &[u8] = &[SUBSCRIPTION_ID];
+pub(crate) const ALLOWED_IN_DISCONNECT: &[u8] = &[SESSION_EXPIRY, REASON_STRING];
 
 /// The properties of one packet that the server uses.
 #[derive(Default)]
@@ -63,7 +64,7 @@ pub(crate) struct Properties<'a> {
     pub(crate) session_expiry: Option<u32>,
     pub(crate) will_delay: u32,
     pub(crate) packet_bytes_max: Option<u32>,
-    pub(crate) declines_problems: bool,
+    pub(crate) declines_reason_strings: bool,
 }
 
 impl<'a> Properties<'a> {
@@ -79,7 +80,9 @@ impl<'a> Properties<'a> {
         }
         let length = packet.variable_integer()?;
         let mut list = Reader(packet.take(length)?);
-        let (mut seen, mut user_properties) = (0_u64, 0);
+        // One bit for each property id. All allowed ids are below 64.
+        let mut seen = 0_u64;
+        let mut user_properties = 0;
         while !list.is_empty() {
             let id = list.u8()?;
             if id == USER_PROPERTY {
@@ -87,7 +90,7 @@ impl<'a> Properties<'a> {
             } else if !allowed.contains(&id) {
                 return Err(Violation::malformed("this packet has no such property"));
             } else if seen & (1 << id) != 0 {
-                return Err(Violation::forbidden("a property occurs twice"));
+                return Err(Violation::protocol_error("a property occurs twice"));
             }
             if user_properties > USER_PROPERTIES_MAX {
                 let text = "a packet has more than 100 user properties";
@@ -109,7 +112,7 @@ impl<'a> Properties<'a> {
             SESSION_EXPIRY => self.session_expiry = Some(list.u32()?),
             WILL_DELAY => self.will_delay = list.u32()?,
             MAXIMUM_PACKET_SIZE => self.packet_bytes_max = Some(list.u32()?),
-            REQUEST_PROBLEMS => self.declines_problems = list.u8()? == 0,
+            REQUEST_PROBLEMS => self.declines_reason_strings = list.u8()? == 0,
             PAYLOAD_FORMAT | REQUEST_RESPONSES => _ = list.u8()?,
             RECEIVE_MAXIMUM | TOPIC_ALIAS_MAXIMUM => _ = list.u16()?,
             MESSAGE_EXPIRY => _ = list.u32()?,

@@ -37,7 +37,9 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn packet_id(&mut self) -> Result<u16, Violation> {
         match self.u16()? {
-            0 => Err(Violation::forbidden("a packet identifier must not be 0")),
+            0 => Err(Violation::protocol_error(
+                "a packet identifier must not be 0",
+            )),
             id => Ok(id),
         }
     }

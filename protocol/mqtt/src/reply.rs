@@ -2,11 +2,11 @@
 
 use bytes::BufMut;
 
-use crate::Version;
 use crate::frame::put_variable_integer;
 use crate::properties::{
     ASSIGNED_CLIENT_ID, MAXIMUM_PACKET_SIZE, REASON_STRING, RECEIVE_MAXIMUM, SESSION_EXPIRY,
 };
+use crate::{Version, packet_type};
 
 /// The reason codes of MQTT 5 that the server uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub struct Acceptance<'a> {
     pub packet_bytes_max: u32,
 }
 
-/// Why something is refused: the code, and a text that may be empty.
+/// A reason code, and a reason string that may be empty.
 type Problem<'a> = (Reason, &'a str);
 
 /// A packet of the server.
@@ -54,18 +54,18 @@ pub enum Reply<'a> {
     Accept(Acceptance<'a>),
     /// CONNACK with an error.
     Refuse(Problem<'a>),
-    /// PUBACK. Only MQTT 5 has one with a problem.
-    Acknowledge(u16, Option<Problem<'a>>),
-    /// PUBREC, likewise.
-    Receive(u16, Option<Problem<'a>>),
+    /// PUBACK, with the packet identifier. Only MQTT 5 can report a problem.
+    PubAck(u16, Option<Problem<'a>>),
+    /// PUBREC, with the packet identifier. Only MQTT 5 can report a problem.
+    PubRec(u16, Option<Problem<'a>>),
     /// PUBCOMP.
-    Complete(u16),
-    /// SUBACK that refuses this number of filters, with a text.
+    PubComp(u16),
+    /// SUBACK that refuses all filters, with the packet identifier, the number of filters, and a reason string.
     RefuseFilters(u16, usize, &'a str),
-    /// UNSUBACK for this number of filters, none of which had a subscription.
+    /// UNSUBACK that reports no subscription, with the packet identifier and the number of filters.
     Unsubscribe(u16, usize),
     /// PINGRESP.
-    Pong,
+    PingResp,
     /// DISCONNECT. A server of MQTT 3.1.1 just closes the connection.
     Disconnect(Problem<'a>),
 }
@@ -77,7 +77,7 @@ impl Reply<'_> {
     /// Appends the packet. Its text is left out if the packet would exceed `bytes_max` with it.
     ///
     /// # Panics
-    /// An acknowledgement with a problem is written for MQTT 3.1.1, where it would mean success.
+    /// If an acknowledgement with a problem is written for MQTT 3.1.1, whose client would take it for a success.
     pub fn write(self, version: Version, bytes_max: u32, out: &mut Vec<u8>) {
         let start = out.len();
         self.write_with(version, TEXT_BYTES_MAX, out);
@@ -90,84 +90,82 @@ impl Reply<'_> {
     fn write_with(self, version: Version, text_bytes_max: usize, out: &mut Vec<u8>) {
         const NO_SUBSCRIPTION: u8 = 0x11;
         const FAILURE: u8 = 0x80;
-        let is_5 = version == Version::V5;
-        let explain = |body: &mut Vec<u8>, text: &str| {
+        let is_v5 = version == Version::V5;
+        let put_reason_string = |body: &mut Vec<u8>, text: &str| {
             let text = &text[..text.floor_char_boundary(text_bytes_max)];
             let mut properties = Vec::new();
             if !text.is_empty() {
                 put_text(&mut properties, REASON_STRING, text);
             }
-            put_sized(body, &properties);
+            put_with_length(body, &properties);
         };
         let mut body = Vec::new();
-        let first = match self {
-            Self::Acknowledge(id, None) => return put_id(out, 0x40, id),
-            Self::Receive(id, None) => return put_id(out, 0x50, id),
-            Self::Complete(id) => return put_id(out, 0x70, id),
+        let first_byte = match self {
+            Self::PubAck(id, None) => {
+                return put_plain_acknowledgement(out, packet_type::PUBACK, id);
+            }
+            Self::PubRec(id, None) => {
+                return put_plain_acknowledgement(out, packet_type::PUBREC, id);
+            }
+            Self::PubComp(id) => return put_plain_acknowledgement(out, packet_type::PUBCOMP, id),
             Self::Accept(acceptance) => {
                 body.extend([u8::from(acceptance.has_session), 0]);
-                if is_5 {
-                    put_sized(&mut body, &acceptance.properties());
+                if is_v5 {
+                    put_with_length(&mut body, &acceptance.properties());
                 }
-                0x20
+                packet_type::CONNACK
             }
-            Self::Refuse((reason, text)) if is_5 => {
+            Self::Refuse((reason, text)) if is_v5 => {
                 body.extend([0, reason as u8]);
-                explain(&mut body, text);
-                0x20
+                put_reason_string(&mut body, text);
+                packet_type::CONNACK
             }
             Self::Refuse((reason, _)) => {
                 let Some(code) = return_code(reason) else {
                     return;
                 };
                 body.extend([0, code]);
-                0x20
+                packet_type::CONNACK
             }
-            Self::Acknowledge(id, Some((reason, text)))
-            | Self::Receive(id, Some((reason, text))) => {
-                assert!(is_5, "MQTT 3.1.1 cannot refuse a message");
+            Self::PubAck(id, Some((reason, text))) | Self::PubRec(id, Some((reason, text))) => {
+                assert!(is_v5, "MQTT 3.1.1 cannot refuse a message");
                 body.put_u16(id);
                 body.push(reason as u8);
-                explain(&mut body, text);
-                if matches!(self, Self::Receive(..)) {
-                    0x50
+                put_reason_string(&mut body, text);
+                if matches!(self, Self::PubRec(..)) {
+                    packet_type::PUBREC
                 } else {
-                    0x40
+                    packet_type::PUBACK
                 }
             }
             Self::RefuseFilters(id, count, text) => {
                 body.put_u16(id);
-                if is_5 {
-                    explain(&mut body, text);
+                if is_v5 {
+                    put_reason_string(&mut body, text);
+                    body.put_bytes(Reason::ImplementationSpecific as u8, count);
+                } else {
+                    body.put_bytes(FAILURE, count);
                 }
-                body.put_bytes(
-                    if is_5 {
-                        Reason::ImplementationSpecific as u8
-                    } else {
-                        FAILURE
-                    },
-                    count,
-                );
-                0x90
+                packet_type::SUBACK
             }
             Self::Unsubscribe(id, count) => {
                 body.put_u16(id);
-                if is_5 {
-                    explain(&mut body, "");
+                if is_v5 {
+                    put_reason_string(&mut body, "");
                     body.put_bytes(NO_SUBSCRIPTION, count);
                 }
-                0xb0
+                packet_type::UNSUBACK
             }
-            Self::Pong => 0xd0,
-            Self::Disconnect((reason, text)) if is_5 => {
+            Self::PingResp => packet_type::PINGRESP,
+            Self::Disconnect((reason, text)) if is_v5 => {
                 body.push(reason as u8);
-                explain(&mut body, text);
-                0xe0
+                put_reason_string(&mut body, text);
+                packet_type::DISCONNECT
             }
             Self::Disconnect(_) => return,
         };
-        out.push(first);
-        put_sized(out, &body);
+        out.push(first_byte);
+        put_with_length(out, &body);
     }
 }
 
@@ -188,7 +186,8 @@ impl Acceptance<'_> {
     }
 }
 
-/// The code in a CONNACK of MQTT 3.1.1. A damaged CONNECT gets none.
+/// The return code for a CONNACK of MQTT 3.1.1. `None` means that the connection is closed without a CONNACK, as
+/// after a malformed CONNECT.
 fn return_code(reason: Reason) -> Option<u8> {
     match reason {
         Reason::UnsupportedVersion => Some(1),
@@ -200,12 +199,12 @@ fn return_code(reason: Reason) -> Option<u8> {
     }
 }
 
-fn put_id(out: &mut Vec<u8>, first: u8, id: u16) {
+fn put_plain_acknowledgement(out: &mut Vec<u8>, first_byte: u8, id: u16) {
     let [high, low] = id.to_be_bytes();
-    out.extend([first, 2, high, low]);
+    out.extend([first_byte, 2, high, low]);
 }
 
-fn put_sized(out: &mut Vec<u8>, bytes: &[u8]) {
+fn put_with_length(out: &mut Vec<u8>, bytes: &[u8]) {
     put_variable_integer(out, bytes.len());
     out.extend(bytes);
 }

@@ -26,7 +26,9 @@ enum Level {
     Any,
     /// `#`
     Rest,
+    /// `{user}`
     User,
+    /// `{client}`
     Client,
 }
 
@@ -50,7 +52,7 @@ pub struct Publisher<'a> {
     pub client: &'a str,
 }
 
-/// Where a message goes.
+/// The destination of a message.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Route<'a> {
     /// The Kafka topic.
@@ -61,7 +63,7 @@ pub struct Route<'a> {
     pub retain_in: Option<&'a TopicName>,
 }
 
-/// Why a message goes nowhere.
+/// Why a message has no destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoRoute {
     /// No filter matches.
@@ -69,7 +71,7 @@ pub enum NoRoute {
     NoRule,
     /// The topic has another name where the filter has `{user}` or `{client}`.
     #[error("the topic belongs to another user or client")]
-    Foreign,
+    WrongPublisher,
 }
 
 /// Why a rule is invalid.
@@ -83,14 +85,15 @@ impl Rules {
         let mut rules = self.0.iter();
         let rule = rules.find(|rule| rule.matches(topic));
         let rule = rule.ok_or(NoRoute::NoRule)?;
-        // A later rule must not let a device publish under the name of another.
+        // Compare the names only after choosing the rule. If a mismatch fell through to a later rule, a device
+        // could publish under another device's name.
         let mut levels = rule.filter.iter().zip(topic.split('/'));
         if levels.any(|(level, name)| match level {
             Level::User => name != publisher.user,
             Level::Client => name != publisher.client,
             _ => false,
         }) {
-            return Err(NoRoute::Foreign);
+            return Err(NoRoute::WrongPublisher);
         }
         let key = rule.key.as_ref().map(|parts| {
             let texts = parts.iter().map(|part| part.text(topic, publisher));
@@ -106,7 +109,7 @@ impl Rules {
 
 impl Rule {
     fn matches(&self, topic: &str) -> bool {
-        // As for subscriptions: such topics are the server's own, and have to be named.
+        // As in MQTT subscriptions, a leading wildcard does not match a topic that starts with `$`.
         if topic.starts_with('$') && !matches!(self.filter[0], Level::Literal(_)) {
             return false;
         }
@@ -165,7 +168,9 @@ impl FromStr for Rule {
 }
 
 fn parse_topic(name: &str) -> Result<TopicName, RuleError> {
-    let topic = TopicName::new(name).ok().filter(|one| !one.is_internal());
+    let topic = TopicName::new(name)
+        .ok()
+        .filter(|topic| !topic.is_internal());
     topic.ok_or_else(|| {
         invalid(
             "the Kafka topic needs a fixed name of letters, digits, dots, hyphens and underscores",
@@ -193,7 +198,10 @@ fn parse_filter(filter: &str) -> Result<Vec<Level>, RuleError> {
 
 fn parse_key(mut key: &str, filter: &[Level]) -> Result<Vec<KeyPart>, RuleError> {
     let position = |wanted: Level, number: usize| {
-        let found = filter.iter().enumerate().filter(|(_, one)| **one == wanted);
+        let found = filter
+            .iter()
+            .enumerate()
+            .filter(|(_, level)| **level == wanted);
         let index = found.map(|(index, _)| index).nth(number);
         index.ok_or_else(|| invalid("the key names a wildcard that the filter lacks"))
     };
@@ -247,7 +255,7 @@ mod tests {
         let route = rules.route(topic, Publisher { user, client });
         let found = route
             .as_ref()
-            .map(|one| (one.topic.as_str(), one.key.as_deref()));
+            .map(|route| (route.topic.as_str(), route.key.as_deref()));
         assert_eq!(found.map_err(|error| *error), expected, "{topic}");
     }
 
@@ -270,8 +278,8 @@ mod tests {
 
     #[test]
     fn no_later_rule_lets_a_device_publish_as_another() {
-        check("devices/bob/telemetry", Err(NoRoute::Foreign));
-        check("things/c8/a", Err(NoRoute::Foreign));
+        check("devices/bob/telemetry", Err(NoRoute::WrongPublisher));
+        check("things/c8/a", Err(NoRoute::WrongPublisher));
     }
 
     #[test]

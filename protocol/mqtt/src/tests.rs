@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn framed(first: u8, body: &[u8]) -> (Frame, Vec<u8>) {
-    let mut packet = vec![first];
+fn framed(first_byte: u8, body: &[u8]) -> (Frame, Vec<u8>) {
+    let mut packet = vec![first_byte];
     frame::put_variable_integer(&mut packet, body.len());
     packet.extend(body);
     (Frame::peek(&packet, usize::MAX).unwrap().unwrap(), packet)
@@ -43,7 +43,7 @@ fn a_connect_has_login_session_and_will() {
         password: Some(b"p"),
         will: Some(Will { message, delay: 3 }),
         packet_bytes_max: u32::MAX,
-        wants_problems: true,
+        wants_reason_strings: true,
     };
     assert_eq!(Connect::decode(frame, &packet), Ok(expected));
 }
@@ -52,7 +52,9 @@ fn a_connect_has_login_session_and_will() {
 fn an_invalid_connect_has_its_reason() {
     let check = |body: &[u8], expected| {
         let (frame, packet) = framed(0x10, body);
-        let reason = Connect::decode(frame, &packet).err().map(|one| one.reason);
+        let reason = Connect::decode(frame, &packet)
+            .err()
+            .map(|violation| violation.reason);
         assert_eq!(reason, expected, "{body:?}");
     };
     check(b"\0\x04MQTT\x84\x02\0\0\0\0", None);
@@ -92,10 +94,10 @@ fn the_properties_of_a_message_become_headers() {
 
 #[test]
 fn an_invalid_packet_has_its_reason() {
-    let check = |first, body: &[u8], expected| {
-        let (frame, packet) = framed(first, body);
+    let check = |first_byte, body: &[u8], expected| {
+        let (frame, packet) = framed(first_byte, body);
         let violation = Packet::decode(frame, &packet, Version::V5).unwrap_err();
-        assert_eq!(violation.reason, expected, "{first:x} {body:?}");
+        assert_eq!(violation.reason, expected, "{first_byte:x} {body:?}");
     };
     check(0x30, b"\0\x01#\0", Reason::TopicNameInvalid);
     check(0x30, b"\0\x01\xff\0", Reason::MalformedPacket);
@@ -127,9 +129,9 @@ fn replies_have_the_form_of_their_version() {
         b"\x20\x08\0\x87\x05\x1f\0\x02no",
     );
     check(Reply::Refuse(problem), v5, 9, b"\x20\x03\0\x87\0");
-    check(Reply::Acknowledge(258, None), v5, 99, b"\x40\x02\x01\x02");
+    check(Reply::PubAck(258, None), v5, 99, b"\x40\x02\x01\x02");
     check(
-        Reply::Receive(1, Some(problem)),
+        Reply::PubRec(1, Some(problem)),
         v5,
         9,
         b"\x50\x04\0\x01\x87\0",

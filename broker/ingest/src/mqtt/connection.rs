@@ -55,7 +55,7 @@ pub(super) struct Connection {
     pub(super) device: Rc<Device>,
     refused_messages: Rc<RefusedMessages>,
     socket: MqttSocket,
-    wants_problems: bool,
+    wants_reason_strings: bool,
     /// One and a half times the keep-alive.
     silence_max: Option<Duration>,
     /// The start of the keep-alive period. Also reset after time in which the broker has not read the socket.
@@ -109,7 +109,7 @@ impl Connection {
             }),
             device,
             socket,
-            wants_problems: connect.wants_problems,
+            wants_reason_strings: connect.wants_reason_strings,
             silence_max: Some(silence_max).filter(|time| !time.is_zero()),
             last_packet_at: Instant::now(),
             muted_until: None,
@@ -317,9 +317,9 @@ impl Connection {
                 });
                 return Ok(());
             }
-            Packet::Release(id) => {
+            Packet::PubRel(id) => {
                 self.release(id);
-                Reply::Complete(id)
+                Reply::PubComp(id)
             }
             Packet::Subscribe(id, filters) => {
                 const TEXT: &str = "a subscription is refused: this broker takes only publishers";
@@ -327,7 +327,7 @@ impl Connection {
                 Reply::RefuseFilters(id, filters, self.reason_string(TEXT))
             }
             Packet::Unsubscribe(id, filters) => Reply::Unsubscribe(id, filters),
-            Packet::Ping => Reply::Pong,
+            Packet::PingReq => Reply::PingResp,
             Packet::Disconnect {
                 keeps_will,
                 session_expiry,
@@ -426,13 +426,13 @@ impl Connection {
                 .map(|(reason, text)| (*reason, self.reason_string(text)));
             match delivery {
                 Delivery::AtMostOnce => {}
-                Delivery::AtLeastOnce(id) => self.socket.queue(Reply::Acknowledge(id, problem)),
+                Delivery::AtLeastOnce(id) => self.socket.queue(Reply::PubAck(id, problem)),
                 Delivery::ExactlyOnce(id) => {
                     // A PUBREC with an error ends the exchange, so no PUBREL would remove the entry.
                     if let Some(fingerprint) = fingerprint.filter(|_| problem.is_none()) {
                         self.unreleased.insert(fingerprint);
                     }
-                    self.socket.queue(Reply::Receive(id, problem));
+                    self.socket.queue(Reply::PubRec(id, problem));
                 }
             }
         }
@@ -445,7 +445,7 @@ impl Connection {
 
     /// The text for an acknowledgement; empty if the client has declined such texts.
     fn reason_string<'a>(&self, text: &'a str) -> &'a str {
-        if self.wants_problems { text } else { "" }
+        if self.wants_reason_strings { text } else { "" }
     }
 
     fn report_violation(&self, violation: Violation) -> CloseCause {

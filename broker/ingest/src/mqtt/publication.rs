@@ -168,7 +168,7 @@ pub(super) fn route_of<'a>(
             let text = format!("{error} topic={topic:?}");
             match error {
                 NoRoute::NoRule => Refusal::NoTopic(text),
-                NoRoute::Foreign => Refusal::Denied(text),
+                NoRoute::WrongPublisher => Refusal::Denied(text),
             }
         })
 }

@@ -1,4 +1,4 @@
-//! The decisions of the producer: which records form a batch, and which request is sent next. Pure.
+//! Decides which records form a batch, and which request the producer sends next. Pure.
 //!
 //! Invariant: each record gets one outcome, and is in its log at most once. The records of a
 //! partition are written in their order.
@@ -14,11 +14,11 @@ use bytes::Bytes;
 use klamm_model::{BrokerId, Instant, PartitionIndex, ProducerId, TopicName};
 
 pub(crate) use self::queue::{Append, Outcomes, Rejection};
-use self::queue::{Entry, Queue, Stamps};
+use self::queue::{Entry, EpochAllocator, Queue};
 use crate::{ProduceError, Record};
 
-/// Produce requests to one broker at a time. With one, a partition that lacks replicas would hold up
-/// all others.
+/// The limit on concurrent Produce requests to one broker. With only one, a partition that waits for its replicas
+/// would hold up all others.
 pub(crate) const IN_FLIGHT_MAX: usize = 4;
 /// A request takes no further batch once it has this size.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
@@ -30,21 +30,44 @@ const IDLE_TIME: Duration = Duration::from_secs(60);
 /// A request that the caller has to send. Each has a method for its response.
 #[derive(Debug)]
 pub(crate) enum Request {
-    /// See [`Accumulator::identified`].
+    /// See [`Accumulator::on_producer_id`].
     ProducerId,
-    /// See [`Accumulator::located`].
+    /// See [`Accumulator::on_leaders`].
     Leaders(TopicName),
-    /// Batches, sorted by topic. See [`Accumulator::responded`].
-    Produce(BrokerId, Vec<(TopicName, PartitionIndex, Bytes)>),
+    /// Batches, sorted by topic. See [`Accumulator::on_produce_response`].
+    Produce(BrokerId, Vec<PartitionBatch>),
 }
 
-/// The records that have no outcome yet. Each has a `T` that is returned with its outcome.
+/// An encoded batch and its destination.
+#[derive(Debug)]
+pub(crate) struct PartitionBatch {
+    pub(crate) topic: TopicName,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) bytes: Bytes,
+}
+
+/// The result of one attempt to write a [`PartitionBatch`].
+pub(crate) struct BatchResult {
+    pub(crate) topic: TopicName,
+    pub(crate) partition: PartitionIndex,
+    pub(crate) result: Result<Append, Rejection>,
+}
+
+/// The batches that one poll has collected for one broker.
+#[derive(Default)]
+struct RequestDraft {
+    batches: Vec<PartitionBatch>,
+    size_bytes: usize,
+}
+
+/// The records that have no outcome yet. Each record has a token `T`, which is returned with its outcome.
 pub(crate) struct Accumulator<T> {
-    /// How long a record is tried.
+    /// How long a record is retried before it fails.
     timeout: Duration,
-    stamps: Stamps,
-    id_lookup: Lookup,
+    epochs: EpochAllocator,
+    producer_id_requests: RequestLimiter,
     topics: BTreeMap<TopicName, Topic<T>>,
+    /// The number of unanswered Produce requests to each broker.
     in_flight: BTreeMap<BrokerId, usize>,
     /// The caller takes these after each call.
     pub(crate) outcomes: Outcomes<T>,
@@ -52,15 +75,15 @@ pub(crate) struct Accumulator<T> {
 
 struct Topic<T> {
     queues: Vec<Queue<T>>,
-    lookup: Lookup,
-    /// Where the search for a partition for records without a key begins.
-    cursor: usize,
+    metadata_requests: RequestLimiter,
+    /// The preferred partition for records without a key, modulo the number of partitions.
+    sticky_partition: usize,
     used_at: Instant,
 }
 
-/// A question that is asked once at a time, and not too often.
+/// Allows one request at a time, with [`RETRY_PAUSE`] between requests.
 #[derive(Default)]
-struct Lookup {
+struct RequestLimiter {
     is_running: bool,
     next_at: Instant,
 }
@@ -69,8 +92,8 @@ impl<T> Accumulator<T> {
     pub(crate) fn new(timeout: Duration) -> Self {
         Self {
             timeout,
-            stamps: Stamps::default(),
-            id_lookup: Lookup::default(),
+            epochs: EpochAllocator::default(),
+            producer_id_requests: RequestLimiter::default(),
             topics: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             outcomes: Vec::new(),
@@ -81,7 +104,8 @@ impl<T> Accumulator<T> {
     pub(crate) fn push(
         &mut self,
         now: Instant,
-        (topic, partition): (&TopicName, PartitionIndex),
+        topic: &TopicName,
+        partition: PartitionIndex,
         record: Record,
         token: T,
     ) {
@@ -95,27 +119,28 @@ impl<T> Accumulator<T> {
         });
     }
 
-    /// The partition for records without a key. It changes with each batch, and has a leader if
-    /// any has.
-    pub(crate) fn any_partition(
+    /// The partition for records without a key. The choice stays the same until that partition's batch is sent, and
+    /// prefers partitions with a known leader.
+    pub(crate) fn keyless_partition(
         &mut self,
         now: Instant,
         topic: &TopicName,
         count: usize,
     ) -> PartitionIndex {
         let topic = self.topic(topic, count, now);
-        let mut indexes = (0..count).map(|step| (topic.cursor + step) % count);
-        let led = indexes.find(|index| topic.queues[*index].leader.is_some());
-        topic.cursor = led.unwrap_or(topic.cursor % count);
-        PartitionIndex(topic.cursor as i32)
+        let mut indexes = (0..count).map(|step| (topic.sticky_partition + step) % count);
+        let with_leader = indexes.find(|index| topic.queues[*index].leader.is_some());
+        topic.sticky_partition = with_leader.unwrap_or(topic.sticky_partition % count);
+        PartitionIndex(topic.sticky_partition as i32)
     }
 
     fn topic(&mut self, name: &TopicName, partitions: usize, now: Instant) -> &mut Topic<T> {
         let topic = self.topics.entry(name.clone()).or_insert_with(|| Topic {
             queues: Vec::new(),
-            lookup: Lookup::default(),
-            // Otherwise a topic that rarely gets a record would use only its first partition.
-            cursor: now.since_start().subsec_micros() as usize,
+            metadata_requests: RequestLimiter::default(),
+            // Start at an arbitrary partition. Idle topics are forgotten, so a topic that rarely gets a record
+            // would otherwise use only its first partition.
+            sticky_partition: now.since_start().subsec_micros() as usize,
             used_at: now,
         });
         if topic.queues.len() < partitions {
@@ -131,53 +156,73 @@ impl<T> Accumulator<T> {
         self.topics.values().any(Topic::has_records)
     }
 
-    /// Gives up late records, and returns the requests that are due.
+    /// Fails the records that have timed out, and returns the requests to send.
     pub(crate) fn poll(&mut self, now: Instant) -> Vec<Request> {
         self.topics
             .retain(|_, topic| now.since(topic.used_at) < IDLE_TIME || topic.has_records());
         let mut requests = Vec::new();
-        let mut produce: BTreeMap<BrokerId, (usize, Vec<_>)> = BTreeMap::new();
-        for (name, topic) in self.topics.iter_mut().filter(|(_, one)| one.has_records()) {
-            if topic.queues.iter().any(|one| one.leader.is_none()) && topic.lookup.begin(now) {
+        let mut drafts: BTreeMap<BrokerId, RequestDraft> = BTreeMap::new();
+        for (name, topic) in self
+            .topics
+            .iter_mut()
+            .filter(|(_, topic)| topic.has_records())
+        {
+            if topic.queues.iter().any(|queue| queue.leader.is_none())
+                && topic.metadata_requests.try_begin(now)
+            {
                 requests.push(Request::Leaders(name.clone()));
             }
-            let sticky = topic.cursor;
+            let sticky = topic.sticky_partition;
             for (index, queue) in topic.queues.iter_mut().enumerate() {
                 queue.expire(now, &mut self.outcomes);
                 let Some(leader) = queue.leader.filter(|_| queue.is_due(now)) else {
                     continue;
                 };
-                let (bytes, batches) = produce.entry(leader).or_default();
-                let is_full = *bytes >= REQUEST_BYTES_MAX
+                let draft = drafts.entry(leader).or_default();
+                let is_full = draft.size_bytes >= REQUEST_BYTES_MAX
                     || self.in_flight.get(&leader) >= Some(&IN_FLIGHT_MAX);
-                if !is_full && let Some(batch) = queue.send(&mut self.stamps) {
-                    *bytes += batch.len();
-                    batches.push((name.clone(), PartitionIndex(index as i32), batch));
-                    topic.cursor += usize::from(index == sticky);
+                if !is_full && let Some(batch) = queue.send(&mut self.epochs) {
+                    draft.size_bytes += batch.len();
+                    draft.batches.push(PartitionBatch {
+                        topic: name.clone(),
+                        partition: PartitionIndex(index as i32),
+                        bytes: batch,
+                    });
+                    if index == sticky {
+                        topic.sticky_partition += 1;
+                    }
                 }
             }
         }
-        if self.stamps.is_exhausted() && self.has_records() && self.id_lookup.begin(now) {
+        if self.epochs.is_exhausted()
+            && self.has_records()
+            && self.producer_id_requests.try_begin(now)
+        {
             requests.push(Request::ProducerId);
         }
-        for (broker, (_, batches)) in produce.into_iter().filter(|(_, (bytes, _))| *bytes > 0) {
-            *self.in_flight.entry(broker).or_default() += 1;
-            requests.push(Request::Produce(broker, batches));
+        for (broker, draft) in drafts.into_iter().filter(|(_, draft)| draft.size_bytes > 0) {
+            let in_flight = self.in_flight.entry(broker).or_default();
+            *in_flight += 1;
+            assert!(
+                *in_flight <= IN_FLIGHT_MAX,
+                "a broker at its limit gets no batch"
+            );
+            requests.push(Request::Produce(broker, draft.batches));
         }
         requests
     }
 
     /// Takes the response to [`Request::ProducerId`]; `None` if it has failed.
-    pub(crate) fn identified(&mut self, now: Instant, id: Option<ProducerId>) {
-        self.id_lookup.end(now);
+    pub(crate) fn on_producer_id(&mut self, now: Instant, id: Option<ProducerId>) {
+        self.producer_id_requests.end(now);
         if let Some(id) = id {
-            self.stamps = Stamps::of(id);
+            self.epochs = EpochAllocator::new(id);
         }
     }
 
     /// Takes the response to [`Request::Leaders`]: the leader of each partition, or why the topic
     /// takes no records. The list is empty if the request has failed.
-    pub(crate) fn located(
+    pub(crate) fn on_leaders(
         &mut self,
         now: Instant,
         topic: &TopicName,
@@ -185,7 +230,7 @@ impl<T> Accumulator<T> {
     ) {
         let count = leaders.as_ref().map_or(0, Vec::len);
         let topic = self.topic(topic, count, now);
-        topic.lookup.end(now);
+        topic.metadata_requests.end(now);
         let mut outcomes = Vec::new();
         match leaders {
             Ok(leaders) => {
@@ -194,7 +239,7 @@ impl<T> Accumulator<T> {
             }
             Err(error) => {
                 for queue in &mut topic.queues {
-                    queue.give_up(&error, &mut outcomes);
+                    queue.fail_unsent(&error, &mut outcomes);
                 }
             }
         }
@@ -211,19 +256,30 @@ impl<T> Accumulator<T> {
     }
 
     /// Takes the response to [`Request::Produce`], with one result for each of its batches.
-    pub(crate) fn responded(
+    pub(crate) fn on_produce_response(
         &mut self,
         now: Instant,
         broker: BrokerId,
-        results: impl IntoIterator<Item = (TopicName, PartitionIndex, Result<Append, Rejection>)>,
+        results: impl IntoIterator<Item = BatchResult>,
     ) {
-        *self.in_flight.get_mut(&broker).expect("it was sent") -= 1;
-        for (topic, partition, result) in results {
-            let topic = self.topics.get_mut(&topic).expect("it has a batch");
+        *self
+            .in_flight
+            .get_mut(&broker)
+            .expect("the request was counted") -= 1;
+        for BatchResult {
+            topic,
+            partition,
+            result,
+        } in results
+        {
+            let topic = self
+                .topics
+                .get_mut(&topic)
+                .expect("a topic with a batch is kept");
             let queue = &mut topic.queues[partition.0 as usize];
             match result {
-                Ok(appended) => queue.acknowledged(partition, appended, &mut self.outcomes),
-                Err(rejection) => queue.rejected(now, rejection, &mut self.outcomes),
+                Ok(appended) => queue.on_acknowledged(partition, appended, &mut self.outcomes),
+                Err(rejection) => queue.on_rejected(now, rejection, &mut self.outcomes),
             }
         }
     }
@@ -235,8 +291,8 @@ impl<T> Topic<T> {
     }
 }
 
-impl Lookup {
-    fn begin(&mut self, now: Instant) -> bool {
+impl RequestLimiter {
+    fn try_begin(&mut self, now: Instant) -> bool {
         let is_due = !self.is_running && self.next_at <= now;
         self.is_running |= is_due;
         is_due

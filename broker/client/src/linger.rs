@@ -11,7 +11,8 @@ use klamm_data_plane::clock::Clock;
 use klamm_model::Instant;
 use parking_lot::Mutex;
 
-/// The runtime's timer for the next batch may be up to a millisecond late. That time passes in short steps.
+/// The runtime's timer for the next batch may fire up to a millisecond late. Meanwhile the thread sleeps in steps
+/// of this length.
 const SLEEP_MIN: Duration = Duration::from_micros(250);
 /// Limits the delay for everything else on the thread, such as logins, however long the linger is.
 const SLEEP_MAX: Duration = Duration::from_millis(1);

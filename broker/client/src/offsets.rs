@@ -27,7 +27,8 @@ pub enum Landmark {
 }
 
 impl Pool {
-    /// The offsets by partition. `own` is asked for the leaders. The error says which has no answer.
+    /// Looks up a landmark's offset in each partition, in partition order. The leaders come from the metadata of
+    /// broker `own`. Fails if any partition has no answer.
     pub async fn offsets(
         &self,
         client: &ForwardedClient,
@@ -39,7 +40,7 @@ impl Pool {
             .call(client, own, &metadata_request(topic, false))
             .await?;
         let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
-        for partition in metadata.topics.iter().flat_map(|one| &one.partitions) {
+        for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
             by_leader
                 .entry(partition.leader_id.0)
                 .or_default()
@@ -48,7 +49,8 @@ impl Pool {
         if by_leader.is_empty() || by_leader.contains_key(&-1) {
             return Err(format!("a partition of {topic} has no leader"));
         }
-        // The end comes first, so that it is not after a record that arrives between the lookups.
+        // For a time, the end is the fallback if no record is that new. Look it up first, or a record that arrives
+        // between the two lookups would be skipped.
         let timestamps = match landmark {
             Landmark::Beginning => vec![-2],
             Landmark::End => vec![-1],
@@ -67,8 +69,8 @@ impl Pool {
             let topics = try_join_all(calls)
                 .await?
                 .into_iter()
-                .flat_map(|one| one.topics);
-            for found in topics.flat_map(|one| one.partitions) {
+                .flat_map(|response| response.topics);
+            for found in topics.flat_map(|topic| topic.partitions) {
                 if found.error_code != 0 {
                     let (partition, error) =
                         (found.partition_index, code_of(found.error_code).message());

@@ -1,5 +1,5 @@
-//! Connections to the brokers. Each carries one request at a time, so a slow request delays no
-//! other, and one that is given up takes its connection with it.
+//! A pool of connections to the brokers. Each connection carries one request at a time, so a slow request delays no
+//! other. Cancelling a request closes its connection.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -22,8 +22,8 @@ const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 
 /// Opens connections to the brokers of the cluster.
 pub trait Connector {
-    /// Opens a connection for Kafka requests, each of which has its client in front. The error says
-    /// why the broker cannot be reached.
+    /// Opens a connection on which each Kafka request is prefixed with a [`ForwardedClient`]. The error says why
+    /// the broker cannot be reached.
     fn connect(&self, broker: BrokerId) -> LocalBoxFuture<'_, Result<DetachedChannel, String>>;
 }
 
@@ -34,8 +34,13 @@ pub struct Pool {
     client_id: &'static str,
     /// How many unused connections to one broker are kept.
     idle_max: usize,
-    /// With the time of their last use, oldest first.
-    idle: RefCell<Vec<(Instant, Connection)>>,
+    /// Oldest first.
+    idle: RefCell<Vec<IdleConnection>>,
+}
+
+struct IdleConnection {
+    connection: Connection,
+    since: Instant,
 }
 
 struct Connection {
@@ -82,8 +87,14 @@ impl Pool {
         let response = connection.frames.next().await;
         let response = response.map_err(|error| error.to_string())?;
         let mut idle = self.idle.borrow_mut();
-        if idle.iter().filter(|(_, one)| one.broker == broker).count() < self.idle_max {
-            idle.push((Instant::now(), connection));
+        let to_broker = idle
+            .iter()
+            .filter(|entry| entry.connection.broker == broker);
+        if to_broker.count() < self.idle_max {
+            idle.push(IdleConnection {
+                connection,
+                since: Instant::now(),
+            });
         }
         Ok(response)
     }
@@ -92,8 +103,11 @@ impl Pool {
     fn take(&self, broker: BrokerId) -> Option<Connection> {
         let mut idle = self.idle.borrow_mut();
         loop {
-            let newest = idle.iter().rposition(|(_, one)| one.broker == broker)?;
-            let (_, mut connection) = idle.remove(newest);
+            let newest = idle
+                .iter()
+                .rposition(|entry| entry.connection.broker == broker)?;
+            let mut connection = idle.remove(newest).connection;
+            // An open idle connection has nothing to read.
             if connection.frames.next().now_or_never().is_none() {
                 return Some(connection);
             }
@@ -105,7 +119,7 @@ impl Pool {
         loop {
             tokio::time::sleep(IDLE_TIME).await;
             let mut idle = self.idle.borrow_mut();
-            idle.retain(|(used, _)| used.elapsed() < IDLE_TIME);
+            idle.retain(|entry| entry.since.elapsed() < IDLE_TIME);
         }
     }
 }

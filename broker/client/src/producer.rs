@@ -1,7 +1,7 @@
 //! An idempotent producer with `acks=all`: sends the requests that its accumulator decides on.
 //!
-//! Its batches mix the records of many users, so it acts as the broker itself, which no ACL or quota
-//! restricts. The caller has to check those for each record.
+//! A batch mixes the records of many users, so the producer acts as the broker itself, which no ACL or quota
+//! restricts. The caller has to check ACLs and quotas for each record.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -25,7 +25,10 @@ use klamm_protocol::messages::{self, text_of};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::accumulator::{Accumulator, Append, IN_FLIGHT_MAX, RETRY_PAUSE, Rejection, Request};
+use crate::accumulator::{
+    Accumulator, Append, BatchResult, IN_FLIGHT_MAX, PartitionBatch, RETRY_PAUSE, Rejection,
+    Request,
+};
 use crate::record::batch_of;
 use crate::{Connector, Linger, Pool, Position, ProduceError, Record, Stamp};
 
@@ -33,7 +36,7 @@ use crate::{Connector, Linger, Pool, Position, ProduceError, Record, Stamp};
 const REPLICATION_MS: i32 = 2_000;
 /// How long a broker may take for a response. A process that hangs keeps its connections open.
 const RESPONSE_TIME: Duration = Duration::from_secs(4);
-/// Batches with a stamp of their own that are written at a time. Each needs a connection.
+/// The limit on concurrent attempts of [`Producer::write_stamped`]. Each needs a connection.
 const STAMPED_MAX: usize = 32;
 
 /// The settings of a producer.
@@ -46,7 +49,7 @@ pub struct ProducerConfig {
     /// The shortest time between two rounds of requests. A record that finds the producer idle is
     /// sent at once.
     pub linger: Duration,
-    /// How long a record is tried.
+    /// How long a record is retried before it fails.
     pub timeout: Duration,
     /// The broker's clock.
     pub clock: Clock,
@@ -58,23 +61,27 @@ pub trait Recipient {
     fn finished(&self, number: usize, outcome: Result<Position, ProduceError>);
 }
 
-/// Writes records. The caller bounds how many wait.
+/// Writes records. The producer's queues have no limit, so the caller has to bound the waiting records.
 pub struct Producer {
     config: ProducerConfig,
     pool: Pool,
     client: ForwardedClient,
-    accumulator: RefCell<Accumulator<(Rc<dyn Recipient>, usize)>>,
-    /// A record or a response has arrived.
+    accumulator: RefCell<Accumulator<RecordToken>>,
+    /// Notified when a record or a response arrives.
     changed: Notify,
-    stamped: Semaphore,
+    stamped_permits: Semaphore,
     /// The time of the next round of requests, while records wait for it.
     next_round: Cell<Option<klamm_model::Instant>>,
-    /// Number of requests without a response.
-    calls: Cell<usize>,
+    /// Counts only the accumulator's requests.
+    requests_in_flight: Cell<usize>,
     linger: Linger,
 }
 
-type Batches = Vec<(TopicName, PartitionIndex, Bytes)>;
+/// Says where to report a record's outcome.
+struct RecordToken {
+    recipient: Rc<dyn Recipient>,
+    number: usize,
+}
 
 impl Producer {
     /// Starts the producer's tasks on this thread, which should use `linger` when it is idle.
@@ -84,9 +91,9 @@ impl Producer {
             client: ForwardedClient::broker(),
             accumulator: RefCell::new(Accumulator::new(config.timeout)),
             changed: Notify::new(),
-            stamped: Semaphore::new(STAMPED_MAX),
+            stamped_permits: Semaphore::new(STAMPED_MAX),
             next_round: Cell::new(None),
-            calls: Cell::new(0),
+            requests_in_flight: Cell::new(0),
             linger,
             config,
         });
@@ -97,32 +104,46 @@ impl Producer {
     }
 
     /// The partition for records without a key, of a topic with `count` partitions.
-    pub fn any_partition(&self, topic: &TopicName, count: usize) -> PartitionIndex {
+    pub fn keyless_partition(&self, topic: &TopicName, count: usize) -> PartitionIndex {
         let now = self.config.clock.now();
         self.accumulator
             .borrow_mut()
-            .any_partition(now, topic, count)
+            .keyless_partition(now, topic, count)
     }
 
-    /// Writes records to partitions that exist. Each has its number for the recipient.
+    /// Queues records for partitions that must exist. Each record's outcome is passed to `recipient` with the
+    /// record's number.
     pub fn write(
         &self,
         topic: &TopicName,
         records: impl IntoIterator<Item = (usize, PartitionIndex, Record)>,
         recipient: &Rc<dyn Recipient>,
     ) {
-        let (now, mut accumulator) = (self.config.clock.now(), self.accumulator.borrow_mut());
+        let now = self.config.clock.now();
+        let mut accumulator = self.accumulator.borrow_mut();
         for (number, partition, record) in records {
-            accumulator.push(now, (topic, partition), record, (recipient.clone(), number));
+            accumulator.push(
+                now,
+                topic,
+                partition,
+                record,
+                RecordToken {
+                    recipient: recipient.clone(),
+                    number,
+                },
+            );
         }
         self.changed.notify_one();
     }
 
-    /// Writes one batch with the sender's own stamp, so that the log recognises it if the sender
-    /// repeats it. Returns the position of its first record.
+    /// Writes one batch with the sender's own stamp, so that the log recognises a duplicate. Returns the position
+    /// of the first record. `records` must not be empty.
+    ///
+    /// The batch bypasses the accumulator, so it has no order relative to other writes.
     pub async fn write_stamped(
         &self,
-        (topic, partition): (&TopicName, PartitionIndex),
+        topic: &TopicName,
+        partition: PartitionIndex,
         stamp: Stamp,
         records: &[Record],
     ) -> Result<Position, ProduceError> {
@@ -161,23 +182,26 @@ impl Producer {
         partition: PartitionIndex,
         batch: &Bytes,
     ) -> Result<Append, ProduceError> {
-        let _turn = self.stamped.acquire().await;
+        let _permit = self.stamped_permits.acquire().await;
         self.update_linger();
         let leader = || self.accumulator.borrow().leader(topic, partition);
         if leader().is_none() {
-            self.locate(topic).await;
+            self.refresh_leaders(topic).await;
         }
         let leader =
             leader().ok_or_else(|| ProduceError::new(ErrorCode::LeaderNotAvailable, None))?;
-        let mut results = self
-            .produce(leader, vec![(topic.clone(), partition, batch.clone())])
-            .await;
-        let (_, _, result) = results.pop().expect("each batch has one");
+        let batch = PartitionBatch {
+            topic: topic.clone(),
+            partition,
+            bytes: batch.clone(),
+        };
+        let mut results = self.produce(leader, vec![batch]).await;
+        let result = results.pop().expect("each batch has a result").result;
         if result
             .as_ref()
-            .is_err_and(|one| one.error.code.is_retriable())
+            .is_err_and(|rejection| rejection.error.code.is_retriable())
         {
-            self.locate(topic).await;
+            self.refresh_leaders(topic).await;
         }
         result.map_err(|rejection| rejection.error)
     }
@@ -185,21 +209,26 @@ impl Producer {
     async fn run(self: Rc<Self>) {
         let mut next_round = Instant::now();
         loop {
+            // 1. Wait for a record or a response. Retries and timeouts send no notification, so poll while records
+            //    wait.
             if self.accumulator.borrow().has_records() {
                 timeout(RETRY_PAUSE, self.changed.notified()).await.ok();
             } else {
                 self.changed.notified().await;
             }
-            let left = next_round.saturating_duration_since(Instant::now());
-            if !left.is_zero() {
-                self.next_round.set(Some(self.config.clock.now() + left));
+            // 2. Wait for the rest of the linger time, so that more records join the batches.
+            let remaining = next_round.saturating_duration_since(Instant::now());
+            if !remaining.is_zero() {
+                self.next_round
+                    .set(Some(self.config.clock.now() + remaining));
                 self.update_linger();
                 sleep_until(next_round).await;
                 self.next_round.set(None);
                 self.update_linger();
             }
+            // 3. Send each request in its own task, so that a slow broker delays no other.
             let now = self.config.clock.now();
-            for request in self.change(|accumulator| accumulator.poll(now)) {
+            for request in self.update_accumulator(|accumulator| accumulator.poll(now)) {
                 if matches!(request, Request::Produce(..)) {
                     next_round = Instant::now() + self.config.linger;
                 }
@@ -210,20 +239,19 @@ impl Producer {
 
     /// Lets the thread sleep only if that delays no response.
     fn update_linger(&self) {
-        let is_idle = self.calls.get() == 0 && self.stamped.available_permits() == STAMPED_MAX;
+        let is_idle = self.requests_in_flight.get() == 0
+            && self.stamped_permits.available_permits() == STAMPED_MAX;
         self.linger.set(self.next_round.get().filter(|_| is_idle));
     }
 
-    /// Changes the accumulator, and passes on the outcomes.
-    fn change<R>(
-        &self,
-        change: impl FnOnce(&mut Accumulator<(Rc<dyn Recipient>, usize)>) -> R,
-    ) -> R {
+    /// Runs `update`, and reports the resulting outcomes to their recipients.
+    fn update_accumulator<R>(&self, update: impl FnOnce(&mut Accumulator<RecordToken>) -> R) -> R {
         let mut accumulator = self.accumulator.borrow_mut();
-        let result = change(&mut accumulator);
+        let result = update(&mut accumulator);
         let outcomes = std::mem::take(&mut accumulator.outcomes);
+        // Release the borrow first, so that a recipient may call the producer.
         drop(accumulator);
-        for ((recipient, number), outcome) in outcomes {
+        for (RecordToken { recipient, number }, outcome) in outcomes {
             recipient.finished(number, outcome);
         }
         result
@@ -231,30 +259,34 @@ impl Producer {
 
     async fn send(self: Rc<Self>, request: Request) {
         let clock = self.config.clock;
-        self.calls.update(|calls| calls + 1);
+        self.requests_in_flight
+            .update(|requests_in_flight| requests_in_flight + 1);
         self.update_linger();
         match request {
             Request::ProducerId => {
                 let request = InitProducerIdRequest::default().with_transactional_id(None);
                 let response = self.call(self.config.own, &request).await.ok();
-                let id = response.filter(|one| one.error_code == 0);
-                let id = id.map(|one| ProducerId(one.producer_id.0));
-                self.change(|accumulator| accumulator.identified(clock.now(), id));
+                let id = response.filter(|response| response.error_code == 0);
+                let id = id.map(|response| ProducerId(response.producer_id.0));
+                self.update_accumulator(|accumulator| accumulator.on_producer_id(clock.now(), id));
             }
-            Request::Leaders(topic) => self.locate(&topic).await,
+            Request::Leaders(topic) => self.refresh_leaders(&topic).await,
             Request::Produce(broker, batches) => {
                 let results = self.produce(broker, batches).await;
-                self.change(|accumulator| accumulator.responded(clock.now(), broker, results));
+                self.update_accumulator(|accumulator| {
+                    accumulator.on_produce_response(clock.now(), broker, results)
+                });
             }
         }
-        self.calls.update(|calls| calls - 1);
+        self.requests_in_flight
+            .update(|requests_in_flight| requests_in_flight - 1);
         self.update_linger();
         if self.accumulator.borrow().has_records() {
             self.changed.notify_one();
         }
     }
 
-    async fn locate(&self, topic: &TopicName) {
+    async fn refresh_leaders(&self, topic: &TopicName) {
         let response = self
             .call(self.config.own, &metadata_request(topic, false))
             .await;
@@ -268,16 +300,16 @@ impl Producer {
             ))
         } else {
             let mut partitions = found.partitions;
-            partitions.sort_by_key(|one| one.partition_index);
-            let ids = partitions.iter().map(|one| one.leader_id.0);
+            partitions.sort_by_key(|partition| partition.partition_index);
+            let ids = partitions.iter().map(|partition| partition.leader_id.0);
             Ok(ids.map(|id| (id >= 0).then_some(BrokerId(id))).collect())
         };
         let now = self.config.clock.now();
-        self.change(|accumulator| accumulator.located(now, topic, leaders));
+        self.update_accumulator(|accumulator| accumulator.on_leaders(now, topic, leaders));
     }
 
-    /// Creates a topic as the first request of a Kafka producer would: if the settings allow that,
-    /// and `client` may. Returns the error in the response.
+    /// Creates a topic as a Kafka producer's first Metadata request does, if `auto.create.topics.enable` and the
+    /// ACLs of `client` allow that. Returns the topic's error code from the response.
     pub async fn create_on_first_use(
         &self,
         client: &ForwardedClient,
@@ -297,18 +329,17 @@ impl Producer {
         })
     }
 
-    async fn produce(
-        &self,
-        broker: BrokerId,
-        batches: Batches,
-    ) -> Vec<(TopicName, PartitionIndex, Result<Append, Rejection>)> {
+    async fn produce(&self, broker: BrokerId, batches: Vec<PartitionBatch>) -> Vec<BatchResult> {
         let response = self.call(broker, &produce_request(&batches)).await;
         // A broker answers in the order of the request.
         let mut parts = response.map(|response| {
             let topics = response.responses.into_iter();
             topics.flat_map(|topic| topic.partition_responses)
         });
-        let result = |(topic, partition, _): (_, PartitionIndex, _)| {
+        let result = |batch: PartitionBatch| {
+            let PartitionBatch {
+                topic, partition, ..
+            } = batch;
             let part = parts
                 .as_mut()
                 .map(|parts| parts.next().filter(|part| part.index == partition.0));
@@ -317,7 +348,11 @@ impl Producer {
                 Ok(None) => Err(unanswered(broker, "its response lacks the partition")),
                 Err(reason) => Err(unanswered(broker, reason)),
             };
-            (topic, partition, result)
+            BatchResult {
+                topic,
+                partition,
+                result,
+            }
         };
         batches.into_iter().map(result).collect()
     }
@@ -334,27 +369,27 @@ impl Producer {
     }
 }
 
-pub(crate) fn metadata_request(topic: &TopicName, creates: bool) -> MetadataRequest {
+pub(crate) fn metadata_request(topic: &TopicName, allow_auto_creation: bool) -> MetadataRequest {
     let name = messages::TopicName(text_of(topic.as_str()));
     MetadataRequest::default()
         .with_topics(Some(vec![
             MetadataRequestTopic::default().with_name(Some(name)),
         ]))
-        .with_allow_auto_topic_creation(creates)
+        .with_allow_auto_topic_creation(allow_auto_creation)
 }
 
-fn produce_request(batches: &Batches) -> ProduceRequest {
+fn produce_request(batches: &[PartitionBatch]) -> ProduceRequest {
     const ALL_REPLICAS: i16 = -1;
     let topics = batches
-        .chunk_by(|one, other| one.0 == other.0)
+        .chunk_by(|left, right| left.topic == right.topic)
         .map(|batches| {
-            let partitions = batches.iter().map(|(_, partition, bytes)| {
+            let partitions = batches.iter().map(|batch| {
                 PartitionProduceData::default()
-                    .with_index(partition.0)
-                    .with_records(Some(bytes.clone()))
+                    .with_index(batch.partition.0)
+                    .with_records(Some(batch.bytes.clone()))
             });
             TopicProduceData::default()
-                .with_name(messages::TopicName(text_of(batches[0].0.as_str())))
+                .with_name(messages::TopicName(text_of(batches[0].topic.as_str())))
                 .with_partition_data(partitions.collect())
         });
     ProduceRequest::default()
@@ -370,16 +405,16 @@ fn result_of(part: PartitionProduceResponse) -> Result<Append, Rejection> {
             time: (part.log_append_time_ms >= 0).then_some(Timestamp(part.log_append_time_ms)),
         });
     }
-    let culprits = part.record_errors.iter().map(|fault| {
-        let text = fault
+    let invalid_records = part.record_errors.iter().map(|record_error| {
+        let text = record_error
             .batch_index_error_message
             .as_deref()
             .unwrap_or_default();
-        (fault.batch_index as usize, text.to_owned())
+        (record_error.batch_index as usize, text.to_owned())
     });
     Err(Rejection {
         error: ProduceError::new(code_of(part.error_code), part.error_message.as_deref()),
-        culprits: culprits.collect(),
+        invalid_records: invalid_records.collect(),
     })
 }
 
@@ -387,7 +422,7 @@ fn unanswered(broker: BrokerId, reason: &str) -> Rejection {
     let message = format!("broker {} is unreachable: {reason}", broker.0);
     Rejection {
         error: ProduceError::new(ErrorCode::NetworkException, Some(&message)),
-        culprits: BTreeMap::new(),
+        invalid_records: BTreeMap::new(),
     }
 }
 

@@ -20,7 +20,7 @@ pub struct Record {
     pub headers: Vec<(Cow<'static, str>, Option<Bytes>)>,
 }
 
-/// What lets a log recognise a batch that it has already.
+/// The fields of an idempotent producer's batch by which a log recognises a duplicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     /// The producer.
@@ -31,7 +31,7 @@ pub struct Stamp {
     pub sequence: i32,
 }
 
-/// Where a record is.
+/// The place and time at which a record was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     /// The partition.
@@ -48,7 +48,7 @@ pub struct Position {
 pub struct ProduceError {
     /// The last error.
     pub code: ErrorCode,
-    /// Its explanation.
+    /// The broker's message, or else the standard text for `code`.
     pub message: String,
     /// Whether the outcome of an attempt is unknown.
     pub may_be_written: bool,
@@ -57,12 +57,14 @@ pub struct ProduceError {
 impl Record {
     /// An upper bound of the record's size in a batch.
     pub fn size_bytes(&self) -> usize {
-        /// The lengths and deltas of a record, and the lengths of a header.
-        const OVERHEADS: (usize, usize) = (36, 10);
+        /// The largest encoding of a record's lengths, attributes and deltas.
+        const RECORD_OVERHEAD: usize = 36;
+        /// The largest encoding of a header's two lengths.
+        const HEADER_OVERHEAD: usize = 10;
         let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let headers = self.headers.iter();
-        let headers = headers.map(|(name, value)| OVERHEADS.1 + name.len() + length(value));
-        OVERHEADS.0 + length(&self.key) + length(&self.value) + headers.sum::<usize>()
+        let headers = headers.map(|(name, value)| HEADER_OVERHEAD + name.len() + length(value));
+        RECORD_OVERHEAD + length(&self.key) + length(&self.value) + headers.sum::<usize>()
     }
 }
 
@@ -94,8 +96,8 @@ pub(crate) fn batch_of<'a>(
     let mut headers = Vec::new();
     for record in records {
         headers.clear();
-        let own = record.headers.iter();
-        headers.extend(own.map(|(name, value)| (&**name, value.as_deref())));
+        let record_headers = record.headers.iter();
+        headers.extend(record_headers.map(|(name, value)| (&**name, value.as_deref())));
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         builder.append(record.timestamp, key, value, &headers);
     }

@@ -303,7 +303,9 @@ impl Intake {
         records: impl IntoIterator<Item = (usize, NewRecord)>,
     ) {
         let partition_count = topic.partitions.len();
-        let keyless_partition = self.producer.any_partition(&topic.name, partition_count);
+        let keyless_partition = self
+            .producer
+            .keyless_partition(&topic.name, partition_count);
         let records =
             records
                 .into_iter()
@@ -353,7 +355,7 @@ impl Intake {
         tokio::task::spawn_local(async move {
             let first = intake
                 .producer
-                .write_stamped((&topic, PartitionIndex(partition)), stamp, &records)
+                .write_stamped(&topic, PartitionIndex(partition), stamp, &records)
                 .await;
             let first = first.map_err(|error| sequence.refusal(error));
             // Before the outcomes are set, because a complete receipt takes no further records.

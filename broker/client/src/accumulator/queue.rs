@@ -1,8 +1,10 @@
 //! The records of one partition. One batch is in flight at a time, and later records wait for the
 //! next, so a slower log gets larger batches.
 //!
-//! Invariant: a [`Stamp`] is never used for two different batches. The log would take the second
-//! for a repetition, and acknowledge it without writing it.
+//! Invariants:
+//! - A [`Stamp`] is never used for two different batches. The log would treat the second as a duplicate, and
+//!   acknowledge it without writing it.
+//! - A record that may be in the log is never sent with another stamp. The log would write it again.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,20 +24,20 @@ const BATCH_BYTES_MAX: usize = 1_000_000;
 /// The tokens of records, each with the outcome of its record.
 pub(crate) type Outcomes<T> = Vec<(T, Result<Position, ProduceError>)>;
 
-/// A batch is in the log.
+/// A successful write of a batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Append {
     pub(crate) base_offset: Offset,
-    /// The time of the append, if the topic uses it.
+    /// The time of the append, if the topic has `LogAppendTime`.
     pub(crate) time: Option<Timestamp>,
 }
 
-/// A batch was refused, or got no response.
+/// A failed attempt to write a batch: the leader has refused it, or has not responded.
 #[derive(Clone, Debug)]
 pub(crate) struct Rejection {
     pub(crate) error: ProduceError,
-    /// The indexes of invalid records, each with what is wrong.
-    pub(crate) culprits: BTreeMap<usize, String>,
+    /// The leader's error message for each invalid record, by its index in the batch.
+    pub(crate) invalid_records: BTreeMap<usize, String>,
 }
 
 pub(super) struct Entry<T> {
@@ -48,45 +50,52 @@ pub(super) struct Queue<T> {
     pub(super) leader: Option<BrokerId>,
     waiting: VecDeque<Entry<T>>,
     batch: Option<Batch<T>>,
-    /// For the next batch; `None` after a batch that was not acknowledged.
+    /// The stamp for the next batch. Sealing a batch takes it, and only an acknowledgement sets it again. So the
+    /// batch after a failed one starts a new epoch.
     stamp: Option<Stamp>,
-    /// Limits batches after one was refused as a whole, until the queue is empty.
+    /// Limits the records per batch while a refused batch is bisected. The limit ends when the queue is empty.
     records_max: usize,
     retry_at: Instant,
 }
 
-/// A batch that has been sent. It is repeated unchanged.
+/// A batch that has been sent at least once. Retries send the same bytes.
 struct Batch<T> {
     entries: Vec<Entry<T>>,
     bytes: Bytes,
-    /// For the batch after it.
-    next: Stamp,
+    /// The stamp for the following batch, if this one is acknowledged.
+    next_stamp: Stamp,
     is_in_flight: bool,
     /// The last failure of an attempt that may have reached the log.
-    doubt: Option<ProduceError>,
+    ambiguous_error: Option<ProduceError>,
 }
 
-/// Hands out each epoch of a producer id once.
+/// Hands out each epoch of a producer id once, across all partitions.
 #[derive(Default)]
-pub(super) struct Stamps(Option<(ProducerId, i16)>);
+pub(super) struct EpochAllocator {
+    /// The first stamp of the next epoch; `None` if a new producer id is needed.
+    next: Option<Stamp>,
+}
 
-impl Stamps {
-    pub(super) fn of(id: ProducerId) -> Self {
-        Self(Some((id, 0)))
+impl EpochAllocator {
+    pub(super) fn new(id: ProducerId) -> Self {
+        Self {
+            next: Some(Stamp {
+                id,
+                epoch: ProducerEpoch(0),
+                sequence: 0,
+            }),
+        }
     }
 
     pub(super) fn is_exhausted(&self) -> bool {
-        self.0.is_none()
+        self.next.is_none()
     }
 
-    fn next(&mut self) -> Option<Stamp> {
-        let (id, epoch) = self.0?;
-        self.0 = (epoch < i16::MAX - 1).then_some((id, epoch + 1));
-        Some(Stamp {
-            id,
-            epoch: ProducerEpoch(epoch),
-            sequence: 0,
-        })
+    fn allocate(&mut self) -> Option<Stamp> {
+        let stamp = self.next?;
+        let epoch = ProducerEpoch(stamp.epoch.0 + 1);
+        self.next = (epoch.0 < i16::MAX).then_some(Stamp { epoch, ..stamp });
+        Some(stamp)
     }
 }
 
@@ -119,17 +128,20 @@ impl<T> Queue<T> {
         }
     }
 
-    /// The batch of a queue that is due; `None` if it has to wait for a producer id.
-    pub(super) fn send(&mut self, stamps: &mut Stamps) -> Option<Bytes> {
+    /// Returns the batch to send, and marks it as in flight. The queue must be [due](Self::is_due). Returns `None`
+    /// if the queue has to wait for a producer id.
+    pub(super) fn send(&mut self, epochs: &mut EpochAllocator) -> Option<Bytes> {
         if self.batch.is_none() {
-            let stamp = self.stamp.take().or_else(|| stamps.next())?;
+            let stamp = self.stamp.take().or_else(|| epochs.allocate())?;
             self.batch = Some(self.seal(stamp));
         }
         let batch = self.batch.as_mut()?;
+        assert!(!batch.is_in_flight, "a partition has one batch in flight");
         batch.is_in_flight = true;
         Some(batch.bytes.clone())
     }
 
+    /// Encodes the oldest waiting records as a batch.
     fn seal(&mut self, stamp: Stamp) -> Batch<T> {
         let mut bytes = 0;
         let fitting = self
@@ -142,25 +154,25 @@ impl<T> Queue<T> {
             });
         let count = fitting.count().max(1);
         let entries: Vec<_> = self.waiting.drain(..count).collect();
-        // Sequences continue with 0 after the largest.
+        // As in Kafka, sequences wrap from `i32::MAX` to 0.
         let sequence = stamp.sequence.wrapping_add(count as i32) & i32::MAX;
         Batch {
             bytes: batch_of(entries.iter().map(|entry| &entry.record), stamp),
             entries,
-            next: Stamp { sequence, ..stamp },
+            next_stamp: Stamp { sequence, ..stamp },
             is_in_flight: false,
-            doubt: None,
+            ambiguous_error: None,
         }
     }
 
-    pub(super) fn acknowledged(
+    pub(super) fn on_acknowledged(
         &mut self,
         partition: PartitionIndex,
         append: Append,
         outcomes: &mut Outcomes<T>,
     ) {
-        let batch = self.batch.take().expect("it was sent");
-        self.stamp = Some(batch.next);
+        let batch = self.batch.take().expect("a batch in flight is kept");
+        self.stamp = Some(batch.next_stamp);
         if self.waiting.is_empty() {
             self.records_max = usize::MAX;
             self.waiting.shrink_to(batch.entries.len());
@@ -175,9 +187,9 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Keeps the batch for another attempt, or fails only those records that are to blame: the others
-    /// come from other senders.
-    pub(super) fn rejected(
+    /// Handles a failed attempt. A batch mixes the records of many senders, so as far as possible only the records
+    /// that have caused the error fail.
+    pub(super) fn on_rejected(
         &mut self,
         now: Instant,
         rejection: Rejection,
@@ -186,23 +198,30 @@ impl<T> Queue<T> {
         use ErrorCode as E;
         let Rejection {
             error,
-            mut culprits,
+            mut invalid_records,
         } = rejection;
-        let mut batch = self.batch.take().expect("it was sent");
+        let mut batch = self.batch.take().expect("a batch in flight is kept");
         if error.code.is_retriable() {
-            // Even a broker that no longer leads may have passed the batch on.
-            (batch.is_in_flight, batch.doubt) = (false, Some(error));
-            (self.batch, self.leader, self.retry_at) = (Some(batch), None, now + RETRY_PAUSE);
+            // Retry with the same stamp. The batch may be in the log: even a broker that has lost its leadership
+            // may have replicated it first.
+            batch.is_in_flight = false;
+            batch.ambiguous_error = Some(error);
+            self.batch = Some(batch);
+            // Forgetting the leader makes the accumulator request metadata.
+            self.leader = None;
+            self.retry_at = now + RETRY_PAUSE;
             return;
         }
         let count = batch.entries.len();
-        culprits.retain(|index, _| *index < count);
+        invalid_records.retain(|index, _| *index < count);
         match error.code {
-            // With another stamp, its records could be written twice.
-            _ if batch.doubt.is_some() => return batch.fail(&error, outcomes),
-            _ if !culprits.is_empty() => {}
-            // The log has lost earlier batches.
+            // An earlier attempt may have succeeded. With another stamp, the records could be written twice.
+            _ if batch.ambiguous_error.is_some() => return batch.fail(&error, outcomes),
+            // The leader has named the invalid records. The others get a new batch.
+            _ if !invalid_records.is_empty() => {}
+            // The log has lost earlier batches. A new epoch starts again at sequence 0.
             E::OutOfOrderSequenceNumber | E::UnknownProducerId | E::InvalidProducerEpoch => {}
+            // The leader has not said which record is at fault. Halve the batches until that record is alone.
             E::MessageTooLarge | E::RecordListTooLarge | E::InvalidRecord | E::InvalidTimestamp
                 if count > 1 =>
             {
@@ -210,22 +229,27 @@ impl<T> Queue<T> {
             }
             _ => return batch.fail(&error, outcomes),
         }
+        // Put the records back at the front of the queue, the last one first, so that they keep their order.
         for (index, entry) in batch.entries.into_iter().enumerate().rev() {
-            match culprits.get(&index) {
-                Some(fault) => {
-                    outcomes.push((entry.token, Err(ProduceError::new(error.code, Some(fault)))))
-                }
+            match invalid_records.get(&index) {
+                Some(record_error) => outcomes.push((
+                    entry.token,
+                    Err(ProduceError::new(error.code, Some(record_error))),
+                )),
                 None => self.waiting.push_front(entry),
             }
         }
     }
 
-    /// Fails the records whose time is over.
+    /// Fails the records that have timed out. A batch in flight gets its outcome from its response.
     pub(super) fn expire(&mut self, now: Instant, outcomes: &mut Outcomes<T>) {
         let is_late =
             |batch: &mut Batch<T>| !batch.is_in_flight && batch.entries[0].deadline <= now;
         if let Some(batch) = self.batch.take_if(is_late) {
-            let error = batch.doubt.clone().expect("only a failed batch waits");
+            let error = batch
+                .ambiguous_error
+                .clone()
+                .expect("only a failed batch waits");
             batch.fail(&error, outcomes);
         }
         while let Some(entry) = self.waiting.pop_front_if(|entry| entry.deadline <= now) {
@@ -237,7 +261,7 @@ impl<T> Queue<T> {
     }
 
     /// Fails all records that are not in flight.
-    pub(super) fn give_up(&mut self, error: &ProduceError, outcomes: &mut Outcomes<T>) {
+    pub(super) fn fail_unsent(&mut self, error: &ProduceError, outcomes: &mut Outcomes<T>) {
         if let Some(batch) = self.batch.take_if(|batch| !batch.is_in_flight) {
             batch.fail(error, outcomes);
         }
@@ -249,7 +273,7 @@ impl<T> Queue<T> {
 impl<T> Batch<T> {
     fn fail(self, error: &ProduceError, outcomes: &mut Outcomes<T>) {
         let error = ProduceError {
-            may_be_written: self.doubt.is_some(),
+            may_be_written: self.ambiguous_error.is_some(),
             ..error.clone()
         };
         let entries = self.entries.into_iter();

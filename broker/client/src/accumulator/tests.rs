@@ -45,9 +45,9 @@ impl Log {
             .map(|value| u32::from_be_bytes(value[..4].try_into().unwrap()))
             .collect();
         if let Some(index) = numbers.iter().position(|number| is_invalid(*number)) {
-            let culprits = BTreeMap::from([(index, "invalid".to_owned())]);
+            let invalid_records = BTreeMap::from([(index, "invalid".to_owned())]);
             return Err(Rejection {
-                culprits,
+                invalid_records,
                 ..rejection(ErrorCode::InvalidRecord)
             });
         }
@@ -86,7 +86,7 @@ impl Log {
 fn rejection(code: ErrorCode) -> Rejection {
     Rejection {
         error: ProduceError::new(code, None),
-        culprits: BTreeMap::new(),
+        invalid_records: BTreeMap::new(),
     }
 }
 
@@ -131,9 +131,9 @@ impl World {
         };
         let partition = self
             .accumulator
-            .any_partition(self.now, &self.topic, PARTITIONS);
+            .keyless_partition(self.now, &self.topic, PARTITIONS);
         self.accumulator
-            .push(self.now, (&self.topic, partition), record, number);
+            .push(self.now, &self.topic, partition, record, number);
     }
 
     fn step(&mut self) {
@@ -156,20 +156,26 @@ impl World {
             Request::ProducerId => {
                 self.ids += 1;
                 self.accumulator
-                    .identified(self.now, returns.then_some(ProducerId(self.ids)));
+                    .on_producer_id(self.now, returns.then_some(ProducerId(self.ids)));
             }
             Request::Leaders(topic) => {
                 let leaders = (0..PARTITIONS).map(|_| Some(BrokerId(self.below(2) as i32)));
                 let leaders = leaders.filter(|_| returns).collect();
-                self.accumulator.located(self.now, &topic, Ok(leaders));
+                self.accumulator.on_leaders(self.now, &topic, Ok(leaders));
             }
             Request::Produce(broker, batches) => {
-                let results = batches.into_iter().map(|(topic, partition, bytes)| {
-                    let result = arrives.then(|| self.logs[partition.0 as usize].append(bytes));
+                let results = batches.into_iter().map(|batch| {
+                    let log = &mut self.logs[batch.partition.0 as usize];
+                    let result = arrives.then(|| log.append(batch.bytes));
                     let lost = Err(rejection(ErrorCode::NetworkException));
-                    (topic, partition, result.filter(|_| returns).unwrap_or(lost))
+                    BatchResult {
+                        topic: batch.topic,
+                        partition: batch.partition,
+                        result: result.filter(|_| returns).unwrap_or(lost),
+                    }
                 });
-                self.accumulator.responded(self.now, broker, results);
+                self.accumulator
+                    .on_produce_response(self.now, broker, results);
             }
         }
     }
@@ -217,7 +223,7 @@ fn acknowledged_records_are_written_once_and_in_order_whatever_is_lost() {
         }
         let outcomes = world.finish(2_000).into_values();
         doubtful += outcomes
-            .filter(|one| one.as_ref().is_err_and(|error| error.may_be_written))
+            .filter(|outcome| outcome.as_ref().is_err_and(|error| error.may_be_written))
             .count();
     }
     assert!(doubtful > 0);
@@ -266,8 +272,10 @@ fn records_without_a_key_use_all_partitions_that_have_a_leader() {
     let leaders = vec![Some(BrokerId(0)), None, Some(BrokerId(0))];
     world
         .accumulator
-        .located(world.now, &world.topic, Ok(leaders));
-    world.accumulator.identified(world.now, Some(ProducerId(1)));
+        .on_leaders(world.now, &world.topic, Ok(leaders));
+    world
+        .accumulator
+        .on_producer_id(world.now, Some(ProducerId(1)));
     for number in 0..6 {
         world.push(number);
         for request in world.accumulator.poll(world.now) {

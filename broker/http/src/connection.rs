@@ -1,4 +1,4 @@
-//! A connection: its TLS handshake, who is at the other end, and its requests.
+//! Accepts a connection: performs the TLS handshake, identifies the peer, and serves its requests.
 
 use std::convert::Infallible;
 use std::io;
@@ -43,7 +43,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Whether nobody else can read the client's password.
+    /// Whether the client can send a password safely: over TLS, or from this machine.
     pub fn can_log_in(&self) -> bool {
         self.is_local || self.has_tls
     }
@@ -66,7 +66,7 @@ pub enum ConnectionError {
     /// The client does not follow the protocol.
     #[error(transparent)]
     Http(#[from] hyper::Error),
-    /// The client's certificate stands for no user.
+    /// The client's certificate maps to no principal.
     #[error("{0}")]
     Unidentified(String),
 }
@@ -85,12 +85,12 @@ pub async fn accept_offering(
     tls: Option<&TlsListener>,
     protocols: &[&str],
 ) -> Result<AcceptedConnection, ConnectionError> {
-    let (own, client) = (stream.local_addr()?, stream.peer_addr()?);
+    let (local, client) = (stream.local_addr()?, stream.peer_addr()?);
     stream.set_nodelay(true)?;
     let mut peer = Peer {
         address: SocketAddr::new(client.ip().to_canonical(), client.port()),
         principal: Principal::anonymous(),
-        is_local: own.ip().to_canonical().is_loopback(),
+        is_local: local.ip().to_canonical().is_loopback(),
         has_tls: tls.is_some(),
     };
     let Some(tls) = tls else {

@@ -1,18 +1,19 @@
-//! Who is served on a port that is not Kafka's, and for how long a login holds.
+//! Logins, sessions and anonymous access on the broker's HTTP and MQTT ports.
 
 use klamm_metadata::MetadataImage;
 use klamm_model::{Principal, ScramMechanism, Timestamp};
 
 use crate::Peer;
 
-/// From where clients are served without a login. They need none where Kafka clients need none.
+/// Which clients are served without a login. This follows the Kafka listeners, so that no other port is a way
+/// around their logins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Anonymous {
     /// Everybody has to log in.
     Nowhere,
-    /// From this machine.
+    /// Clients on this machine.
     Locally,
-    /// From all machines that reach the port.
+    /// All clients that reach the port.
     Everywhere,
 }
 
@@ -34,19 +35,19 @@ pub enum LoginError {
     Unavailable,
 }
 
-/// A login, and for how long it holds. The password is not kept.
+/// A login and its expiry. The password is not kept.
 #[derive(Clone, Debug)]
 pub struct Session {
     /// The user.
     pub principal: Principal,
     /// When the session ends, unless the password changes before.
     pub ends_at: Timestamp,
-    /// The salts of the user's passwords, which are new for each password.
+    /// The salts of the user's SCRAM credentials at login. A new password gets new salts, which ends the session.
     salts: [Option<Vec<u8>>; ScramMechanism::ALL.len()],
 }
 
 impl Anonymous {
-    /// Whether a client is served without a login, under the name of its certificate or none.
+    /// Whether a client is served without a password or token. A client with a certificate always is.
     pub fn admits(self, peer: &Peer) -> bool {
         match self {
             _ if peer.principal != Principal::anonymous() => true,
@@ -64,14 +65,14 @@ impl Session {
         Self {
             salts: salts(&login.principal, image).map(|salt| salt.map(<[u8]>::to_vec)),
             principal: login.principal,
-            ends_at: login.expires_at.map_or(latest, |at| at.min(latest)),
+            ends_at: login.expires_at.map_or(latest, |expiry| expiry.min(latest)),
         }
     }
 
     /// Whether the session has not ended, and the user still has the same passwords.
     pub fn is_valid(&self, image: &MetadataImage, now: Timestamp) -> bool {
-        let own = self.salts.each_ref().map(Option::as_deref);
-        now < self.ends_at && own == salts(&self.principal, image)
+        let salts_at_login = self.salts.each_ref().map(Option::as_deref);
+        now < self.ends_at && salts_at_login == salts(&self.principal, image)
     }
 }
 

@@ -1,5 +1,4 @@
-//! Reads what the headers of a request say about its way: the client behind a proxy, and whether
-//! it is a browser.
+//! Reads from a request's headers which client is behind a proxy, and whether that client is a browser.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,26 +9,31 @@ use klamm_metadata::acl::Host;
 
 use crate::Peer;
 
-const FOR: &str = "x-forwarded-for";
-const PROTOCOL: &str = "x-forwarded-proto";
+const FORWARDED_FOR: &str = "x-forwarded-for";
+const FORWARDED_PROTO: &str = "x-forwarded-proto";
 
-/// A trusted proxy has named its client by something other than an address.
+/// A trusted proxy's `X-Forwarded-For` contains something other than an IP address.
 #[derive(Debug, thiserror::Error)]
 #[error("X-Forwarded-For must list IP addresses")]
 pub struct ProxyError;
 
-/// The client of a request. Only `trusted` proxies can speak for another one.
+/// The client of a request. The `X-Forwarded-` headers are ignored unless the peer is a `trusted` proxy.
 pub fn client(peer: &Peer, headers: &HeaderMap, trusted: &[Host]) -> Result<Peer, ProxyError> {
-    let is_trusted = |client: &Peer| trusted.iter().any(|one| one.matches(client.address.ip()));
+    let is_trusted = |client: &Peer| {
+        trusted
+            .iter()
+            .any(|proxy| proxy.matches(client.address.ip()))
+    };
     let mut client = peer.clone();
     if !is_trusted(peer) {
         return Ok(client);
     }
-    if let Some(protocol) = last_first(headers, PROTOCOL).next() {
+    if let Some(protocol) = values_in_reverse(headers, FORWARDED_PROTO).next() {
         client.has_tls = protocol.eq_ignore_ascii_case("https");
     }
-    // Each proxy appends the address that it has seen. A client can write whatever comes before.
-    let mut addresses = last_first(headers, FOR);
+    // Each proxy appends the address of its own peer, and a client can forge all entries before that. So read from
+    // the end, and stop at the first address that is not a trusted proxy.
+    let mut addresses = values_in_reverse(headers, FORWARDED_FOR);
     while is_trusted(&client)
         && let Some(text) = addresses.next()
     {
@@ -43,7 +47,7 @@ pub fn client(peer: &Peer, headers: &HeaderMap, trusted: &[Host]) -> Result<Peer
 }
 
 /// The elements of a header's list, from the last to the first.
-fn last_first<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str> {
+fn values_in_reverse<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str> {
     let lines = headers.get_all(name).iter().rev();
     let lines = lines.map(|line| line.to_str().unwrap_or_default());
     lines.flat_map(|line| line.rsplit(',').map(str::trim))
@@ -53,11 +57,11 @@ fn last_first<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'
 /// HTTP/1.0.
 pub fn is_proxied(head: &Parts) -> bool {
     let has = |name| head.headers.contains_key(name);
-    head.version == Version::HTTP_10 || has(FOR) || has(VIA.as_str())
+    head.version == Version::HTTP_10 || has(FORWARDED_FOR) || has(VIA.as_str())
 }
 
-/// Whether a request seems to come from a browser. They send the first header only with TLS or to
-/// their own machine, and the second for all that a page requests.
+/// Whether a request seems to come from a browser. Browsers send `Sec-Fetch-Site` only over TLS or to their own
+/// machine, and `Referer` with all requests of a page.
 pub fn is_browser(headers: &HeaderMap) -> bool {
     headers.contains_key("sec-fetch-site") || headers.contains_key(REFERER)
 }
@@ -78,13 +82,13 @@ mod tests {
             has_tls: false,
         };
         let mut headers = HeaderMap::new();
-        headers.insert(PROTOCOL, protocol.parse().unwrap());
+        headers.insert(FORWARDED_PROTO, protocol.parse().unwrap());
         for line in forwarded {
-            headers.append(FOR, line.parse().unwrap());
+            headers.append(FORWARDED_FOR, line.parse().unwrap());
         }
-        let trusted = ["127.0.0.1", "10.0.1.0/28"].map(|one| Host::parse(one).unwrap());
+        let trusted = ["127.0.0.1", "10.0.1.0/28"].map(|proxy| Host::parse(proxy).unwrap());
         let found = client(&peer, &headers, &trusted).ok();
-        let found = found.map(|one| (one.address.ip().to_string(), one.can_log_in()));
+        let found = found.map(|client| (client.address.ip().to_string(), client.can_log_in()));
         let found = found
             .as_ref()
             .map(|(address, may)| (address.as_str(), *may));

@@ -3,23 +3,23 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-/// The parameters that have not been read yet, in their order. One without `=` has no value.
+/// The parameters that have not been read yet, in their order. A parameter without `=` has no value.
 #[derive(Debug)]
 pub struct Parameters(Vec<(String, Option<String>)>);
 
 /// An invalid parameter. The first field of each variant is its name.
 #[derive(Debug, thiserror::Error)]
 pub enum ParameterError {
-    /// It occurs more than once.
+    /// The parameter occurs more than once.
     #[error("the parameter {0:?} is given twice")]
     Repeated(String),
-    /// The route has not read it.
+    /// The route has no such parameter.
     #[error("unknown parameter {0:?}")]
     Unknown(String),
-    /// Its value is not a flag.
+    /// The value is neither `true` nor `false`.
     #[error("{0} must be true or false")]
     Flag(&'static str),
-    /// Its value, which comes second, is negative, too large or not a whole number.
+    /// The value, which is the second field, is negative, too large or not a whole number.
     #[error("{0} must be a number from 0, not {1:?}")]
     Number(String, String),
 }
@@ -67,7 +67,7 @@ impl Parameters {
         Some(value.unwrap_or_default())
     }
 
-    /// Reads `true` or `false`, which is the default.
+    /// Reads `true` or `false`. A missing parameter is `false`.
     pub fn flag(&mut self, name: &'static str) -> Result<bool, ParameterError> {
         let flag = self.text(name).map_or(Ok(false), |text| text.parse());
         flag.map_err(|_| ParameterError::Flag(name))

@@ -83,7 +83,7 @@ pub fn offer_as_file(response: &mut Response, name: &str) {
     response.headers_mut().insert(CONTENT_DISPOSITION, value);
 }
 
-/// Names the methods of [`NoRoute::Method`](crate::NoRoute::Method).
+/// Sets the header `Allow` to the methods of a [`NoRoute::Method`](crate::NoRoute::Method).
 pub fn allow(response: &mut Response, methods: &str) {
     let methods = HeaderValue::from_str(methods).expect("methods are plain text");
     response.headers_mut().insert(ALLOW, methods);

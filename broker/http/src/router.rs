@@ -26,7 +26,7 @@ pub type Segments<'a> = Vec<(&'a str, String)>;
 /// Why there is no route.
 #[derive(Debug, PartialEq, Eq)]
 pub enum NoRoute {
-    /// The path is unknown. So is one that only a `{*name}` of another method matches.
+    /// The path is unknown, or matches only a `{*name}` pattern for another method.
     Path,
     /// The path supports only these methods, in the form of the header `Allow`.
     Method(String),
@@ -47,7 +47,7 @@ impl<T> Router<T> {
         for (path, methods) in paths {
             let is_prefix = path.contains("{*");
             router
-                .insert(filled(path), Resource { methods, is_prefix })
+                .insert(mark_empty_segments(path), Resource { methods, is_prefix })
                 .expect("tests use each table");
         }
         Self(router)
@@ -59,10 +59,13 @@ impl<T> Router<T> {
             "HEAD" => "GET",
             other => other,
         };
-        let path = filled(path);
+        let path = mark_empty_segments(path);
         let found = self.0.at(&path).map_err(|_| NoRoute::Path)?;
         let Resource { methods, is_prefix } = found.value;
-        match methods.iter().find(|one| [method, "ANY"].contains(&one.0)) {
+        match methods
+            .iter()
+            .find(|(name, _)| [method, "ANY"].contains(name))
+        {
             Some((_, route)) => {
                 let segments = found.params.iter();
                 let segments = segments.map(|(name, text)| (name, text.replace(EMPTY, "")));
@@ -70,7 +73,7 @@ impl<T> Router<T> {
             }
             None if *is_prefix => Err(NoRoute::Path),
             None => {
-                let names: Vec<_> = methods.iter().map(|one| one.0).collect();
+                let names: Vec<_> = methods.iter().map(|(name, _)| *name).collect();
                 Err(NoRoute::Method(
                     names.join(", ").replace("GET", "GET, HEAD"),
                 ))
@@ -79,7 +82,7 @@ impl<T> Router<T> {
     }
 }
 
-fn filled(path: &str) -> String {
+fn mark_empty_segments(path: &str) -> String {
     let segments: Vec<_> = path
         .split('/')
         .map(|segment| if segment.is_empty() { EMPTY } else { segment })

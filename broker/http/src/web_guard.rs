@@ -48,7 +48,7 @@ impl WebGuard {
         Self { own_names }
     }
 
-    /// Checks a request's headers. Without `checks_host`, any `Host` is accepted.
+    /// Checks a request's `Origin`, and also its `Host` if `checks_host` is set.
     pub fn check(&self, headers: &HeaderMap, checks_host: bool) -> Result<(), Rejection> {
         let host = headers.get(HOST);
         if let Some(origin) = headers.get(ORIGIN)
@@ -57,15 +57,15 @@ impl WebGuard {
             return Err(Rejection::ForeignOrigin(printable(origin)));
         }
         match host {
-            Some(host) if checks_host && !self.is_own(host) => {
+            Some(host) if checks_host && !self.is_own_host(host) => {
                 Err(Rejection::ForeignHost(printable(host)))
             }
-            // Browsers always send one; a request without it comes from a program.
+            // Browsers always send `Host`, so a request without it comes from a program.
             _ => Ok(()),
         }
     }
 
-    fn is_own(&self, host: &HeaderValue) -> bool {
+    fn is_own_host(&self, host: &HeaderValue) -> bool {
         let Some(authority) = authority(host) else {
             return false;
         };
@@ -76,7 +76,7 @@ impl WebGuard {
             || self
                 .own_names
                 .iter()
-                .any(|own| name.eq_ignore_ascii_case(own))
+                .any(|own_name| name.eq_ignore_ascii_case(own_name))
     }
 }
 

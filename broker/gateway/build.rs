@@ -26,7 +26,9 @@ fn main() -> io::Result<()> {
     files.sort();
     let rows = files.iter().filter_map(|file| {
         let extension = file.extension()?;
-        let (_, content_type) = CONTENT_TYPES.iter().find(|(one, _)| extension == *one)?;
+        let (_, content_type) = CONTENT_TYPES
+            .iter()
+            .find(|(known, _)| extension == *known)?;
         let name = file.strip_prefix(&root).ok()?;
         Some(format!(
             "({name:?}, {content_type:?}, include_bytes!({file:?})),\n"

@@ -25,7 +25,7 @@ use klamm_http::{Parameters, Peer, proxy};
 use self::route::Service;
 pub(crate) use self::route::no_such_path;
 pub use self::route::patterns;
-use crate::caller::Visitor;
+use crate::caller::RequestContext;
 use crate::error::ApiError;
 use crate::gateway::Gateway;
 use crate::search;
@@ -44,16 +44,16 @@ pub(crate) async fn respond(
     check_site(&head)?;
     let mut parameters = Parameters::decoded(head.uri.query().unwrap_or_default()).unique()?;
     let (service, target) = route::find(&head.method, head.uri.path(), &mut parameters)?;
-    let visitor = Visitor {
+    let context = RequestContext {
         gateway: gateway.clone(),
         peer: peer.clone(),
         cluster: gateway.cluster().await?,
     };
     if let Service::Session(action) = service {
         parameters.end()?;
-        return session::serve(visitor, action, &head.headers, body).await;
+        return session::serve(context, action, &head.headers, body).await;
     }
-    let caller = Rc::new(visitor.identify(&head.headers).await?);
+    let caller = Rc::new(context.identify(&head.headers).await?);
     has_user.set(true);
     let response = match service {
         Service::Session(_) => unreachable!("it was served above"),
@@ -65,13 +65,15 @@ pub(crate) async fn respond(
             records::download(&caller, &target, is_key).await
         }
         Service::Admin(route) => admin::relay(&caller, route, &head, body).await,
-        Service::Json(handler) | Service::OfTopic(handler) | Service::WithPreview(handler) => {
+        Service::Json(handler)
+        | Service::WithTopicFilter(handler)
+        | Service::WithPreview(handler) => {
             parameters.end()?;
             let body = handler(&caller, &target, body).await;
             body.map(|body| response::json(StatusCode::OK, &body))
         }
     };
-    response.map_err(|error| caller.explain(error))
+    response.map_err(|error| caller.suggest_login(error))
 }
 
 /// Refuses what pages of other sites can send without an `Origin`: images and links, which could
@@ -84,7 +86,7 @@ fn check_site(head: &Parts) -> Result<(), ApiError> {
         && head
             .headers
             .get("klamm-console")
-            .is_none_or(|one| one != "1")
+            .is_none_or(|value| value != "1")
     {
         "a request that changes something needs the header Klamm-Console: 1"
     } else {

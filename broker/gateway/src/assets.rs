@@ -28,13 +28,13 @@ pub(crate) fn serve(path: &str, request: &HeaderMap) -> Option<Response> {
     let (_, content_type, content) = FILES[index];
     // The tag is weak, because it stands for the compressed form, too.
     let tag = format!("W/\"{:08x}-{}\"", crc32fast::hash(content), content.len());
-    let lists = |header, wanted: &str| {
+    let header_contains = |header, wanted: &str| {
         let list = request.get(header).and_then(|list| list.to_str().ok());
-        list.is_some_and(|list| list.split(',').any(|one| one.trim() == wanted))
+        list.is_some_and(|list| list.split(',').any(|value| value.trim() == wanted))
     };
-    let mut response = if lists(IF_NONE_MATCH, &tag) {
+    let mut response = if header_contains(IF_NONE_MATCH, &tag) {
         response::whole(StatusCode::NOT_MODIFIED, content_type, Bytes::new())
-    } else if lists(ACCEPT_ENCODING, "gzip") {
+    } else if header_contains(ACCEPT_ENCODING, "gzip") {
         let compressed = COMPRESSED[index].get_or_init(|| compress(content));
         let mut response = response::whole(StatusCode::OK, content_type, &compressed[..]);
         let headers = response.headers_mut();

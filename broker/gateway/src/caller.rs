@@ -22,12 +22,12 @@ use crate::acl_names::AclTerm;
 use crate::error::ApiError;
 use crate::gateway::{Gateway, not_serving};
 use crate::host::ClusterState;
-use crate::kafka::Kafka;
+use crate::kafka::UserClient;
 use crate::sessions::{self, Token};
 
 /// The sender of a request, who may not have been identified yet.
 #[derive(Clone)]
-pub(crate) struct Visitor {
+pub(crate) struct RequestContext {
     pub(crate) gateway: Rc<Gateway>,
     pub(crate) peer: Peer,
     /// The state when the request arrived.
@@ -36,14 +36,14 @@ pub(crate) struct Visitor {
 
 /// A visitor that is served.
 pub(crate) struct Caller {
-    pub(crate) visitor: Visitor,
+    pub(crate) context: RequestContext,
     pub(crate) principal: Principal,
-    pub(crate) kafka: Kafka,
-    proof: Proof,
+    pub(crate) kafka: UserClient,
+    authentication: Authentication,
 }
 
 /// How a caller has shown who it is.
-enum Proof {
+enum Authentication {
     /// With a certificate, or not at all.
     Connection,
     Header(Session),
@@ -52,7 +52,7 @@ enum Proof {
 
 const SESSION_ENDED: &str = "the session has ended: sign in again";
 
-impl Visitor {
+impl RequestContext {
     pub(crate) async fn identify(self, headers: &HeaderMap) -> Result<Caller, ApiError> {
         let (token, is_browser) = (
             Cookie::of(headers).token(headers),
@@ -70,7 +70,8 @@ impl Visitor {
             };
             match login {
                 Ok(session) => {
-                    return Ok(self.serve_as(session.principal.clone(), Proof::Header(session)));
+                    return Ok(self
+                        .into_caller(session.principal.clone(), Authentication::Header(session)));
                 }
                 Err(ApiError::NeedsLogin(_) | ApiError::Forbidden(_)) if is_browser => {}
                 Err(error) => return Err(error),
@@ -93,7 +94,7 @@ impl Visitor {
         let session = self.gateway.sessions.borrow().get(&token).cloned();
         let now = self.gateway.clock.wall();
         match session.filter(|session| session.is_valid(&self.cluster.image, now)) {
-            Some(session) => Ok(self.serve_as(session.principal, Proof::Cookie(token))),
+            Some(session) => Ok(self.into_caller(session.principal, Authentication::Cookie(token))),
             None => Err(needs_login(SESSION_ENDED)),
         }
     }
@@ -102,7 +103,7 @@ impl Visitor {
     pub(crate) fn without_login(self) -> Result<Caller, ApiError> {
         let principal = self.peer.principal.clone();
         if self.gateway.anonymous.admits(&self.peer) {
-            Ok(self.serve_as(principal, Proof::Connection))
+            Ok(self.into_caller(principal, Authentication::Connection))
         } else if self.peer.can_log_in() {
             Err(needs_login("sign in with name and password"))
         } else {
@@ -114,7 +115,7 @@ impl Visitor {
 
     /// Checks a password or token.
     pub(crate) async fn log_in(&self, login: HttpLogin) -> Result<Session, ApiError> {
-        self.check_privacy()?;
+        self.check_password_is_protected()?;
         let Gateway { host, clock, .. } = &*self.gateway;
         match host.log_in(login, self.peer.address.ip()).await {
             Ok(login) => Ok(sessions::begin(login, &self.cluster.image, clock.wall())),
@@ -124,7 +125,7 @@ impl Visitor {
     }
 
     /// Refuses a request with a password that others could have read.
-    pub(crate) fn check_privacy(&self) -> Result<(), ApiError> {
+    pub(crate) fn check_password_is_protected(&self) -> Result<(), ApiError> {
         if self.peer.can_log_in() {
             Ok(())
         } else {
@@ -134,17 +135,17 @@ impl Visitor {
         }
     }
 
-    fn serve_as(self, principal: Principal, proof: Proof) -> Caller {
+    fn into_caller(self, principal: Principal, authentication: Authentication) -> Caller {
         let client = ForwardedClient {
             principal: principal.clone(),
             by_token: false,
             address: self.peer.address,
         };
         Caller {
-            kafka: Kafka::new(self.gateway.clone(), self.cluster.own, client),
-            visitor: self,
+            kafka: UserClient::new(self.gateway.clone(), self.cluster.own, client),
+            context: self,
             principal,
-            proof,
+            authentication,
         }
     }
 }
@@ -159,29 +160,33 @@ fn needs_login(text: &str) -> ApiError {
 
 impl Caller {
     pub(crate) fn gateway(&self) -> &Rc<Gateway> {
-        &self.visitor.gateway
+        &self.context.gateway
     }
 
     pub(crate) fn cluster(&self) -> &ClusterState {
-        &self.visitor.cluster
+        &self.context.cluster
     }
 
     /// All registered brokers, including those that are down.
     pub(crate) fn brokers(&self) -> Vec<BrokerId> {
-        self.cluster().image.brokers().map(|one| one.id).collect()
+        self.cluster()
+            .image
+            .brokers()
+            .map(|broker| broker.id)
+            .collect()
     }
 
     pub(crate) fn has_logged_in(&self) -> bool {
-        !matches!(self.proof, Proof::Connection)
+        !matches!(self.authentication, Authentication::Connection)
     }
 
     /// Checks the login again, for requests that last long.
     pub(crate) async fn check_login(&self) -> Result<(), ApiError> {
         let gateway = self.gateway();
-        let session = match &self.proof {
-            Proof::Connection => return Ok(()),
-            Proof::Header(session) => Some(session.clone()),
-            Proof::Cookie(token) => gateway.sessions.borrow().get(token).cloned(),
+        let session = match &self.authentication {
+            Authentication::Connection => return Ok(()),
+            Authentication::Header(session) => Some(session.clone()),
+            Authentication::Cookie(token) => gateway.sessions.borrow().get(token).cloned(),
         };
         let image = gateway.cluster().await?.image;
         if session.is_some_and(|session| session.is_valid(&image, gateway.clock.wall())) {
@@ -202,7 +207,7 @@ impl Caller {
             acls: cluster.image.acls(),
             settings: &config.settings,
         };
-        let address = self.visitor.peer.address.ip();
+        let address = self.context.peer.address.ip();
         let verdict = authorizer.decide(&self.principal, address, operation, resource);
         verdict.is_allowed
     }
@@ -215,10 +220,10 @@ impl Caller {
     }
 
     /// Asks an anonymous caller to log in instead of refusing it, if it can.
-    pub(crate) fn explain(&self, error: ApiError) -> ApiError {
+    pub(crate) fn suggest_login(&self, error: ApiError) -> ApiError {
         match error {
             ApiError::Denied(text) if self.principal == Principal::anonymous() => {
-                if self.visitor.peer.can_log_in() {
+                if self.context.peer.can_log_in() {
                     ApiError::NeedsLogin(text)
                 } else {
                     ApiError::Denied(format!("{text} {NEEDS_TLS}"))

@@ -58,11 +58,11 @@ impl ApiError {
     pub(crate) fn check(subject: &str, code: i16, message: Option<&StrBytes>) -> Result<(), Self> {
         match code_of(code) {
             code if code.is_none() => Ok(()),
-            code => Err(Self::of_kafka(subject, code, message.map(|text| &**text))),
+            code => Err(Self::from_kafka(subject, code, message.map(|text| &**text))),
         }
     }
 
-    pub(crate) fn of_kafka(subject: &str, code: ErrorCode, message: Option<&str>) -> Self {
+    pub(crate) fn from_kafka(subject: &str, code: ErrorCode, message: Option<&str>) -> Self {
         use ErrorCode as E;
         let message = message.filter(|text| !text.is_empty());
         let usual = match code {

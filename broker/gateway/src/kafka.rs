@@ -18,21 +18,21 @@ use klamm_protocol::messages::{self, text_of};
 use serde_json::Value;
 
 pub(crate) use self::fetch::{FetchedPartition, Isolation};
-pub(crate) use self::offsets::{Bounds, Lookup, Position};
+pub(crate) use self::offsets::{Bounds, OffsetSpec, SeekPosition};
 pub(crate) use self::topics::{Partition, PartitionId, Topic};
 use crate::error::UnreachableBroker;
 use crate::gateway::Gateway;
 
 /// How long a page waits for a broker before it is shown without that broker's part. One that is
 /// known to be down costs no time.
-pub(crate) const PART_TIME: Duration = Duration::from_secs(3);
+pub(crate) const GATHER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a broker may take for a change, as told in the request.
-pub(crate) const CHANGE_MS: i32 = 15_000;
+pub(crate) const OPERATION_TIMEOUT_MS: i32 = 15_000;
 /// How long a broker may take for a request without which there is no result.
-pub(crate) const CALL_TIME: Duration = Duration::from_secs(20);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A client for the requests of one caller.
-pub(crate) struct Kafka {
+pub(crate) struct UserClient {
     gateway: Rc<Gateway>,
     own: BrokerId,
     pub(crate) client: ForwardedClient,
@@ -40,7 +40,7 @@ pub(crate) struct Kafka {
     unreachable: RefCell<BTreeMap<BrokerId, UnreachableBroker>>,
 }
 
-impl Kafka {
+impl UserClient {
     pub(crate) fn new(gateway: Rc<Gateway>, own: BrokerId, client: ForwardedClient) -> Self {
         Self {
             gateway,
@@ -64,7 +64,8 @@ impl Kafka {
         broker: BrokerId,
         request: &R,
     ) -> Result<R::Response, UnreachableBroker> {
-        self.call_within(CALL_TIME, broker, request).await
+        self.call_with_timeout(REQUEST_TIMEOUT, broker, request)
+            .await
     }
 
     /// Sends requests to several brokers at once, and returns the responses that arrive in `time`.
@@ -78,15 +79,15 @@ impl Kafka {
             if self.unreachable.borrow().contains_key(&broker) {
                 return None;
             }
-            let response = self.call_within(time, broker, &request).await;
-            let response = response.map_err(|error| self.note(error));
+            let response = self.call_with_timeout(time, broker, &request).await;
+            let response = response.map_err(|error| self.mark_unreachable(error));
             Some((broker, response.ok()?))
         });
         join_all(calls).await.into_iter().flatten().collect()
     }
 
     /// Notes that a broker's part is missing.
-    pub(crate) fn note(&self, error: UnreachableBroker) {
+    pub(crate) fn mark_unreachable(&self, error: UnreachableBroker) {
         self.unreachable.borrow_mut().insert(error.broker, error);
     }
 
@@ -104,19 +105,19 @@ impl Kafka {
             .collect()
     }
 
-    async fn call_within<R: ClientRequest>(
+    async fn call_with_timeout<R: ClientRequest>(
         &self,
         time: Duration,
         broker: BrokerId,
         request: &R,
     ) -> Result<R::Response, UnreachableBroker> {
         let exchange = self.gateway.pool.call(&self.client, broker, request);
-        within(time, broker, exchange).await
+        with_timeout(time, broker, exchange).await
     }
 }
 
 /// Waits for a broker, but only for `time`.
-pub(crate) async fn within<T>(
+pub(crate) async fn with_timeout<T>(
     time: Duration,
     broker: BrokerId,
     response: impl Future<Output = Result<T, String>>,

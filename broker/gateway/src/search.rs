@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
 use crate::input::malformed;
-use crate::kafka::{Isolation, Position, Topic};
+use crate::kafka::{Isolation, SeekPosition, Topic};
 
 /// Searches and live views at a time. They take turns on the gateway's two background threads.
 pub(crate) const RUNNING_MAX: usize = 32;
@@ -132,7 +132,7 @@ fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError
     let mut position = |name| {
         let position = parameters.text(name);
         position
-            .map(|text| Position::parse(name, &text))
+            .map(|text| SeekPosition::parse(name, &text))
             .transpose()
     };
     let (from, until) = (position("from")?, position("until")?);
@@ -146,14 +146,16 @@ fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError
     let mut cursor = match parameters.text("cursor") {
         Some(text) => Cursor::parse(&text)?,
         None => {
-            let (span, window) = range(from.unwrap_or(Position::Beginning), until, late_by)?;
+            let (span, window) = range(from.unwrap_or(SeekPosition::Beginning), until, late_by)?;
             let partitions = topic.select(partitions.as_deref())?.into_iter();
-            let spans = partitions.map(|one| (one.number(), span)).collect();
+            let spans = partitions
+                .map(|partition| (partition.number(), span))
+                .collect();
             Cursor { spans, window }
         }
     };
     for span in cursor.spans.values_mut().filter(|_| !follows) {
-        span.until.get_or_insert(Position::End);
+        span.until.get_or_insert(SeekPosition::End);
     }
     Ok(cursor)
 }
@@ -161,20 +163,20 @@ fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError
 /// The offsets to read, and the timestamps to look for among them. A late record can be anywhere
 /// behind the others of its time, so only `late_by` lets a search end before the partition does.
 fn range(
-    from: Position,
-    until: Option<Position>,
+    from: SeekPosition,
+    until: Option<SeekPosition>,
     late_by: Option<i64>,
 ) -> Result<(Span, Window), ApiError> {
     let window = Window {
         from: from.time(),
-        until: until.and_then(Position::time),
+        until: until.and_then(SeekPosition::time),
     };
     let until = match (window.until, late_by) {
         (Some(time), _) if window.from > Some(time) => {
             return Err(malformed("until is earlier than from"));
         }
-        (Some(time), Some(late_by)) => Some(Position::Time(time.saturating_add(late_by))),
-        (Some(_), None) => Some(Position::End),
+        (Some(time), Some(late_by)) => Some(SeekPosition::Time(time.saturating_add(late_by))),
+        (Some(_), None) => Some(SeekPosition::End),
         (None, Some(_)) => return Err(malformed("late_by needs a time as until")),
         (None, None) => until,
     };

@@ -59,7 +59,7 @@ const SEARCH_THREADS: usize = 2;
 
 /// Headers of every response. They let pages run only our own scripts, and keep other sites from
 /// embedding a response.
-const PROTECTIONS: [(&str, &str); 5] = [
+const SECURITY_HEADERS: [(&str, &str); 5] = [
     (
         "content-security-policy",
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
@@ -126,7 +126,7 @@ pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
             tls: config.tls,
             open: RefCell::default(),
         });
-        let accepting = join_all(listeners.iter().map(|one| accept(&server, one)));
+        let accepting = join_all(listeners.iter().map(|listener| accept(&server, listener)));
         let serving = async { tokio::join!(accepting, server.gateway.pool.close_idle()) };
         LocalSet::new().block_on(&runtime, serving);
     })?;
@@ -166,14 +166,16 @@ impl Server {
         let mut open = self.open.borrow_mut();
         open.retain(|connection| !connection.task.0.is_finished());
         if open.len() >= CONNECTIONS_MAX {
-            let stranger = open.iter().position(|one| !one.has_user.get());
-            open.remove(stranger.unwrap_or(0));
+            let unidentified = open
+                .iter()
+                .position(|connection| !connection.has_user.get());
+            open.remove(unidentified.unwrap_or(0));
         }
         let has_user = Rc::new(Cell::new(false));
-        let (server, noted) = (self.clone(), has_user.clone());
+        let (server, task_has_user) = (self.clone(), has_user.clone());
         // Not spawned with `tasks`: a panic here must not end the process.
         let task = AbortOnDrop(tokio::task::spawn_local(async move {
-            if let Err(error) = server.serve(stream, &noted).await {
+            if let Err(error) = server.serve(stream, &task_has_user).await {
                 tracing::debug!(%error, "a connection to the console has ended");
             }
         }));
@@ -252,7 +254,10 @@ async fn serve_requests<F: Future<Output = Response>>(
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIME)
         .max_buf_size(HEAD_BYTES_MAX);
-    klamm_http::serve(&limits, socket, |request| respond(request).map(protect)).await
+    klamm_http::serve(&limits, socket, |request| {
+        respond(request).map(add_security_headers)
+    })
+    .await
 }
 
 fn explain(rejection: Rejection) -> String {
@@ -267,9 +272,9 @@ fn explain(rejection: Rejection) -> String {
     }
 }
 
-fn protect(mut response: Response) -> Response {
+fn add_security_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
-    for (name, value) in PROTECTIONS {
+    for (name, value) in SECURITY_HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }
     let no_store = HeaderValue::from_static("no-store");

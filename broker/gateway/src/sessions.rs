@@ -12,7 +12,7 @@ use klamm_model::Timestamp;
 /// How long a session lasts.
 pub(crate) const LIFETIME_SECONDS: i64 = 8 * 60 * 60;
 /// The sessions of one user; one more ends the oldest.
-const OF_USER_MAX: usize = 64;
+const PER_USER_MAX: usize = 64;
 
 /// The random content of a cookie.
 pub(crate) type Token = [u8; 32];
@@ -29,10 +29,10 @@ pub(crate) fn begin(login: Login, image: &MetadataImage, now: Timestamp) -> Sess
 impl Sessions {
     pub(crate) fn insert(&mut self, token: Token, session: Session, now: Timestamp) {
         self.0.retain(|_, other| now < other.ends_at);
-        let is_of_user = |(_, other): &(&Token, &Session)| other.principal == session.principal;
-        let of_user = self.0.iter().filter(is_of_user);
-        if of_user.clone().count() >= OF_USER_MAX
-            && let Some((&oldest, _)) = of_user.min_by_key(|(_, other)| other.ends_at)
+        let has_same_user = |(_, other): &(&Token, &Session)| other.principal == session.principal;
+        let user_sessions = self.0.iter().filter(has_same_user);
+        if user_sessions.clone().count() >= PER_USER_MAX
+            && let Some((&oldest, _)) = user_sessions.min_by_key(|(_, other)| other.ends_at)
         {
             self.0.remove(&oldest);
         }
@@ -78,7 +78,7 @@ mod tests {
     fn a_user_with_too_many_sessions_ends_only_their_own_oldest() {
         let mut sessions = Sessions::default();
         sessions.insert([255; 32], session("bob", 0, None), Timestamp(0));
-        for number in 0..=OF_USER_MAX as u8 {
+        for number in 0..=PER_USER_MAX as u8 {
             let now = i64::from(number);
             sessions.insert([number; 32], session("alice", now, None), Timestamp(now));
         }

@@ -17,19 +17,24 @@ use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest
 use klamm_view::search::OpenTransaction;
 
 use crate::caller::Caller;
-use crate::kafka::{Isolation, Lookup, PART_TIME, Partition, PartitionId, topic_name};
+use crate::kafka::{GATHER_TIMEOUT, Isolation, OffsetSpec, Partition, PartitionId, topic_name};
 
 /// The offsets of each partition from its oldest open transaction to its end. Consumers with
 /// `read_committed` do not get them yet.
-pub(crate) type Unstable = BTreeMap<PartitionId, Range<i64>>;
+pub(crate) type UnstableOffsets = BTreeMap<PartitionId, Range<i64>>;
 
 /// The unstable offsets of those partitions whose leaders respond.
-pub(crate) async fn unstable(caller: &Caller, partitions: &[&Partition]) -> Unstable {
-    let ends = |isolation| caller.kafka.look_up(partitions, Lookup::End(isolation));
+pub(crate) async fn unstable(caller: &Caller, partitions: &[&Partition]) -> UnstableOffsets {
+    let ends = |isolation| {
+        caller
+            .kafka
+            .look_up_offsets(partitions, OffsetSpec::Latest(isolation))
+    };
     // In this order, so that records that arrive in between do not look like a transaction.
-    let all = ends(Isolation::Uncommitted).await;
+    let high_watermarks = ends(Isolation::Uncommitted).await;
     let stable = ends(Isolation::Committed).await.into_iter();
-    let ranges = stable.filter_map(|(id, stable)| Some((id.clone(), stable..*all.get(&id)?)));
+    let ranges =
+        stable.filter_map(|(id, stable)| Some((id.clone(), stable..*high_watermarks.get(&id)?)));
     ranges.collect()
 }
 
@@ -37,22 +42,25 @@ pub(crate) async fn unstable(caller: &Caller, partitions: &[&Partition]) -> Unst
 pub(crate) async fn describe(
     caller: &Caller,
     partitions: &[&Partition],
-    unstable: &Unstable,
+    unstable: &UnstableOffsets,
 ) -> Vec<OpenTransaction> {
     let held = partitions.iter();
-    let held = held.filter_map(|one| Some((*one, unstable.get(&one.id)?)));
+    let held = held.filter_map(|partition| Some((*partition, unstable.get(&partition.id)?)));
     let held: Vec<_> = held.filter(|(_, range)| !range.is_empty()).collect();
-    let starts = starts(caller, held.iter().map(|(one, _)| *one)).await;
+    let starts = starts(caller, held.iter().map(|(partition, _)| *partition)).await;
     let producers = starts.values().flatten().map(|(_, producer)| *producer);
     let states = states(caller, producers.collect()).await;
     let now = caller.gateway().clock.wall().millis();
     let mut rows = Vec::new();
     for (partition, range) in held {
         let open = match starts.get(&partition.id) {
-            Some(starts) => starts.iter().map(|(at, by)| (*at, Some(*by))).collect(),
+            Some(starts) => starts
+                .iter()
+                .map(|(offset, producer)| (*offset, Some(*producer)))
+                .collect(),
             None => vec![(range.start, None)],
         };
-        for (first_offset, producer) in open.into_iter().filter(|(at, _)| *at < range.end) {
+        for (first_offset, producer) in open.into_iter().filter(|(offset, _)| *offset < range.end) {
             let state = producer.and_then(|producer| states.get(&producer));
             let started = state.and_then(|state| start_time(state, &partition.id));
             rows.push(OpenTransaction {
@@ -74,7 +82,7 @@ pub(crate) async fn describe(
 fn start_time(state: &TransactionState, (topic, number): &PartitionId) -> Option<i64> {
     let mut topics = state.topics.iter();
     let is_same =
-        topics.any(|one| one.topic.as_str() == &**topic && one.partitions.contains(number));
+        topics.any(|entry| entry.topic.as_str() == &**topic && entry.partitions.contains(number));
     Some(state.transaction_start_time_ms).filter(|time| is_same && *time >= 0)
 }
 
@@ -85,20 +93,30 @@ async fn starts(
     partitions: impl Iterator<Item = &Partition>,
 ) -> BTreeMap<PartitionId, BTreeSet<(i64, i64)>> {
     let mut requests: BTreeMap<_, DescribeProducersRequest> = BTreeMap::new();
-    for one in partitions.filter(|one| caller.may(Operation::Read, Resource::topic(&one.id.0))) {
-        if let Some(leader) = one.leader {
+    for partition in
+        partitions.filter(|partition| caller.may(Operation::Read, Resource::topic(&partition.id.0)))
+    {
+        if let Some(leader) = partition.leader {
             let topic = TopicRequest::default()
-                .with_name(topic_name(&one.id.0))
-                .with_partition_indexes(vec![one.number()]);
+                .with_name(topic_name(&partition.id.0))
+                .with_partition_indexes(vec![partition.number()]);
             requests.entry(leader).or_default().topics.push(topic);
         }
     }
-    let responses = caller.kafka.gather(PART_TIME, requests).await;
+    let responses = caller.kafka.gather(GATHER_TIMEOUT, requests).await;
     let mut starts = BTreeMap::new();
-    for topic in responses.into_iter().flat_map(|(_, one)| one.topics) {
-        for partition in topic.partitions.iter().filter(|one| one.error_code == 0) {
+    for topic in responses
+        .into_iter()
+        .flat_map(|(_, response)| response.topics)
+    {
+        for partition in topic
+            .partitions
+            .iter()
+            .filter(|partition| partition.error_code == 0)
+        {
             let producers = partition.active_producers.iter();
-            let open = producers.map(|one| (one.current_txn_start_offset, one.producer_id.0));
+            let open = producers
+                .map(|producer| (producer.current_txn_start_offset, producer.producer_id.0));
             let id = (topic.name.as_str().into(), partition.partition_index);
             starts.insert(id, open.filter(|(start, _)| *start >= 0).collect());
         }
@@ -115,18 +133,22 @@ async fn states(caller: &Caller, producers: BTreeSet<i64>) -> BTreeMap<i64, Tran
     let request = ListTransactionsRequest::default().with_producer_id_filters(producers);
     let brokers = caller.brokers().into_iter();
     let requests = brokers.map(|broker| (broker, request.clone()));
-    let mut listed = caller.kafka.gather(PART_TIME, requests).await;
+    let mut listed = caller.kafka.gather(GATHER_TIMEOUT, requests).await;
     listed.retain(|(_, list)| !list.transaction_states.is_empty());
     let requests = listed.into_iter().map(|(broker, list)| {
         let ids = list.transaction_states.into_iter();
-        let ids = ids.map(|one| one.transactional_id).collect();
+        let ids = ids.map(|state| state.transactional_id).collect();
         (
             broker,
             DescribeTransactionsRequest::default().with_transactional_ids(ids),
         )
     });
-    let described = caller.kafka.gather(PART_TIME, requests).await.into_iter();
-    let states = described.flat_map(|(_, one)| one.transaction_states);
+    let described = caller
+        .kafka
+        .gather(GATHER_TIMEOUT, requests)
+        .await
+        .into_iter();
+    let states = described.flat_map(|(_, response)| response.transaction_states);
     let states = states.filter(|state| state.error_code == 0);
     states.map(|state| (state.producer_id.0, state)).collect()
 }

@@ -44,7 +44,7 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
         })
     });
     let mut acls: Vec<_> = acls.collect();
-    acls.sort_by(|one, other| one.principal.cmp(&other.principal));
+    acls.sort_by(|left, right| left.principal.cmp(&right.principal));
     Ok(to_json(&acls))
 }
 
@@ -95,8 +95,8 @@ fn parse(mut fields: Fields) -> Result<AclCreation, ApiError> {
         T::parse(field, &fields.required(field)?).map_err(malformed)
     }
     let resource: ResourceType = named(&mut fields, "resource")?;
-    let of_cluster = (resource == ResourceType::Cluster).then(|| CLUSTER_NAME.to_owned());
-    let name = fields.text("name")?.or(of_cluster);
+    let default_name = (resource == ResourceType::Cluster).then(|| CLUSTER_NAME.to_owned());
+    let name = fields.text("name")?.or(default_name);
     let acl = AclCreation::default()
         .with_resource_type(resource as i8)
         .with_resource_name(text_of(&name.ok_or_else(|| missing("name"))?))

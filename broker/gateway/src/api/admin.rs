@@ -14,7 +14,7 @@ use super::route::AdminRoute;
 use crate::caller::Caller;
 use crate::error::{ApiError, UnreachableBroker};
 use crate::input::{BODY_BYTES_MAX, read_body};
-use crate::kafka::{CALL_TIME, PART_TIME, within};
+use crate::kafka::{GATHER_TIMEOUT, REQUEST_TIMEOUT, with_timeout};
 
 pub(super) async fn relay(
     caller: &Caller,
@@ -22,7 +22,10 @@ pub(super) async fn relay(
     head: &Parts,
     body: Incoming,
 ) -> Result<Response, ApiError> {
-    let target = head.uri.path_and_query().map_or("", |all| all.as_str());
+    let target = head
+        .uri
+        .path_and_query()
+        .map_or("", |target| target.as_str());
     let request = AdminRequest {
         client: caller.kafka.client.clone(),
         method: head.method.to_string(),
@@ -31,11 +34,11 @@ pub(super) async fn relay(
     };
     let (own, host) = (caller.cluster().own, &caller.gateway().host);
     let response = match route {
-        AdminRoute::OfEach => return of_each(caller, &request).await,
+        AdminRoute::AllBrokers => return ask_all_brokers(caller, &request).await,
         AdminRoute::Own | AdminRoute::Table => {
-            within(CALL_TIME, own, host.ask_admin(own, request)).await?
+            with_timeout(REQUEST_TIMEOUT, own, host.ask_admin(own, request)).await?
         }
-        AdminRoute::OfController => of_controller(caller, request).await?,
+        AdminRoute::Controller => ask_controller(caller, request).await?,
     };
     let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY);
     let body = match serde_json::from_slice(&response.body) {
@@ -57,26 +60,36 @@ pub(super) async fn relay(
 }
 
 /// Only the controller changes replays and subscriptions. Any broker can list them.
-async fn of_controller(caller: &Caller, request: AdminRequest) -> Result<AdminResponse, ApiError> {
+async fn ask_controller(caller: &Caller, request: AdminRequest) -> Result<AdminResponse, ApiError> {
     let (cluster, host) = (caller.cluster(), &caller.gateway().host);
-    let ask = |time, broker| within(time, broker, host.ask_admin(broker, request.clone()));
+    let ask = |time, broker| with_timeout(time, broker, host.ask_admin(broker, request.clone()));
     if request.method != Method::GET.as_str() {
-        let none = || ApiError::Unavailable("there is no controller at the moment".to_owned());
-        return Ok(ask(CALL_TIME, cluster.controller.ok_or_else(none)?).await?);
+        let no_controller =
+            || ApiError::Unavailable("there is no controller at the moment".to_owned());
+        return Ok(ask(
+            REQUEST_TIMEOUT,
+            cluster.controller.ok_or_else(no_controller)?,
+        )
+        .await?);
     }
-    match ask(PART_TIME, cluster.controller.unwrap_or(cluster.own)).await {
+    match ask(GATHER_TIMEOUT, cluster.controller.unwrap_or(cluster.own)).await {
         Ok(response) => Ok(response),
         Err(error) => {
-            caller.kafka.note(error);
-            Ok(ask(CALL_TIME, cluster.own).await?)
+            caller.kafka.mark_unreachable(error);
+            Ok(ask(REQUEST_TIMEOUT, cluster.own).await?)
         }
     }
 }
 
-async fn of_each(caller: &Caller, request: &AdminRequest) -> Result<Response, ApiError> {
+async fn ask_all_brokers(caller: &Caller, request: &AdminRequest) -> Result<Response, ApiError> {
     let host = &caller.gateway().host;
     let ask = async |broker: BrokerId| {
-        let response = within(PART_TIME, broker, host.ask_admin(broker, request.clone())).await;
+        let response = with_timeout(
+            GATHER_TIMEOUT,
+            broker,
+            host.ask_admin(broker, request.clone()),
+        )
+        .await;
         (broker, response)
     };
     let mut brokers: Vec<Value> = Vec::new();
@@ -84,12 +97,12 @@ async fn of_each(caller: &Caller, request: &AdminRequest) -> Result<Response, Ap
         match response.map(|response| (serde_json::from_slice(&response.body), response)) {
             Ok((Ok(body), AdminResponse { status: 200, .. })) => brokers.push(body),
             Ok((_, response)) => match error(&response) {
-                ApiError::Unavailable(reason) => {
-                    caller.kafka.note(UnreachableBroker { broker, reason })
-                }
+                ApiError::Unavailable(reason) => caller
+                    .kafka
+                    .mark_unreachable(UnreachableBroker { broker, reason }),
                 refusal => return Err(refusal),
             },
-            Err(error) => caller.kafka.note(error),
+            Err(error) => caller.kafka.mark_unreachable(error),
         }
     }
     let body = json!({ "brokers": brokers, "unreachable": caller.kafka.unreachable() });
@@ -115,6 +128,8 @@ fn text(body: &Bytes) -> String {
 /// The texts of the `reasons` in a response.
 fn reasons(reasons: Option<&Value>) -> String {
     let reasons = reasons.and_then(Value::as_array).into_iter().flatten();
-    let texts: Vec<_> = reasons.filter_map(|one| one["text"].as_str()).collect();
+    let texts: Vec<_> = reasons
+        .filter_map(|reason| reason["text"].as_str())
+        .collect();
     texts.join("; ")
 }

@@ -25,7 +25,7 @@ pub(super) use self::changes::{delete, reset};
 use self::lag::Lags;
 use crate::caller::Caller;
 use crate::error::{ApiError, UnreachableBroker, code_of};
-use crate::kafka::{PART_TIME, PartitionId, group_id};
+use crate::kafka::{GATHER_TIMEOUT, PartitionId, group_id};
 use crate::transactions;
 
 /// A group, as its coordinator describes it.
@@ -43,32 +43,32 @@ pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, 
     let brokers = caller.brokers().into_iter();
     let requests = brokers.map(|broker| (broker, ListGroupsRequest::default()));
     let mut groups = Vec::new();
-    for (broker, response) in kafka.gather(PART_TIME, requests).await {
+    for (broker, response) in kafka.gather(GATHER_TIMEOUT, requests).await {
         if response.error_code != 0 {
             let reason = code_of(response.error_code).message().to_owned();
-            kafka.note(UnreachableBroker { broker, reason });
+            kafka.mark_unreachable(UnreachableBroker { broker, reason });
         }
-        let names = response.groups.into_iter().map(|one| one.group_id);
+        let names = response.groups.into_iter().map(|group| group.group_id);
         match Group::read(caller, broker, names.collect()).await {
             Ok(found) => {
                 // A coordinator that is still loading lists groups that it cannot describe.
-                let mut errors = found.iter().filter_map(|one| one.as_ref().err());
+                let mut errors = found.iter().filter_map(|group| group.as_ref().err());
                 if let Some(code) = errors.find(|code| code.is_retriable()) {
                     let reason = code.message().to_owned();
-                    kafka.note(UnreachableBroker { broker, reason });
+                    kafka.mark_unreachable(UnreachableBroker { broker, reason });
                 }
                 groups.extend(found.into_iter().flatten());
             }
-            Err(error) => kafka.note(error),
+            Err(error) => kafka.mark_unreachable(error),
         }
     }
-    groups.retain(|group| group.exists() && topic.is_none_or(|one| group.topics().contains(one)));
-    groups.sort_by(|one, other| one.name().cmp(other.name()));
-    groups.dedup_by(|one, other| one.name() == other.name());
+    groups.retain(|group| group.exists() && topic.is_none_or(|name| group.topics().contains(name)));
+    groups.sort_by(|left, right| left.name().cmp(right.name()));
+    groups.dedup_by(|left, right| left.name() == right.name());
     let lags = Lags::measure(caller, &groups).await?;
     let groups: Vec<_> = groups
         .iter()
-        .map(|one| one.summary(caller, &lags))
+        .map(|group| group.summary(caller, &lags))
         .collect();
     Ok(json!({ "groups": groups, "unreachable": kafka.unreachable() }))
 }
@@ -135,7 +135,7 @@ impl Group {
     async fn find(caller: &Caller, coordinator: BrokerId, name: &str) -> Result<Self, ApiError> {
         let mut found = Self::read(caller, coordinator, vec![group_id(name)]).await?;
         let group = found.pop().unwrap_or(Err(ErrorCode::GroupIdNotFound));
-        group.map_err(|code| ApiError::of_kafka(&format!("group {name}"), code, None))
+        group.map_err(|code| ApiError::from_kafka(&format!("group {name}"), code, None))
     }
 
     async fn read(
@@ -146,14 +146,16 @@ impl Group {
         if names.is_empty() {
             return Ok(Vec::new());
         }
-        let of_all_topics = names.iter().map(|name| {
+        let group_requests = names.iter().map(|name| {
             OffsetFetchRequestGroup::default()
                 .with_group_id(name.clone())
                 .with_topics(None)
         });
-        let request = OffsetFetchRequest::default().with_groups(of_all_topics.collect());
+        let request = OffsetFetchRequest::default().with_groups(group_requests.collect());
         let offsets = caller.kafka.call(coordinator, &request).await?.groups;
-        let offsets = offsets.into_iter().map(|one| (one.group_id.clone(), one));
+        let offsets = offsets
+            .into_iter()
+            .map(|group| (group.group_id.clone(), group));
         let mut offsets: BTreeMap<_, _> = offsets.collect();
         let request = DescribeGroupsRequest::default().with_groups(names);
         let described = caller.kafka.call(coordinator, &request).await?.groups;
@@ -174,13 +176,16 @@ impl Group {
         let (mut committed, mut oldest) = (BTreeMap::new(), BTreeMap::new());
         for topic in offsets.topics {
             let name: Rc<str> = topic.name.as_str().into();
-            for one in topic
+            for partition in topic
                 .partitions
                 .iter()
-                .filter(|one| one.committed_offset >= 0)
+                .filter(|partition| partition.committed_offset >= 0)
             {
-                let (id, offset) = ((name.clone(), one.partition_index), one.committed_offset);
-                let metadata = one.metadata.as_deref().unwrap_or_default();
+                let (id, offset) = (
+                    (name.clone(), partition.partition_index),
+                    partition.committed_offset,
+                );
+                let metadata = partition.metadata.as_deref().unwrap_or_default();
                 oldest.insert(id.clone(), oldest_unconsumed(offset, metadata));
                 committed.insert(id, offset);
             }

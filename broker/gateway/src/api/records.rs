@@ -18,7 +18,7 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
 use crate::input::{BODY_BYTES_MAX, malformed, read_body};
-use crate::kafka::{CHANGE_MS, Isolation, Partition, Topic, topic_name};
+use crate::kafka::{Isolation, OPERATION_TIMEOUT_MS, Partition, Topic, topic_name};
 
 /// The largest record in its JSON form.
 const RECORD_BYTES_MAX: usize = 32 << 20;
@@ -32,7 +32,7 @@ pub(super) async fn produce(
 ) -> Result<Value, ApiError> {
     const ALL_REPLICAS: i16 = -1;
     let topic = caller.kafka.topic(name).await?;
-    let _turn = match body.size_hint().upper() {
+    let _large_record_guard = match body.size_hint().upper() {
         Some(bytes) if bytes <= BODY_BYTES_MAX as u64 => None,
         _ => Some(caller.gateway().large_record.lock().await),
     };
@@ -55,14 +55,14 @@ pub(super) async fn produce(
         .with_partition_data(vec![data]);
     let request = ProduceRequest::default()
         .with_acks(ALL_REPLICAS)
-        .with_timeout_ms(CHANGE_MS)
+        .with_timeout_ms(OPERATION_TIMEOUT_MS)
         .with_topic_data(vec![data]);
     let response = caller.kafka.call(partition.leader()?, &request).await;
     let response = response.map_err(|error| {
         ApiError::Unavailable(format!("{error}; the record may have been written"))
     })?;
     let topics = response.responses.into_iter();
-    let result = topics.flat_map(|one| one.partition_responses).next();
+    let result = topics.flat_map(|topic| topic.partition_responses).next();
     let result = result.unwrap_or_default();
     ApiError::check(
         &partition.name(),
@@ -81,8 +81,11 @@ fn partition_for<'a>(input: &Input, topic: &'a Topic) -> Result<&'a Partition, A
         (None, None) => {
             let first = entropy::seed() as usize % topic.partitions.len();
             let (before, from) = topic.partitions.split_at(first);
-            let led = from.iter().chain(before).find(|one| one.leader.is_some());
-            Ok(led.unwrap_or(&from[0]))
+            let with_leader = from
+                .iter()
+                .chain(before)
+                .find(|partition| partition.leader.is_some());
+            Ok(with_leader.unwrap_or(&from[0]))
         }
     }
 }
@@ -113,7 +116,7 @@ pub(super) async fn download(
         .first_record(partition, offset, Isolation::Uncommitted)
         .await?;
     let record = record.filter(|record| record.offset.get() == offset);
-    let absent = |what| ApiError::NotFound(format!("{name} has no {what} at offset {offset}"));
+    let absent = |part| ApiError::NotFound(format!("{name} has no {part} at offset {offset}"));
     let record = record.ok_or_else(|| absent("record"))?;
     let (kind, bytes) = if is_key {
         ("key", record.key)

@@ -9,7 +9,7 @@ use klamm_http::{NoRoute, Parameters, Router, number};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use self::Service::{Admin, Download, Json, OfTopic, Search, Session, WithPreview};
+use self::Service::{Admin, Download, Json, Search, Session, WithPreview, WithTopicFilter};
 use super::{acls, groups, records, topics, transactions, users};
 use crate::caller::Caller;
 use crate::error::ApiError;
@@ -33,11 +33,11 @@ const ROUTES: &[(&str, Service)] = &[
     ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/key", Download { is_key: true }),
     ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/value", Download { is_key: false }),
 
-    ("GET /v1/groups", OfTopic(|caller, target, _| Box::pin(groups::list(caller, target.topic.as_deref())))),
+    ("GET /v1/groups", WithTopicFilter(|caller, target, _| Box::pin(groups::list(caller, target.topic.as_deref())))),
     ("GET /v1/groups/{name}", Json(|caller, target, _| Box::pin(groups::describe(caller, &target.name)))),
     ("DELETE /v1/groups/{name}", Json(|caller, target, _| Box::pin(groups::delete(caller, &target.name)))),
     ("POST /v1/groups/{name}/reset", Json(|caller, target, body| Box::pin(groups::reset(caller, &target.name, body)))),
-    ("GET /v1/transactions", OfTopic(|caller, target, _| Box::pin(transactions::list(caller, target.topic.as_deref())))),
+    ("GET /v1/transactions", WithTopicFilter(|caller, target, _| Box::pin(transactions::list(caller, target.topic.as_deref())))),
 
     ("GET /v1/users", Json(|caller, _, _| Box::pin(users::list(caller)))),
     ("PUT /v1/users/{name}", Json(|caller, target, body| Box::pin(users::set(caller, &target.name, body)))),
@@ -50,17 +50,17 @@ const ROUTES: &[(&str, Service)] = &[
     ("GET /v1/openapi.json", Admin(AdminRoute::Own)),
     ("ANY /v1/cluster", Admin(AdminRoute::Own)),
     ("ANY /v1/cluster/{*relayed}", Admin(AdminRoute::Own)),
-    ("ANY /v1/replays", Admin(AdminRoute::OfController)),
-    ("ANY /v1/replays/{*relayed}", Admin(AdminRoute::OfController)),
+    ("ANY /v1/replays", Admin(AdminRoute::Controller)),
+    ("ANY /v1/replays/{*relayed}", Admin(AdminRoute::Controller)),
     ("GET /v1/devices", Admin(AdminRoute::Own)),
-    ("ANY /v1/mirrors", Admin(AdminRoute::OfController)),
-    ("ANY /v1/mirrors/{*relayed}", Admin(AdminRoute::OfController)),
-    ("ANY /v1/push", Admin(AdminRoute::OfController)),
-    ("ANY /v1/push/{*relayed}", Admin(AdminRoute::OfController)),
+    ("ANY /v1/mirrors", Admin(AdminRoute::Controller)),
+    ("ANY /v1/mirrors/{*relayed}", Admin(AdminRoute::Controller)),
+    ("ANY /v1/push", Admin(AdminRoute::Controller)),
+    ("ANY /v1/push/{*relayed}", Admin(AdminRoute::Controller)),
     ("GET /v1/tables/{relayed}", Admin(AdminRoute::Table)),
     ("POST /v1/table-proposals/{relayed}", Admin(AdminRoute::Own)),
-    ("GET /v1/archive", Admin(AdminRoute::OfEach)),
-    ("GET /v1/latency", Admin(AdminRoute::OfEach)),
+    ("GET /v1/archive", Admin(AdminRoute::AllBrokers)),
+    ("GET /v1/latency", Admin(AdminRoute::AllBrokers)),
 ];
 
 static ROUTER: LazyLock<Router<Service>> = LazyLock::new(|| Router::new(ROUTES.iter().copied()));
@@ -77,7 +77,7 @@ pub(super) enum Service {
     /// The request has no parameters, and the response is one JSON object.
     Json(Handler),
     /// Like `Json`, with the parameter `topic`.
-    OfTopic(Handler),
+    WithTopicFilter(Handler),
     /// Like `Json`, with the parameter `preview`.
     WithPreview(Handler),
 }
@@ -99,9 +99,9 @@ pub(super) enum AdminRoute {
     Own,
     Table,
     /// The controller answers it.
-    OfController,
+    Controller,
     /// Each broker answers for itself.
-    OfEach,
+    AllBrokers,
 }
 
 /// The values in the path and the query of a request, as far as its route has them.
@@ -146,7 +146,7 @@ pub(super) fn find(
         }
     }
     match service {
-        OfTopic(_) => target.topic = parameters.text("topic"),
+        WithTopicFilter(_) => target.topic = parameters.text("topic"),
         WithPreview(_) => target.is_preview = parameters.flag("preview")?,
         _ => {}
     }

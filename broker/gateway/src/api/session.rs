@@ -11,7 +11,7 @@ use klamm_metadata::acl::Resource;
 use serde_json::json;
 
 use super::route::SessionAction;
-use crate::caller::{Caller, Cookie, Visitor};
+use crate::caller::{Caller, Cookie, RequestContext};
 use crate::error::ApiError;
 use crate::input::{Fields, read_body};
 
@@ -19,33 +19,33 @@ use crate::input::{Fields, read_body};
 const LOGIN_BYTES_MAX: usize = 64 << 10;
 
 pub(super) async fn serve(
-    visitor: Visitor,
+    context: RequestContext,
     action: SessionAction,
     headers: &HeaderMap,
     body: Incoming,
 ) -> Result<Response, ApiError> {
     let cookie = Cookie::of(headers);
-    let (gateway, has_tls) = (visitor.gateway.clone(), visitor.peer.has_tls);
+    let (gateway, has_tls) = (context.gateway.clone(), context.peer.has_tls);
     let earlier = cookie.token(headers);
     let (mut response, token) = match action {
-        SessionAction::Show => match visitor.clone().identify(headers).await {
-            Ok(caller) => return Ok(describe(&visitor, Some(&caller))),
+        SessionAction::Show => match context.clone().identify(headers).await {
+            Ok(caller) => return Ok(describe(&context, Some(&caller))),
             Err(error) if headers.contains_key(AUTHORIZATION) && !proxy::is_browser(headers) => {
                 return Err(error);
             }
             // The page learns here that the session has ended, so its cookie can go.
             Err(_) => {
-                let caller = visitor.clone().without_login().ok();
-                (describe(&visitor, caller.as_ref()), None)
+                let caller = context.clone().without_login().ok();
+                (describe(&context, caller.as_ref()), None)
             }
         },
         SessionAction::SignIn => {
             let login = login(Fields::parse(&read_body(body, LOGIN_BYTES_MAX).await?)?)?;
-            let session = visitor.log_in(login).await?;
+            let session = context.log_in(login).await?;
             let (token, now) = (entropy::random_bytes(), gateway.clock.wall());
             gateway.sessions.borrow_mut().insert(token, session, now);
-            let caller = visitor.clone().with_session(token)?;
-            (describe(&visitor, Some(&caller)), Some(token))
+            let caller = context.clone().with_session(token)?;
+            (describe(&context, Some(&caller)), Some(token))
         }
         SessionAction::SignOut => (response::json(StatusCode::OK, &json!({})), None),
     };
@@ -71,12 +71,12 @@ fn login(mut fields: Fields) -> Result<HttpLogin, ApiError> {
 }
 
 /// Strangers learn nothing about the cluster.
-fn describe(visitor: &Visitor, caller: Option<&Caller>) -> Response {
-    let cluster = &visitor.cluster;
+fn describe(context: &RequestContext, caller: Option<&Caller>) -> Response {
+    let cluster = &context.cluster;
     let body = json!({
         "user": caller.map(|caller| caller.principal.to_string()),
         "signed_in": caller.is_some_and(Caller::has_logged_in),
-        "can_sign_in": visitor.peer.can_log_in(),
+        "can_sign_in": context.peer.can_log_in(),
         "authorizer": cluster.authorizer.is_some(),
         "may": caller.map(|caller| caller.operations(Resource::CLUSTER)).unwrap_or_default(),
         "broker": caller.map(|_| cluster.own.0),

@@ -21,7 +21,7 @@ pub(super) use self::changes::{configure, create, delete, empty, grow};
 use crate::caller::Caller;
 use crate::error::{ApiError, UnreachableBroker};
 use crate::kafka::{
-    Bounds, Isolation, Lookup, PART_TIME, Partition, PartitionId, Topic, topic_name,
+    Bounds, GATHER_TIMEOUT, Isolation, OffsetSpec, Partition, PartitionId, Topic, topic_name,
 };
 
 /// The offsets and sizes of partitions, from their leaders.
@@ -32,9 +32,14 @@ struct Contents {
 
 pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
     let topics = caller.kafka.topics().await?;
-    let partitions: Vec<_> = topics.values().flat_map(|one| &one.partitions).collect();
+    let partitions: Vec<_> = topics
+        .values()
+        .flat_map(|topic| &topic.partitions)
+        .collect();
     let contents = Contents::of(caller, &partitions).await;
-    let topics = topics.values().map(|one| summary(caller, one, &contents));
+    let topics = topics
+        .values()
+        .map(|topic| summary(caller, topic, &contents));
     let topics: Vec<_> = topics.collect();
     Ok(json!({ "topics": topics, "unreachable": caller.kafka.unreachable() }))
 }
@@ -43,18 +48,21 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
     let topic = caller.kafka.topic(name).await?;
     let partitions = topic.select(None)?;
     let contents = Contents::of(caller, &partitions).await;
-    let local_begins = caller.kafka.look_up(&partitions, Lookup::LocalBegin).await;
-    let rows = partitions.iter().map(|one| {
-        let bounds = contents.bounds.get(&one.id);
+    let local_begins = caller
+        .kafka
+        .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
+        .await;
+    let rows = partitions.iter().map(|partition| {
+        let bounds = contents.bounds.get(&partition.id);
         json!({
-            "partition": one.number(),
-            "leader": one.leader.map(|leader| leader.0),
-            "replicas": one.replicas,
-            "isr": one.in_sync,
+            "partition": partition.number(),
+            "leader": partition.leader.map(|leader| leader.0),
+            "replicas": partition.replicas,
+            "isr": partition.in_sync,
             "begin": bounds.map(|bounds| bounds.begin),
-            "local_begin": local_begins.get(&one.id),
+            "local_begin": local_begins.get(&partition.id),
             "end": bounds.map(|bounds| bounds.end),
-            "bytes": contents.bytes.get(&one.id),
+            "bytes": contents.bytes.get(&partition.id),
         })
     });
     let mut described = summary(caller, &topic, &contents);
@@ -65,21 +73,21 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
 }
 
 fn summary(caller: &Caller, topic: &Topic, contents: &Contents) -> Value {
-    let all = || topic.partitions.iter();
+    let partitions = || topic.partitions.iter();
     let sum = |amount: fn(&Bounds) -> i64| {
-        let amounts = all().map(|one| contents.bounds.get(&one.id).map(amount));
+        let amounts = partitions().map(|partition| contents.bounds.get(&partition.id).map(amount));
         amounts.sum::<Option<i64>>()
     };
     json!({
         "topic": *topic.name,
-        "partitions": all().len(),
-        "replication": all().map(|one| one.replicas.len()).max(),
-        "under_replicated": all().filter(|one| one.in_sync.len() < one.replicas.len()).count(),
-        "without_leader": all().filter(|one| one.leader.is_none()).count(),
+        "partitions": partitions().len(),
+        "replication": partitions().map(|partition| partition.replicas.len()).max(),
+        "under_replicated": partitions().filter(|partition| partition.in_sync.len() < partition.replicas.len()).count(),
+        "without_leader": partitions().filter(|partition| partition.leader.is_none()).count(),
         "internal": topic.name.starts_with("__"),
         "records": sum(|bounds| bounds.end - bounds.begin),
         "appended": sum(|bounds| bounds.end),
-        "bytes": all().map(|one| contents.bytes.get(&one.id)).sum::<Option<i64>>(),
+        "bytes": partitions().map(|partition| contents.bytes.get(&partition.id)).sum::<Option<i64>>(),
         "may": caller.operations(Resource::topic(&topic.name)),
     })
 }
@@ -102,9 +110,11 @@ fn note_lost_replicas(caller: &Caller, partitions: &[&Partition]) {
     for broker in &caller.cluster().down {
         if partitions
             .iter()
-            .any(|one| one.replicas.contains(&broker.0))
+            .any(|partition| partition.replicas.contains(&broker.0))
         {
-            caller.kafka.note(UnreachableBroker::disconnected(*broker));
+            caller
+                .kafka
+                .mark_unreachable(UnreachableBroker::disconnected(*broker));
         }
     }
 }
@@ -115,12 +125,18 @@ async fn sizes(caller: &Caller, partitions: &[&Partition]) -> BTreeMap<Partition
     if !caller.may(Operation::Describe, Resource::CLUSTER) {
         return sizes;
     }
-    let mut led: BTreeMap<_, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
-    for (leader, one) in partitions.iter().filter_map(|one| Some((one.leader?, one))) {
-        let topics = led.entry(leader).or_default();
-        topics.entry(&one.id.0).or_default().push(one.number());
+    let mut by_leader: BTreeMap<_, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
+    for (leader, partition) in partitions
+        .iter()
+        .filter_map(|partition| Some((partition.leader?, partition)))
+    {
+        let topics = by_leader.entry(leader).or_default();
+        topics
+            .entry(&partition.id.0)
+            .or_default()
+            .push(partition.number());
     }
-    let requests = led.into_iter().map(|(leader, topics)| {
+    let requests = by_leader.into_iter().map(|(leader, topics)| {
         let topics = topics.into_iter().map(|(name, numbers)| {
             DescribableLogDirTopic::default()
                 .with_topic(topic_name(name))
@@ -129,12 +145,22 @@ async fn sizes(caller: &Caller, partitions: &[&Partition]) -> BTreeMap<Partition
         let request = DescribeLogDirsRequest::default().with_topics(Some(topics.collect()));
         (leader, request)
     });
-    let responses = caller.kafka.gather(PART_TIME, requests).await;
-    let dirs = responses.into_iter().flat_map(|(_, one)| one.results);
+    let responses = caller.kafka.gather(GATHER_TIMEOUT, requests).await;
+    let dirs = responses
+        .into_iter()
+        .flat_map(|(_, response)| response.results);
     for topic in dirs.flat_map(|dir| dir.topics) {
         let name: Rc<str> = topic.name.as_str().into();
-        let current = topic.partitions.iter().filter(|one| !one.is_future_key);
-        sizes.extend(current.map(|one| ((name.clone(), one.partition_index), one.partition_size)));
+        let current = topic
+            .partitions
+            .iter()
+            .filter(|partition| !partition.is_future_key);
+        sizes.extend(current.map(|partition| {
+            (
+                (name.clone(), partition.partition_index),
+                partition.partition_size,
+            )
+        }));
     }
     sizes
 }
@@ -156,7 +182,7 @@ async fn configs(caller: &Caller, topic: &str) -> Result<Value, ApiError> {
     ApiError::check(&subject, result.error_code, result.error_message.as_ref())?;
     result
         .configs
-        .sort_by(|one, other| one.name.cmp(&other.name));
+        .sort_by(|left, right| left.name.cmp(&right.name));
     let rows = result.configs.iter().map(|config| {
         let source = source(config.config_source);
         json!({

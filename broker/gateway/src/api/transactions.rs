@@ -11,7 +11,7 @@ pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, 
         Some(name) => vec![caller.kafka.topic(name).await?],
         None => caller.kafka.topics().await?.into_values().collect(),
     };
-    let partitions: Vec<_> = topics.iter().flat_map(|one| &one.partitions).collect();
+    let partitions: Vec<_> = topics.iter().flat_map(|topic| &topic.partitions).collect();
     let unstable = unstable(caller, &partitions).await;
     let transactions = describe(caller, &partitions, &unstable).await;
     Ok(json!({

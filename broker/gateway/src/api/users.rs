@@ -26,7 +26,7 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
     )?;
     response
         .results
-        .sort_by(|one, other| one.user.cmp(&other.user));
+        .sort_by(|left, right| left.user.cmp(&right.user));
     let rows = response.results.iter().flat_map(|result| {
         result.credential_infos.iter().map(|info| {
             json!({
@@ -42,7 +42,7 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
 /// Sets the password for both mechanisms. A request may name a user only once, so it takes two.
 pub(super) async fn set(caller: &Caller, name: &str, body: Incoming) -> Result<Value, ApiError> {
     let mut fields = Fields::read(body).await?;
-    caller.visitor.check_privacy()?;
+    caller.context.check_password_is_protected()?;
     let password = fields.required("password")?;
     fields.end()?;
     if password.is_empty() {

@@ -28,7 +28,8 @@ impl Cookie {
         let lines = headers.get_all(COOKIE).iter();
         let mut cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
         let prefix = format!("{}=", self.name);
-        let value = cookies.find_map(|one| one.trim_ascii().strip_prefix(prefix.as_bytes()))?;
+        let value =
+            cookies.find_map(|cookie| cookie.trim_ascii().strip_prefix(prefix.as_bytes()))?;
         BASE64.decode(value).ok()?.try_into().ok()
     }
 

@@ -14,7 +14,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::client::fetch_response::PartitionData;
 
-use super::{Kafka, Partition, topic_name};
+use super::{Partition, UserClient, topic_name};
 use crate::error::{ApiError, UnreachableBroker, code_of};
 use crate::gateway::in_background;
 
@@ -43,12 +43,12 @@ pub(crate) struct FetchedPartition {
     pub(crate) batches: Bytes,
     high_watermark: i64,
     /// The first offset of the oldest open transaction, or the high watermark.
-    stable_end: i64,
+    last_stable_offset: i64,
     /// The first offset and the producer of each aborted transaction.
     aborted: BTreeSet<(i64, i64)>,
 }
 
-impl Kafka {
+impl UserClient {
     /// Reads partitions of a topic from their leader, each from its offset.
     pub(crate) async fn fetch(
         &self,
@@ -83,7 +83,7 @@ impl Kafka {
                 error => ApiError::check(&name, error.code(), None)?,
             }
             let end = match isolation {
-                Isolation::Committed => fetched.stable_end,
+                Isolation::Committed => fetched.last_stable_offset,
                 Isolation::Uncommitted => fetched.high_watermark,
             };
             if offset >= end {
@@ -119,7 +119,7 @@ impl Kafka {
         }
         let topics = response.responses.into_iter();
         let partitions = topics.flat_map(|topic| topic.partitions);
-        Ok(partitions.map(FetchedPartition::of).collect())
+        Ok(partitions.map(FetchedPartition::from_response).collect())
     }
 }
 
@@ -139,15 +139,15 @@ fn request(topic: &str, offsets: &[(i32, i64)], partition_bytes: i32) -> FetchRe
 }
 
 impl FetchedPartition {
-    fn of(data: PartitionData) -> Self {
+    fn from_response(data: PartitionData) -> Self {
         let aborted = data.aborted_transactions.iter().flatten();
         Self {
             partition: data.partition_index,
             error: code_of(data.error_code),
             high_watermark: data.high_watermark,
-            stable_end: data.last_stable_offset,
+            last_stable_offset: data.last_stable_offset,
             aborted: aborted
-                .map(|one| (one.first_offset, one.producer_id.0))
+                .map(|transaction| (transaction.first_offset, transaction.producer_id.0))
                 .collect(),
             batches: data.records.unwrap_or_default(),
         }
@@ -161,10 +161,10 @@ impl FetchedPartition {
         next: &mut i64,
         mut visit: impl FnMut(&Record) -> ControlFlow<()>,
     ) -> Result<(), String> {
-        let damaged = |at: i64, error: &dyn std::fmt::Display| {
-            format!("the batch at offset {at} cannot be read: {error}")
+        let damaged = |offset: i64, error: &dyn std::fmt::Display| {
+            format!("the batch at offset {offset} cannot be read: {error}")
         };
-        let mut aborting = BTreeSet::new();
+        let mut aborted_producers = BTreeSet::new();
         while !self.batches.is_empty() {
             let batch = RecordBatch::parse(&mut self.batches);
             let batch = batch.map_err(|error| damaged(*next, &error))?;
@@ -172,18 +172,18 @@ impl FetchedPartition {
                 && first <= batch.last_offset().get()
             {
                 self.aborted.pop_first();
-                aborting.insert(producer);
+                aborted_producers.insert(producer);
             }
-            let (header, at) = (batch.header(), batch.base_offset().get());
+            let (header, offset) = (batch.header(), batch.base_offset().get());
             let producer = header.producer_id().0;
             if header.is_control() {
                 if Marker::read(&batch).is_some_and(|marker| marker.aborts) {
-                    aborting.remove(&producer);
+                    aborted_producers.remove(&producer);
                 }
-            } else if !(header.is_transactional() && aborting.contains(&producer)) {
+            } else if !(header.is_transactional() && aborted_producers.contains(&producer)) {
                 let records = batch.records(INFLATED_BYTES_MAX);
-                for record in records.map_err(|error| damaged(at, &error))? {
-                    let record = record.map_err(|error| damaged(at, &error))?;
+                for record in records.map_err(|error| damaged(offset, &error))? {
+                    let record = record.map_err(|error| damaged(offset, &error))?;
                     if record.offset.get() >= *next {
                         if visit(&record).is_break() {
                             *next = record.offset.get();
@@ -242,7 +242,7 @@ mod tests {
             error: code_of(0),
             batches: batches.into(),
             high_watermark: next.get(),
-            stable_end: next.get(),
+            last_stable_offset: next.get(),
             aborted: aborted.iter().copied().collect(),
         }
     }

@@ -9,13 +9,15 @@ use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 
-use super::{CALL_TIME, Isolation, Kafka, PART_TIME, Partition, PartitionId, topic_name};
+use super::{
+    GATHER_TIMEOUT, Isolation, Partition, PartitionId, REQUEST_TIMEOUT, UserClient, topic_name,
+};
 use crate::error::ApiError;
 use crate::input::malformed;
 
 /// A position that a user has named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Position {
+pub(crate) enum SeekPosition {
     Beginning,
     End,
     Offset(i64),
@@ -27,11 +29,11 @@ pub(crate) enum Position {
 
 /// An offset that leaders can look up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lookup {
-    Begin,
+pub(crate) enum OffsetSpec {
+    Earliest,
     /// Earlier records are only in the archive.
-    LocalBegin,
-    End(Isolation),
+    EarliestLocal,
+    Latest(Isolation),
     /// The result is -1 if all records are older.
     Time(i64),
 }
@@ -43,7 +45,7 @@ pub(crate) struct Bounds {
     pub(crate) end: i64,
 }
 
-impl Position {
+impl SeekPosition {
     pub(crate) fn parse(name: &str, text: &str) -> Result<Self, ApiError> {
         Ok(match (text, text.parse::<i64>()) {
             ("beginning", _) => Self::Beginning,
@@ -72,9 +74,15 @@ impl Position {
         partitions: &[&Partition],
         bounds: &BTreeMap<PartitionId, Bounds>,
     ) -> Result<(), ApiError> {
-        let end_of = |one: &&Partition| bounds.get(&one.id).map_or(i64::MAX, |bounds| bounds.end);
+        let end_of = |partition: &&Partition| {
+            bounds
+                .get(&partition.id)
+                .map_or(i64::MAX, |bounds| bounds.end)
+        };
         if let Self::Offset(offset) = self
-            && partitions.iter().all(|one| end_of(one) < offset)
+            && partitions
+                .iter()
+                .all(|partition| end_of(partition) < offset)
             && let Some(time) = klamm_view::time::likely(offset)
         {
             let time = klamm_view::time::format(time);
@@ -86,7 +94,7 @@ impl Position {
     }
 }
 
-impl Kafka {
+impl UserClient {
     /// The bounds of those partitions whose leaders respond.
     pub(crate) async fn bounds(
         &self,
@@ -94,8 +102,10 @@ impl Kafka {
         isolation: Isolation,
     ) -> BTreeMap<PartitionId, Bounds> {
         // In this order, so that no begin is beyond its end.
-        let begins = self.look_up(partitions, Lookup::Begin).await;
-        let ends = self.look_up(partitions, Lookup::End(isolation)).await;
+        let begins = self.look_up_offsets(partitions, OffsetSpec::Earliest).await;
+        let ends = self
+            .look_up_offsets(partitions, OffsetSpec::Latest(isolation))
+            .await;
         let bounds = begins.into_iter().filter_map(|(id, begin)| {
             let end = begin.max(*ends.get(&id)?);
             Some((id, Bounds { begin, end }))
@@ -107,21 +117,23 @@ impl Kafka {
     /// are left out.
     pub(crate) async fn resolve(
         &self,
-        positions: &[(&Partition, Position)],
+        positions: &[(&Partition, SeekPosition)],
         bounds: &BTreeMap<PartitionId, Bounds>,
     ) -> BTreeMap<PartitionId, i64> {
         let times = positions.iter();
-        let times = times.filter_map(|(one, at)| Some((*one, Lookup::Time(at.time()?))));
+        let times = times.filter_map(|(partition, position)| {
+            Some((*partition, OffsetSpec::Time(position.time()?)))
+        });
         // A time may have to be looked up in the archive.
-        let at_times = self.list_offsets(CALL_TIME, times).await;
+        let at_times = self.list_offsets(REQUEST_TIMEOUT, times).await;
         let offsets = positions.iter().filter_map(|(partition, position)| {
             let Bounds { begin, end } = *bounds.get(&partition.id)?;
             let offset = match *position {
-                Position::Beginning => begin,
-                Position::End => end,
-                Position::Offset(offset) => offset,
-                Position::BeforeEnd(count) => end - count,
-                Position::Time(_) => match *at_times.get(&partition.id)? {
+                SeekPosition::Beginning => begin,
+                SeekPosition::End => end,
+                SeekPosition::Offset(offset) => offset,
+                SeekPosition::BeforeEnd(count) => end - count,
+                SeekPosition::Time(_) => match *at_times.get(&partition.id)? {
                     ..0 => end,
                     offset => offset,
                 },
@@ -132,17 +144,17 @@ impl Kafka {
     }
 
     /// The same kind of offset of those partitions whose leaders respond.
-    pub(crate) async fn look_up(
+    pub(crate) async fn look_up_offsets(
         &self,
         partitions: &[&Partition],
-        lookup: Lookup,
+        lookup: OffsetSpec,
     ) -> BTreeMap<PartitionId, i64> {
-        let lookups = partitions.iter().map(|one| (*one, lookup));
-        self.list_offsets(PART_TIME, lookups).await
+        let lookups = partitions.iter().map(|partition| (*partition, lookup));
+        self.list_offsets(GATHER_TIMEOUT, lookups).await
     }
 
     /// Why an offset of a partition was not found.
-    pub(crate) fn no_offset(&self, partition: &Partition) -> ApiError {
+    pub(crate) fn missing_offset_error(&self, partition: &Partition) -> ApiError {
         match partition.leader().map(|leader| self.failure_of(leader)) {
             Err(error) => error,
             Ok(Some(failure)) => failure.into(),
@@ -156,37 +168,42 @@ impl Kafka {
     async fn list_offsets(
         &self,
         time: Duration,
-        lookups: impl Iterator<Item = (&Partition, Lookup)>,
+        lookups: impl Iterator<Item = (&Partition, OffsetSpec)>,
     ) -> BTreeMap<PartitionId, i64> {
         let mut requests: BTreeMap<BrokerId, ListOffsetsRequest> = BTreeMap::new();
         for (partition, lookup) in lookups {
             if let Some(leader) = partition.leader {
-                add(requests.entry(leader).or_default(), partition, lookup);
+                add_to_request(requests.entry(leader).or_default(), partition, lookup);
             }
         }
         let mut offsets = BTreeMap::new();
         for (_, response) in self.gather(time, requests).await {
             for topic in response.topics {
                 let name: Rc<str> = topic.name.as_str().into();
-                let found = topic.partitions.iter().filter(|one| one.error_code == 0);
-                offsets.extend(found.map(|one| ((name.clone(), one.partition_index), one.offset)));
+                let found = topic
+                    .partitions
+                    .iter()
+                    .filter(|partition| partition.error_code == 0);
+                offsets.extend(found.map(|partition| {
+                    ((name.clone(), partition.partition_index), partition.offset)
+                }));
             }
         }
         offsets
     }
 }
 
-fn add(request: &mut ListOffsetsRequest, partition: &Partition, lookup: Lookup) {
+fn add_to_request(request: &mut ListOffsetsRequest, partition: &Partition, lookup: OffsetSpec) {
     const CONSUMER: i32 = -1;
     request.replica_id = CONSUMER.into();
     let timestamp = match lookup {
-        Lookup::Begin => -2,
-        Lookup::LocalBegin => -4,
-        Lookup::End(isolation) => {
+        OffsetSpec::Earliest => -2,
+        OffsetSpec::EarliestLocal => -4,
+        OffsetSpec::Latest(isolation) => {
             request.isolation_level = isolation as i8;
             -1
         }
-        Lookup::Time(time) => time,
+        OffsetSpec::Time(time) => time,
     };
     let wanted = ListOffsetsPartition::default()
         .with_partition_index(partition.number())

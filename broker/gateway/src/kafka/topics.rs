@@ -8,7 +8,7 @@ use klamm_model::BrokerId;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::MetadataResponseTopic;
 
-use super::{Kafka, topic_name};
+use super::{UserClient, topic_name};
 use crate::error::ApiError;
 use crate::input::malformed;
 
@@ -30,11 +30,11 @@ pub(crate) struct Partition {
     pub(crate) in_sync: Vec<i32>,
 }
 
-impl Kafka {
+impl UserClient {
     /// All topics that the caller may see, by name.
     pub(crate) async fn topics(&self) -> Result<BTreeMap<Rc<str>, Topic>, ApiError> {
         let response = self.call_any(&request(None)).await?;
-        let topics = response.topics.into_iter().map(Topic::of);
+        let topics = response.topics.into_iter().map(Topic::from_response);
         Ok(topics.map(|topic| (topic.name.clone(), topic)).collect())
     }
 
@@ -43,7 +43,7 @@ impl Kafka {
         let mut response = self.call_any(&request(Some(vec![wanted]))).await?;
         let topic = response.topics.pop().unwrap_or_default();
         ApiError::check(&format!("topic {name}"), topic.error_code, None)?;
-        Ok(Topic::of(topic))
+        Ok(Topic::from_response(topic))
     }
 }
 
@@ -54,13 +54,13 @@ fn request(topics: Option<Vec<MetadataRequestTopic>>) -> MetadataRequest {
 }
 
 impl Topic {
-    fn of(topic: MetadataResponseTopic) -> Self {
+    fn from_response(topic: MetadataResponseTopic) -> Self {
         let name: Rc<str> = topic.name.unwrap_or_default().as_str().into();
-        let partitions = topic.partitions.into_iter().map(|one| Partition {
-            id: (name.clone(), one.partition_index),
-            leader: (one.leader_id.0 >= 0).then_some(BrokerId(one.leader_id.0)),
-            replicas: one.replica_nodes.iter().map(|id| id.0).collect(),
-            in_sync: one.isr_nodes.iter().map(|id| id.0).collect(),
+        let partitions = topic.partitions.into_iter().map(|partition| Partition {
+            id: (name.clone(), partition.partition_index),
+            leader: (partition.leader_id.0 >= 0).then_some(BrokerId(partition.leader_id.0)),
+            replicas: partition.replica_nodes.iter().map(|id| id.0).collect(),
+            in_sync: partition.isr_nodes.iter().map(|id| id.0).collect(),
         });
         let mut partitions: Vec<_> = partitions.collect();
         partitions.sort_by_key(Partition::number);

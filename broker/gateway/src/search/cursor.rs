@@ -11,7 +11,7 @@ use klamm_view::time::Window;
 
 use crate::error::ApiError;
 use crate::input::malformed;
-use crate::kafka::Position;
+use crate::kafka::SeekPosition;
 
 /// The offsets and the time window that a search has not read yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,9 +23,9 @@ pub(super) struct Cursor {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Span {
-    pub(super) from: Position,
+    pub(super) from: SeekPosition,
     /// `None` to continue with new records.
-    pub(super) until: Option<Position>,
+    pub(super) until: Option<SeekPosition>,
 }
 
 impl Cursor {
@@ -57,25 +57,25 @@ fn parse_window(text: &str) -> Option<Window> {
     Some(Window { from, until })
 }
 
-fn parse_position(text: &str) -> Option<Position> {
+fn parse_position(text: &str) -> Option<SeekPosition> {
     let number = |digits: &str| digits.parse().ok().filter(|number| *number >= 0);
     Some(match text.split_at_checked(1)? {
-        ("b", "") => Position::Beginning,
-        ("e", "") => Position::End,
-        ("e", count) => Position::BeforeEnd(number(count)?),
-        ("t", millis) => Position::Time(number(millis)?),
-        _ => Position::Offset(number(text)?),
+        ("b", "") => SeekPosition::Beginning,
+        ("e", "") => SeekPosition::End,
+        ("e", count) => SeekPosition::BeforeEnd(number(count)?),
+        ("t", millis) => SeekPosition::Time(number(millis)?),
+        _ => SeekPosition::Offset(number(text)?),
     })
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let write = |f: &mut fmt::Formatter<'_>, position| match position {
-            Position::Beginning => write!(f, "b"),
-            Position::End => write!(f, "e"),
-            Position::BeforeEnd(count) => write!(f, "e{count}"),
-            Position::Time(millis) => write!(f, "t{millis}"),
-            Position::Offset(offset) => write!(f, "{offset}"),
+            SeekPosition::Beginning => write!(f, "b"),
+            SeekPosition::End => write!(f, "e"),
+            SeekPosition::BeforeEnd(count) => write!(f, "e{count}"),
+            SeekPosition::Time(millis) => write!(f, "t{millis}"),
+            SeekPosition::Offset(offset) => write!(f, "{offset}"),
         };
         for (index, (partition, span)) in self.spans.iter().enumerate() {
             write!(f, "{}{partition}:", if index == 0 { "" } else { "," })?;

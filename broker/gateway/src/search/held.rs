@@ -7,18 +7,24 @@ use tokio::time::Instant;
 
 use crate::caller::Caller;
 use crate::kafka::Partition;
-use crate::transactions::{self, Unstable};
+use crate::transactions::{self, UnstableOffsets};
 
 /// How often a live view looks for transactions.
 const INTERVAL: Duration = Duration::from_secs(3);
 
 /// The number of offsets in all partitions.
-pub(super) fn count(held: &Unstable) -> i64 {
-    held.values().map(|one| (one.end - one.start).max(0)).sum()
+pub(super) fn count(held: &UnstableOffsets) -> i64 {
+    held.values()
+        .map(|range| (range.end - range.start).max(0))
+        .sum()
 }
 
 /// The event that names the transactions.
-pub(super) async fn event(caller: &Caller, partitions: &[&Partition], held: &Unstable) -> Event {
+pub(super) async fn event(
+    caller: &Caller,
+    partitions: &[&Partition],
+    held: &UnstableOffsets,
+) -> Event {
     Event::Held(HeldOffsets {
         offsets: count(held),
         transactions: transactions::describe(caller, partitions, held).await,
@@ -27,20 +33,20 @@ pub(super) async fn event(caller: &Caller, partitions: &[&Partition], held: &Uns
 
 /// Finds the transactions that hold up a live view. Most end within moments, so one counts only
 /// when it is seen twice.
-pub(super) struct Watch {
-    checked: Instant,
-    seen: Unstable,
+pub(super) struct TransactionWatch {
+    checked_at: Instant,
+    previous: UnstableOffsets,
     /// Whether the client was last told of any.
-    has_told: bool,
+    has_reported: bool,
 }
 
-impl Watch {
+impl TransactionWatch {
     /// `held` is what the client has been told.
-    pub(super) fn new(held: &Unstable) -> Self {
+    pub(super) fn new(held: &UnstableOffsets) -> Self {
         Self {
-            checked: Instant::now(),
-            seen: held.clone(),
-            has_told: !held.is_empty(),
+            checked_at: Instant::now(),
+            previous: held.clone(),
+            has_reported: !held.is_empty(),
         }
     }
 
@@ -52,17 +58,21 @@ impl Watch {
     ) -> Option<Event> {
         let mut held = transactions::unstable(caller, partitions).await;
         held.retain(|_, range| !range.is_empty());
-        let before = std::mem::replace(&mut self.seen, held.clone());
-        held.retain(|id, range| before.get(id).is_some_and(|one| one.start == range.start));
-        self.checked = Instant::now();
-        let had_told = std::mem::replace(&mut self.has_told, !held.is_empty());
-        if !had_told && !self.has_told {
+        let before = std::mem::replace(&mut self.previous, held.clone());
+        held.retain(|id, range| {
+            before
+                .get(id)
+                .is_some_and(|earlier| earlier.start == range.start)
+        });
+        self.checked_at = Instant::now();
+        let had_reported = std::mem::replace(&mut self.has_reported, !held.is_empty());
+        if !had_reported && !self.has_reported {
             return None;
         }
         Some(event(caller, partitions, &held).await)
     }
 
     pub(super) fn is_due(&self) -> bool {
-        self.checked.elapsed() >= INTERVAL
+        self.checked_at.elapsed() >= INTERVAL
     }
 }

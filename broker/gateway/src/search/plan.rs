@@ -11,8 +11,10 @@ use super::cursor::{Cursor, Span};
 use super::slice::Slice;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::kafka::{Bounds, Isolation, Kafka, Lookup, Partition, PartitionId, Position, Topic};
-use crate::transactions::Unstable;
+use crate::kafka::{
+    Bounds, Isolation, OffsetSpec, Partition, PartitionId, SeekPosition, Topic, UserClient,
+};
+use crate::transactions::UnstableOffsets;
 
 /// The archive is read in pieces of this size, with one request each.
 const ARCHIVE_CHUNK_BYTES: u64 = 8 << 20;
@@ -31,7 +33,7 @@ pub(super) struct Plan {
     /// The partitions that have been given up, with what is left of them.
     pub(super) skipped: BTreeMap<i32, Span>,
     /// The offsets that were asked for, but are not in the ranges because of open transactions.
-    pub(super) held: Unstable,
+    pub(super) held: UnstableOffsets,
     /// The number of offsets that were asked for, but had been deleted before they could be read.
     pub(super) deleted: u64,
     /// The reasons for skipped partitions that have not been reported yet.
@@ -53,7 +55,7 @@ pub(super) struct Range {
     pub(super) local_begin: i64,
     /// Whether producers usually put the key of the search here. The others are searched too, but
     /// later: a producer may choose any partition, and their number may have grown.
-    pub(super) is_likely: bool,
+    pub(super) is_likely_for_key: bool,
 }
 
 impl Plan {
@@ -71,15 +73,17 @@ impl Plan {
         let partitions: Vec<_> = spans.iter().map(|(partition, _)| *partition).collect();
         // Before the bounds, so that records that arrive in between do not look like a transaction.
         let written = kafka
-            .look_up(&partitions, Lookup::End(Isolation::Uncommitted))
+            .look_up_offsets(&partitions, OffsetSpec::Latest(Isolation::Uncommitted))
             .await;
         let bounds = kafka.bounds(&partitions, isolation).await;
         let held = held(kafka, &spans, &bounds, &written).await;
-        let local_begins = kafka.look_up(&partitions, Lookup::LocalBegin).await;
-        let resolve = async |position: fn(&Span) -> Position| {
+        let local_begins = kafka
+            .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
+            .await;
+        let resolve = async |position: fn(&Span) -> SeekPosition| {
             let positions: Vec<_> = spans
                 .iter()
-                .map(|(one, span)| (*one, position(span)))
+                .map(|(partition, span)| (*partition, position(span)))
                 .collect();
             // Users name one position for all partitions.
             if let Some((_, first)) = positions.first() {
@@ -88,7 +92,7 @@ impl Plan {
             Ok::<_, ApiError>(kafka.resolve(&positions, &bounds).await)
         };
         let starts = resolve(|span| span.from).await?;
-        let ends = resolve(|span| span.until.unwrap_or(Position::End)).await?;
+        let ends = resolve(|span| span.until.unwrap_or(SeekPosition::End)).await?;
         let likely = key.map(|key| likely_partitions(key, &topic));
         let (mut ranges, mut skipped, mut problems) =
             (BTreeMap::new(), BTreeMap::new(), Vec::new());
@@ -98,12 +102,12 @@ impl Plan {
             let found = (starts.get(id), ends.get(id), local_begins.get(id));
             let (Some(&next), Some(&end), Some(&local_begin)) = found else {
                 skipped.insert(number, span);
-                problems.push((number, kafka.no_offset(partition)));
+                problems.push((number, kafka.missing_offset_error(partition)));
                 continue;
             };
-            if let Position::Offset(from) = span.from {
+            if let SeekPosition::Offset(from) = span.from {
                 let until = match span.until {
-                    Some(Position::Offset(until)) => until.min(next),
+                    Some(SeekPosition::Offset(until)) => until.min(next),
                     _ => next,
                 };
                 deleted += u64::try_from(until - from).unwrap_or(0);
@@ -114,7 +118,7 @@ impl Plan {
                 until: span.until.map(|_| end),
                 planned_end: end,
                 local_begin,
-                is_likely: likely.is_some_and(|likely| likely.contains(&number)),
+                is_likely_for_key: likely.is_some_and(|likely| likely.contains(&number)),
             };
             if !range.is_done() {
                 ranges.insert(number, range);
@@ -145,7 +149,9 @@ impl Plan {
     /// The number of offsets that are left, without those of records that were written later.
     pub(super) fn offsets_left(&self) -> u64 {
         let ranges = self.ranges.values();
-        ranges.map(|one| one.offsets_before(one.planned_end)).sum()
+        ranges
+            .map(|range| range.offsets_before(range.planned_end))
+            .sum()
     }
 
     /// The cursor for the remaining ranges; `None` if there are none.
@@ -163,7 +169,9 @@ impl Plan {
 
     /// The partitions with these numbers.
     pub(super) fn partitions(&self, numbers: impl Iterator<Item = i32>) -> Vec<&Partition> {
-        numbers.flat_map(|one| self.topic.partition(one)).collect()
+        numbers
+            .flat_map(|number| self.topic.partition(number))
+            .collect()
     }
 
     /// Gives up a partition.
@@ -175,7 +183,7 @@ impl Plan {
     }
 
     /// The event that announces the search.
-    pub(super) async fn announcement(&self, caller: &Caller) -> Event {
+    pub(super) async fn plan_event(&self, caller: &Caller) -> Event {
         let archived = self.ranges.values().map(Range::archived);
         let archived: Vec<_> = archived.filter(|count| *count > 0).collect();
         let record_bytes = self.sample_record_bytes(caller).await.unwrap_or(0);
@@ -193,7 +201,7 @@ impl Plan {
     /// The stored size of an average record, from the first batch on a disk, or else from the first
     /// batch that the search needs anyway. `None` if the search needs nothing from the archive.
     async fn sample_record_bytes(&self, caller: &Caller) -> Option<u64> {
-        let (number, range) = self.ranges.iter().find(|(_, one)| one.archived() > 0)?;
+        let (number, range) = self.ranges.iter().find(|(_, range)| range.archived() > 0)?;
         let leader = self.topic.partition(*number).ok()?.leader?;
         for offset in [range.local_begin, range.begin] {
             let wanted = [(*number, offset)];
@@ -211,11 +219,11 @@ impl Plan {
 
 /// The parts of the spans between the ends of their `bounds` and the ends of what is `written`.
 async fn held(
-    kafka: &Kafka,
+    kafka: &UserClient,
     spans: &[(&Partition, Span)],
     bounds: &BTreeMap<PartitionId, Bounds>,
     written: &BTreeMap<PartitionId, i64>,
-) -> Unstable {
+) -> UnstableOffsets {
     let unstable = bounds.iter().filter_map(|(id, stable)| {
         let (begin, end) = (stable.end, *written.get(id)?);
         (begin < end).then(|| (id.clone(), Bounds { begin, end }))
@@ -223,20 +231,20 @@ async fn held(
     let unstable: BTreeMap<_, _> = unstable.collect();
     let spans = spans
         .iter()
-        .filter(|(one, _)| unstable.contains_key(&one.id));
+        .filter(|(partition, _)| unstable.contains_key(&partition.id));
     let (froms, untils): (Vec<_>, Vec<_>) = spans
-        .map(|(one, span)| {
+        .map(|(partition, span)| {
             (
-                (*one, span.from),
-                (*one, span.until.unwrap_or(Position::End)),
+                (*partition, span.from),
+                (*partition, span.until.unwrap_or(SeekPosition::End)),
             )
         })
         .unzip();
     let starts = kafka.resolve(&froms, &unstable).await;
     let ends = kafka.resolve(&untils, &unstable).await;
-    let ranges = unstable.into_iter().map(|(id, all)| {
-        let start = starts.get(&id).copied().unwrap_or(all.begin);
-        let end = ends.get(&id).copied().unwrap_or(all.end);
+    let ranges = unstable.into_iter().map(|(id, bounds)| {
+        let start = starts.get(&id).copied().unwrap_or(bounds.begin);
+        let end = ends.get(&id).copied().unwrap_or(bounds.end);
         (id, start..end)
     });
     ranges.filter(|(_, range)| !range.is_empty()).collect()
@@ -267,8 +275,8 @@ impl Range {
 
     fn span(&self) -> Span {
         Span {
-            from: Position::Offset(self.begin),
-            until: self.until.map(Position::Offset),
+            from: SeekPosition::Offset(self.begin),
+            until: self.until.map(SeekPosition::Offset),
         }
     }
 }

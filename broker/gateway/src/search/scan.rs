@@ -13,14 +13,14 @@ use klamm_view::search::{Event, Problem, Progress};
 use klamm_view::time::Window;
 use tokio::time::Instant;
 
-use super::held::{self, Watch};
-use super::pace::Effort;
+use super::held::{self, TransactionWatch};
+use super::pace::CpuUsage;
 use super::plan::{Plan, Range};
 use super::report::{Report, SearchAbort};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
-use crate::kafka::{FetchedPartition, Isolation, Lookup};
+use crate::kafka::{FetchedPartition, Isolation, OffsetSpec};
 
 /// Partitions in one fetch.
 const PARTITIONS_MAX: usize = 64;
@@ -34,7 +34,7 @@ const RECORDS_PER_YIELD: u32 = 16;
 const IDLE_PAUSE: Duration = Duration::from_millis(200);
 /// How long a partition may be unreadable before the search goes on without it: longer than an
 /// election takes.
-const PATIENCE: Duration = Duration::from_secs(15);
+const FAILURE_TIME_MAX: Duration = Duration::from_secs(15);
 /// How often the caller's login is checked again.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -58,11 +58,11 @@ pub(super) struct Scan {
     bytes: u64,
     matched: u64,
     /// Since when each partition has been failing.
-    failing: BTreeMap<i32, Instant>,
-    login_checked: Instant,
-    effort: Effort,
+    failing_since: BTreeMap<i32, Instant>,
+    login_checked_at: Instant,
+    cpu_usage: CpuUsage,
     /// For a live view of committed records that has events.
-    transactions: Option<Watch>,
+    transactions: Option<TransactionWatch>,
 }
 
 /// The result of searching one partition's part of a response.
@@ -85,7 +85,7 @@ impl Scan {
         let watches = report.has_events && plan.isolation == Isolation::Committed && plan.follows();
         Self {
             total: plan.offsets_left(),
-            transactions: watches.then(|| Watch::new(&plan.held)),
+            transactions: watches.then(|| TransactionWatch::new(&plan.held)),
             caller,
             plan,
             matcher: Some(matcher),
@@ -94,16 +94,16 @@ impl Scan {
             searched: 0,
             bytes: 0,
             matched: 0,
-            failing: BTreeMap::new(),
-            login_checked: Instant::now(),
-            effort: Effort::default(),
+            failing_since: BTreeMap::new(),
+            login_checked_at: Instant::now(),
+            cpu_usage: CpuUsage::default(),
         }
     }
 
     pub(super) async fn run(mut self) -> Result<(), SearchAbort> {
         if self.report.has_events {
-            let announcement = self.plan.announcement(&self.caller).await;
-            self.report.event(&announcement).await?;
+            let plan_event = self.plan.plan_event(&self.caller).await;
+            self.report.event(&plan_event).await?;
             if !self.plan.held.is_empty() {
                 let partitions = self.plan.partitions(self.plan.held.keys().map(|id| id.1));
                 let held = held::event(&self.caller, &partitions, &self.plan.held).await;
@@ -155,7 +155,7 @@ impl Scan {
                 if self.reason_to_end().is_none() {
                     let appended = self.appended_records();
                     self.read(leader, partitions).await?;
-                    self.give_way(appended).await;
+                    self.pause_for_producers(appended).await;
                     self.keep_informed().await?;
                 }
             }
@@ -164,7 +164,7 @@ impl Scan {
             tokio::time::sleep(IDLE_PAUSE).await;
         }
         // Leaders may have changed.
-        if !self.failing.is_empty()
+        if !self.failing_since.is_empty()
             && let Ok(topic) = self.caller.kafka.topic(&self.plan.topic.name).await
         {
             self.plan.topic = topic;
@@ -177,22 +177,24 @@ impl Scan {
     }
 
     /// Rests after a read, if producers have been active during it.
-    async fn give_way(&mut self, appended_before: u64) {
-        let rest = std::mem::take(&mut self.effort).rest();
-        if !rest.is_zero() && self.appended_records() != appended_before {
-            tokio::time::sleep(rest).await;
+    async fn pause_for_producers(&mut self, appended_before: u64) {
+        let pause = std::mem::take(&mut self.cpu_usage).pause();
+        if !pause.is_zero() && self.appended_records() != appended_before {
+            tokio::time::sleep(pause).await;
         }
     }
 
     /// The partitions for the next round, by leader.
     fn due_partitions(&self) -> BTreeMap<Option<BrokerId>, Vec<i32>> {
         let is_urgent = |(number, range): &(&i32, &Range)| {
-            range.is_likely && range.next < range.planned_end && !self.failing.contains_key(number)
+            range.is_likely_for_key
+                && range.next < range.planned_end
+                && !self.failing_since.contains_key(number)
         };
         let ranges = self.plan.ranges.iter();
-        let has_urgent = ranges.clone().any(|one| is_urgent(&one));
+        let has_urgent = ranges.clone().any(|entry| is_urgent(&entry));
         let mut due: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (number, _) in ranges.filter(|one| !has_urgent || is_urgent(one)) {
+        for (number, _) in ranges.filter(|entry| !has_urgent || is_urgent(entry)) {
             due.entry(self.leader_of(*number).ok())
                 .or_default()
                 .push(*number);
@@ -212,7 +214,7 @@ impl Scan {
         let Some(leader) = leader else {
             for number in partitions {
                 if let Err(error) = self.leader_of(*number) {
-                    self.fail(*number, error);
+                    self.record_failure(*number, error);
                 }
             }
             return Ok(());
@@ -225,7 +227,7 @@ impl Scan {
         } = &self.plan;
         let offsets: Vec<_> = partitions
             .iter()
-            .map(|one| (*one, ranges[one].next))
+            .map(|number| (*number, ranges[number].next))
             .collect();
         match self
             .caller
@@ -241,7 +243,7 @@ impl Scan {
             }
             Err(error) => partitions
                 .iter()
-                .for_each(|one| self.fail(*one, error.clone().into())),
+                .for_each(|number| self.record_failure(*number, error.clone().into())),
         }
         Ok(())
     }
@@ -253,24 +255,24 @@ impl Scan {
             return Ok(());
         };
         let name = format!("{}-{number}", self.plan.topic.name);
-        let failure = |code| ApiError::of_kafka(&name, code, None);
+        let failure = |code| ApiError::from_kafka(&name, code, None);
         match part.error {
             ErrorCode::OffsetOutOfRange => match self.begin_of(number).await {
                 // Retention has deleted records since the search began.
                 Some(begin) if begin > range.next => self.skip_deleted(number, begin).await?,
-                _ => self.fail(number, failure(part.error)),
+                _ => self.record_failure(number, failure(part.error)),
             },
             // Kafka calls this retriable, but the broker has retried already.
             ErrorCode::CorruptMessage => self.plan.skip(number, failure(part.error)),
-            code if code.is_retriable() => self.fail(number, failure(code)),
+            code if code.is_retriable() => self.record_failure(number, failure(code)),
             code if !code.is_none() => self.plan.skip(number, failure(code)),
             _ if !part.batches.is_empty() => self.search(part, range, &name).await?,
-            _ if range.next >= range.planned_end => drop(self.failing.remove(&number)),
+            _ if range.next >= range.planned_end => drop(self.failing_since.remove(&number)),
             // Other partitions may have filled the response.
             _ if has_records => {}
             _ => {
                 let text = format!("{name} returns no records from offset {}", range.next);
-                self.fail(number, ApiError::Unavailable(text));
+                self.record_failure(number, ApiError::Unavailable(text));
             }
         }
         Ok(())
@@ -299,14 +301,14 @@ impl Scan {
             u64::MAX
         };
         let mut matcher = self.matcher.take().expect("it is returned after each use");
-        let (mut effort, window) = (self.effort, self.plan.window);
-        let (searched, matcher, effort) = in_background(move || {
+        let (mut cpu_usage, window) = (self.cpu_usage, self.plan.window);
+        let (searched, matcher, cpu_usage) = in_background(move || {
             let searched =
-                effort.measure(|| search_part(part, range, window, matches_max, &mut matcher));
-            (searched, matcher, effort)
+                cpu_usage.measure(|| search_part(part, range, window, matches_max, &mut matcher));
+            (searched, matcher, cpu_usage)
         })
         .await;
-        self.effort = effort;
+        self.cpu_usage = cpu_usage;
         self.matcher = Some(matcher);
         if let Some(slice) = self.plan.slices.get_mut(&number) {
             let room = (share, LINES_BYTES_MAX / self.plan.ranges.len());
@@ -336,7 +338,7 @@ impl Scan {
 
     /// Notes that a partition has been read up to `next`.
     async fn advance(&mut self, partition: i32, next: i64) -> Result<(), SearchAbort> {
-        self.failing.remove(&partition);
+        self.failing_since.remove(&partition);
         let range = self.plan.ranges.get_mut(&partition).expect("it was read");
         range.next = next;
         let left = self.limits.records - self.matched;
@@ -363,24 +365,31 @@ impl Scan {
 
     async fn begin_of(&self, partition: i32) -> Option<i64> {
         let partitions = [self.plan.topic.partition(partition).ok()?];
-        let begins = self.caller.kafka.look_up(&partitions, Lookup::Begin).await;
+        let begins = self
+            .caller
+            .kafka
+            .look_up_offsets(&partitions, OffsetSpec::Earliest)
+            .await;
         begins.into_values().next()
     }
 
     /// Notes a failure that may pass, and gives the partition up if it has not.
-    fn fail(&mut self, partition: i32, error: ApiError) {
-        let since = self.failing.entry(partition).or_insert_with(Instant::now);
-        if since.elapsed() >= PATIENCE {
-            self.failing.remove(&partition);
+    fn record_failure(&mut self, partition: i32, error: ApiError) {
+        let since = self
+            .failing_since
+            .entry(partition)
+            .or_insert_with(Instant::now);
+        if since.elapsed() >= FAILURE_TIME_MAX {
+            self.failing_since.remove(&partition);
             self.plan.skip(partition, error);
         }
     }
 
     /// Tells the client about problems and progress, if it may still read.
     async fn keep_informed(&mut self) -> Result<(), SearchAbort> {
-        if self.login_checked.elapsed() >= LOGIN_INTERVAL {
+        if self.login_checked_at.elapsed() >= LOGIN_INTERVAL {
             self.caller.check_login().await.map_err(|_| SearchAbort)?;
-            self.login_checked = Instant::now();
+            self.login_checked_at = Instant::now();
         }
         for (partition, error) in std::mem::take(&mut self.plan.problems) {
             if !self.report.has_events {

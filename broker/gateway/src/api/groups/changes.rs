@@ -14,7 +14,7 @@ use super::{Group, coordinator};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Fields, text};
-use crate::kafka::{Isolation, Partition, PartitionId, Position, group_id, topic_name};
+use crate::kafka::{Isolation, Partition, PartitionId, SeekPosition, group_id, topic_name};
 
 /// Shows new offsets, and commits them if asked to. The coordinator accepts them only while the
 /// group has no members, so a consumer that joins meanwhile is safe.
@@ -22,7 +22,7 @@ pub(crate) async fn reset(caller: &Caller, name: &str, body: Incoming) -> Result
     let mut fields = Fields::read(body).await?;
     let kafka = &caller.kafka;
     let (choices, executes) = (fields.list("topics")?, fields.flag("execute")?);
-    let position = Position::parse("to", &fields.required("to")?)?;
+    let position = SeekPosition::parse("to", &fields.required("to")?)?;
     fields.end()?;
     let coordinator = coordinator(caller, name).await?;
     let group = Group::find(caller, coordinator, name).await?;
@@ -34,10 +34,16 @@ pub(crate) async fn reset(caller: &Caller, name: &str, body: Incoming) -> Result
     let partitions: Vec<_> = chosen.values().collect();
     let bounds = kafka.bounds(&partitions, Isolation::Committed).await;
     position.check_within(&partitions, &bounds)?;
-    let positions: Vec<_> = partitions.iter().map(|one| (*one, position)).collect();
+    let positions: Vec<_> = partitions
+        .iter()
+        .map(|partition| (*partition, position))
+        .collect();
     let offsets = kafka.resolve(&positions, &bounds).await;
-    if let Some(unknown) = partitions.iter().find(|one| !offsets.contains_key(&one.id)) {
-        return Err(kafka.no_offset(unknown));
+    if let Some(unknown) = partitions
+        .iter()
+        .find(|partition| !offsets.contains_key(&partition.id))
+    {
+        return Err(kafka.missing_offset_error(unknown));
     }
     if executes {
         commit(caller, coordinator, name, &offsets).await?;
@@ -77,7 +83,7 @@ async fn choose(
         lists.dedup();
         for list in lists {
             let partitions = topic.select(list.as_deref())?.into_iter();
-            chosen.extend(partitions.map(|one| (one.id.clone(), one.clone())));
+            chosen.extend(partitions.map(|partition| (partition.id.clone(), partition.clone())));
         }
     }
     Ok(chosen)
@@ -107,7 +113,8 @@ async fn commit(
     for topic in caller.kafka.call(coordinator, &request).await?.topics {
         let subject = format!("offsets of group {group} in topic {}", topic.name.as_str());
         let mut partitions = topic.partitions.iter();
-        partitions.try_for_each(|one| ApiError::check(&subject, one.error_code, None))?;
+        partitions
+            .try_for_each(|partition| ApiError::check(&subject, partition.error_code, None))?;
     }
     Ok(())
 }

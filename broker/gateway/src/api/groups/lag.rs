@@ -16,7 +16,7 @@ use super::Group;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::kafka::{Bounds, Isolation, Partition, PartitionId, Topic};
-use crate::transactions::Unstable;
+use crate::transactions::UnstableOffsets;
 
 /// How long records are read for one response. The ages of the others stay unknown.
 const READING_TIME: Duration = Duration::from_secs(3);
@@ -44,7 +44,10 @@ impl Lags {
         let wanted: BTreeSet<_> = groups.iter().flat_map(Group::topics).collect();
         let mut topics = caller.kafka.topics().await?;
         topics.retain(|name, _| wanted.contains(&**name));
-        let partitions: Vec<_> = topics.values().flat_map(|one| &one.partitions).collect();
+        let partitions: Vec<_> = topics
+            .values()
+            .flat_map(|topic| &topic.partitions)
+            .collect();
         let bounds = caller.kafka.bounds(&partitions, Isolation::Uncommitted);
         let mut lags = Self {
             bounds: bounds.await,
@@ -104,7 +107,7 @@ impl Lags {
         &self,
         caller: &Caller,
         group: &Group,
-        unstable: &Unstable,
+        unstable: &UnstableOffsets,
     ) -> BTreeSet<PartitionId> {
         let deadline = Instant::now() + READING_TIME;
         let mut waiting = BTreeSet::new();
@@ -117,7 +120,7 @@ impl Lags {
             let next = group
                 .committed
                 .get(id)
-                .map_or(0, |at| *at)
+                .map_or(0, |offset| *offset)
                 .max(bounds.begin);
             let may_read = || caller.may(Operation::Read, Resource::topic(&id.0));
             let has_reached = if next < held.start && may_read() {
@@ -160,7 +163,9 @@ impl Lag<'_> {
 
     /// An empty partition adds no lag, even without a committed offset.
     fn zero_if_empty(&self) -> Option<i64> {
-        self.bounds.filter(|one| one.begin == one.end).map(|_| 0)
+        self.bounds
+            .filter(|bounds| bounds.begin == bounds.end)
+            .map(|_| 0)
     }
 }
 
@@ -170,8 +175,8 @@ pub(super) fn total(lags: &[Lag<'_>], has_more: bool) -> (Total, Total) {
     if lags.iter().all(|lag| lag.committed.is_none()) {
         return (Total::UNKNOWN, Total::UNKNOWN);
     }
-    let total = |of: fn(&Lag<'_>) -> Option<i64>, combine| {
-        let parts = lags.iter().map(|lag| of(lag).or(lag.zero_if_empty()));
+    let total = |amount: fn(&Lag<'_>) -> Option<i64>, combine| {
+        let parts = lags.iter().map(|lag| amount(lag).or(lag.zero_if_empty()));
         Total::of(parts.chain(has_more.then_some(None)), combine)
     };
     (

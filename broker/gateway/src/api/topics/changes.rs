@@ -27,7 +27,7 @@ use crate::api::route::Target;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{BODY_BYTES_MAX, Fields, malformed, missing, read_body};
-use crate::kafka::{CHANGE_MS, topic_name};
+use crate::kafka::{OPERATION_TIMEOUT_MS, topic_name};
 
 pub(crate) async fn create(caller: &Caller, body: Incoming) -> Result<Value, ApiError> {
     let mut fields = Fields::read(body).await?;
@@ -50,20 +50,20 @@ pub(crate) async fn create(caller: &Caller, body: Incoming) -> Result<Value, Api
     fields.end()?;
     let request = CreateTopicsRequest::default()
         .with_topics(vec![topic])
-        .with_timeout_ms(CHANGE_MS);
+        .with_timeout_ms(OPERATION_TIMEOUT_MS);
     let response = caller.kafka.call_any(&request).await?;
     let errors = response.topics.into_iter();
-    let errors = errors.map(|one| (one.error_code, one.error_message));
+    let errors = errors.map(|result| (result.error_code, result.error_message));
     outcome(&name, errors, "created")
 }
 
 pub(crate) async fn delete(caller: &Caller, name: &str) -> Result<Value, ApiError> {
     let request = DeleteTopicsRequest::default()
         .with_topic_names(vec![topic_name(name)])
-        .with_timeout_ms(CHANGE_MS);
+        .with_timeout_ms(OPERATION_TIMEOUT_MS);
     let response = caller.kafka.call_any(&request).await?;
     let errors = response.responses.into_iter();
-    let errors = errors.map(|one| (one.error_code, one.error_message));
+    let errors = errors.map(|result| (result.error_code, result.error_message));
     outcome(name, errors, "deleted")
 }
 
@@ -79,27 +79,30 @@ pub(crate) async fn empty(caller: &Caller, name: &str, body: Incoming) -> Result
             ))
         })?;
     }
-    let mut led: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for partition in caller.kafka.topic(name).await?.partitions {
-        let all = DeleteRecordsPartition::default()
+        let deletion = DeleteRecordsPartition::default()
             .with_partition_index(partition.number())
             .with_offset(HIGH_WATERMARK);
-        led.entry(partition.leader()?).or_default().push(all);
+        by_leader
+            .entry(partition.leader()?)
+            .or_default()
+            .push(deletion);
     }
-    let calls = led.into_iter().map(async |(leader, partitions)| {
+    let calls = by_leader.into_iter().map(async |(leader, partitions)| {
         let topic = DeleteRecordsTopic::default()
             .with_name(topic_name(name))
             .with_partitions(partitions);
         let request = DeleteRecordsRequest::default()
             .with_topics(vec![topic])
-            .with_timeout_ms(CHANGE_MS);
+            .with_timeout_ms(OPERATION_TIMEOUT_MS);
         caller.kafka.call(leader, &request).await
     });
     for response in join_all(calls).await {
         let response = response.map_err(|error| {
             ApiError::Unavailable(format!("{error}; some partitions may have been emptied"))
         })?;
-        for result in response.topics.iter().flat_map(|one| &one.partitions) {
+        for result in response.topics.iter().flat_map(|topic| &topic.partitions) {
             if result.error_code == ErrorCode::PolicyViolation.code() {
                 let text =
                     format!("topic {name} is only compacted: add delete to its cleanup.policy");
@@ -123,10 +126,10 @@ pub(crate) async fn grow(caller: &Caller, name: &str, body: Incoming) -> Result<
         .with_assignments(None);
     let request = CreatePartitionsRequest::default()
         .with_topics(vec![topic])
-        .with_timeout_ms(CHANGE_MS);
+        .with_timeout_ms(OPERATION_TIMEOUT_MS);
     let response = caller.kafka.call_any(&request).await?;
     let errors = response.results.into_iter();
-    let errors = errors.map(|one| (one.error_code, one.error_message));
+    let errors = errors.map(|result| (result.error_code, result.error_message));
     outcome(name, errors, &format!("has {count} partitions"))
 }
 
@@ -153,7 +156,7 @@ pub(crate) async fn configure(
         .with_validate_only(is_preview);
     let response = caller.kafka.call_any(&request).await?;
     let errors = response.responses.into_iter();
-    let errors = errors.map(|one| (one.error_code, one.error_message));
+    let errors = errors.map(|result| (result.error_code, result.error_message));
     if !is_preview {
         return outcome(name, errors, "changed");
     }

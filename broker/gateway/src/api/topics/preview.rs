@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::Contents;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::kafka::{Lookup, Position};
+use crate::kafka::{OffsetSpec, SeekPosition};
 
 /// The ways in which new settings keep fewer records than the present ones.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -47,42 +47,48 @@ pub(super) async fn deletions(
         configs.remove(setting);
         configs.extend(value.clone().map(|value| (setting.clone(), value)));
     }
-    let tightening = RetentionCuts::between(&before, &cluster.topic_defaults.with(&configs));
-    if tightening == RetentionCuts::default() {
+    let cuts = RetentionCuts::between(&before, &cluster.topic_defaults.with(&configs));
+    if cuts == RetentionCuts::default() {
         return Ok(Vec::new());
     }
     let topic = caller.kafka.topic(name).await?;
     let partitions = topic.select(None)?;
     let Contents { bounds, bytes } = Contents::of(caller, &partitions).await;
-    let local_begins = caller.kafka.look_up(&partitions, Lookup::LocalBegin).await;
-    let ids = || partitions.iter().map(|one| &one.id);
+    let local_begins = caller
+        .kafka
+        .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
+        .await;
+    let ids = || partitions.iter().map(|partition| &partition.id);
     let mut deletions = Vec::new();
     let mut add = |cause: &str, limit: Option<u64>, records: Option<i64>| {
         deletions.push(json!({ "cause": cause, "limit": limit, "records": records }));
     };
-    if let Some(limit) = tightening.retention_ms {
+    if let Some(limit) = cuts.retention_ms {
         let now = caller.gateway().clock.wall().millis();
-        let oldest = Position::Time(now.saturating_sub_unsigned(limit).max(0));
-        let positions: Vec<_> = partitions.iter().map(|one| (*one, oldest)).collect();
+        let oldest = SeekPosition::Time(now.saturating_sub_unsigned(limit).max(0));
+        let positions: Vec<_> = partitions
+            .iter()
+            .map(|partition| (*partition, oldest))
+            .collect();
         let kept = caller.kafka.resolve(&positions, &bounds).await;
         let expired = ids().map(|id| Some(kept.get(id)? - bounds.get(id)?.begin));
         add("age", Some(limit), expired.sum());
     }
-    if let Some(limit) = tightening.retention_bytes {
+    if let Some(limit) = cuts.retention_bytes {
         let excess = ids().map(|id| {
             // The size of what is only in the archive is unknown.
             let bounds = bounds
                 .get(id)
-                .filter(|one| local_begins.get(id) <= Some(&one.begin))?;
+                .filter(|bounds| local_begins.get(id) <= Some(&bounds.begin))?;
             let share = 1.0 - limit as f64 / (*bytes.get(id)?).max(1) as f64;
             Some(((bounds.end - bounds.begin) as f64 * share.max(0.0)).round() as i64)
         });
         add("size", Some(limit), excess.sum());
     }
-    if tightening.compacts {
+    if cuts.compacts {
         add("compaction", None, None);
     }
-    if tightening.drops_archive {
+    if cuts.drops_archive {
         let archived = ids().map(|id| Some((local_begins.get(id)? - bounds.get(id)?.begin).max(0)));
         add("archive", None, archived.sum());
     }

@@ -5,15 +5,18 @@ use std::collections::BTreeMap;
 use futures_util::future::try_join_all;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_model::{BrokerId, TopicName};
+use klamm_protocol::messages;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
-use klamm_protocol::messages::{self, text_of};
 
-use crate::Pool;
-use crate::producer::{code_of, metadata_request};
+use crate::producer::metadata_request;
+use crate::{Isolation, Pool, code_of, topic_name};
 
-const READ_COMMITTED: i8 = 1;
+// The special timestamps of a ListOffsets request.
+pub(crate) const LATEST_TIMESTAMP: i64 = -1;
+pub(crate) const EARLIEST_TIMESTAMP: i64 = -2;
+pub(crate) const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
 
 /// A place in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,9 +55,9 @@ impl Pool {
         // For a time, the end is the fallback if no record is that new. Look it up first, or a record that arrives
         // between the two lookups would be skipped.
         let timestamps = match landmark {
-            Landmark::Beginning => vec![-2],
-            Landmark::End => vec![-1],
-            Landmark::Time(millis) => vec![-1, millis],
+            Landmark::Beginning => vec![EARLIEST_TIMESTAMP],
+            Landmark::End => vec![LATEST_TIMESTAMP],
+            Landmark::Time(millis) => vec![LATEST_TIMESTAMP, millis],
         };
         let mut offsets = BTreeMap::new();
         for timestamp in timestamps {
@@ -94,10 +97,10 @@ fn request(topic: &TopicName, partitions: &[i32], timestamp: i64) -> ListOffsets
             .with_timestamp(timestamp)
     });
     let topic = ListOffsetsTopic::default()
-        .with_name(messages::TopicName(text_of(topic.as_str())))
+        .with_name(topic_name(topic.as_str()))
         .with_partitions(partitions.collect());
     ListOffsetsRequest::default()
         .with_replica_id(messages::BrokerId(-1))
-        .with_isolation_level(READ_COMMITTED)
+        .with_isolation_level(Isolation::Committed as i8)
         .with_topics(vec![topic])
 }

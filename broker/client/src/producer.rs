@@ -21,7 +21,6 @@ use klamm_protocol::client::produce_request::{
 use klamm_protocol::client::produce_response::PartitionProduceResponse;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use klamm_protocol::messages::{self, text_of};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -30,7 +29,7 @@ use crate::accumulator::{
     Request,
 };
 use crate::record::batch_of;
-use crate::{Connector, Linger, Pool, Position, ProduceError, Record, Stamp};
+use crate::{Connector, Linger, Pool, Position, ProduceError, Record, Stamp, code_of, topic_name};
 
 /// How long a leader may wait for its replicas.
 const REPLICATION_MS: i32 = 2_000;
@@ -370,7 +369,7 @@ impl Producer {
 }
 
 pub(crate) fn metadata_request(topic: &TopicName, allow_auto_creation: bool) -> MetadataRequest {
-    let name = messages::TopicName(text_of(topic.as_str()));
+    let name = topic_name(topic.as_str());
     MetadataRequest::default()
         .with_topics(Some(vec![
             MetadataRequestTopic::default().with_name(Some(name)),
@@ -389,7 +388,7 @@ fn produce_request(batches: &[PartitionBatch]) -> ProduceRequest {
                     .with_records(Some(batch.bytes.clone()))
             });
             TopicProduceData::default()
-                .with_name(messages::TopicName(text_of(batches[0].topic.as_str())))
+                .with_name(topic_name(batches[0].topic.as_str()))
                 .with_partition_data(partitions.collect())
         });
     ProduceRequest::default()
@@ -424,8 +423,4 @@ fn unanswered(broker: BrokerId, reason: &str) -> Rejection {
         error: ProduceError::new(ErrorCode::NetworkException, Some(&message)),
         invalid_records: BTreeMap::new(),
     }
-}
-
-pub(crate) fn code_of(code: i16) -> ErrorCode {
-    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
 }

@@ -10,19 +10,20 @@ use std::rc::Rc;
 
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
+use klamm_client::UserClient;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_http::login::{LoginError, Session};
 use klamm_http::{Peer, proxy};
 use klamm_identity::http::HttpLogin;
 use klamm_metadata::acl::{Authorizer, Operation, Resource};
 use klamm_model::{BrokerId, Principal};
+use serde_json::{Value, json};
 
 pub(crate) use self::cookie::Cookie;
 use crate::acl_names::AclTerm;
 use crate::error::ApiError;
 use crate::gateway::{Gateway, not_serving};
 use crate::host::ClusterState;
-use crate::kafka::UserClient;
 use crate::sessions::{self, Token};
 
 /// The sender of a request, who may not have been identified yet.
@@ -142,7 +143,7 @@ impl RequestContext {
             address: self.peer.address,
         };
         Caller {
-            kafka: UserClient::new(self.gateway.clone(), self.cluster.own, client),
+            kafka: UserClient::new(self.gateway.pool.clone(), self.cluster.own, client),
             context: self,
             principal,
             authentication,
@@ -173,6 +174,14 @@ impl Caller {
             .image
             .brokers()
             .map(|broker| broker.id)
+            .collect()
+    }
+
+    /// The field `unreachable` of a response: the brokers whose results are missing from it.
+    pub(crate) fn unreachable_brokers(&self) -> Value {
+        let failures = self.kafka.unreachable().into_iter();
+        failures
+            .map(|failure| json!({ "broker": failure.broker.0, "reason": failure.reason }))
             .collect()
     }
 

@@ -1,16 +1,14 @@
 //! Why a request has failed, and the response that says so.
 
 use hyper::StatusCode;
+use klamm_client::{ClientError, UnreachableBroker, code_of};
 use klamm_http::ParameterError;
 use klamm_http::response::{self, Response};
-use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::StrBytes;
 use klamm_search::FilterError;
 use klamm_view::search::Refusal;
-use serde_json::{Value, json};
-
-use crate::host::DISCONNECTED;
+use serde_json::json;
 
 /// Why a request has failed. The variant selects the status of the response.
 #[derive(Debug, thiserror::Error)]
@@ -45,12 +43,18 @@ pub(crate) enum ApiError {
     Unreachable(#[from] UnreachableBroker),
 }
 
-/// A broker has not responded.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("broker {} is unreachable: {reason}", broker.0)]
-pub(crate) struct UnreachableBroker {
-    pub(crate) broker: BrokerId,
-    pub(crate) reason: String,
+impl From<ClientError> for ApiError {
+    fn from(error: ClientError) -> Self {
+        match error {
+            ClientError::Unreachable(failure) => Self::Unreachable(failure),
+            ClientError::Response { subject, code } => Self::from_kafka(&subject, code, None),
+            ClientError::NoPartition { .. } => Self::NotFound(error.to_string()),
+            ClientError::DamagedBatch { .. } => Self::Refused(error.to_string()),
+            ClientError::NoLeader { .. }
+            | ClientError::OffsetsUnavailable { .. }
+            | ClientError::RecordUnavailable { .. } => Self::Unavailable(error.to_string()),
+        }
+    }
 }
 
 impl ApiError {
@@ -133,20 +137,4 @@ impl ApiError {
         }
         response
     }
-}
-
-impl UnreachableBroker {
-    pub(crate) fn disconnected(broker: BrokerId) -> Self {
-        let reason = DISCONNECTED.to_owned();
-        Self { broker, reason }
-    }
-
-    pub(crate) fn to_json(&self) -> Value {
-        json!({ "broker": self.broker.0, "reason": self.reason })
-    }
-}
-
-/// The error with this number. Newer brokers may have some that are unknown here.
-pub(crate) fn code_of(code: i16) -> ErrorCode {
-    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
 }

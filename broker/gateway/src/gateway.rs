@@ -28,7 +28,7 @@ pub(crate) struct Gateway {
     /// Whether a listener for Kafka clients has logins.
     pub(crate) has_sasl: bool,
     pub(crate) sessions: RefCell<Sessions>,
-    pub(crate) pool: Pool,
+    pub(crate) pool: Rc<Pool>,
     /// Limits the number of searches.
     pub(crate) searches: Arc<Semaphore>,
     /// Lets large records be produced one at a time, which bounds their memory.

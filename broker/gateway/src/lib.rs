@@ -2,8 +2,8 @@
 //!
 //! Start with [`start`], then `api`. The gateway has a thread of its own, with a lower priority than
 //! the data plane. It is a Kafka client of its cluster that acts for the user of each request
-//! (`kafka`), so ACLs, quotas and the audit log apply as for any client. Everything else that it
-//! needs from its broker is in the trait [`Host`].
+//! ([`klamm_client::UserClient`]), so ACLs, quotas and the audit log apply as for any client.
+//! Everything else that it needs from its broker is in the trait [`Host`].
 //!
 //! Invariant: a bug here ends a connection, never the broker.
 #![forbid(unsafe_code)]
@@ -15,7 +15,6 @@ mod assets;
 mod search;
 
 mod caller;
-mod kafka;
 mod sessions;
 mod transactions;
 
@@ -24,6 +23,7 @@ mod error;
 mod gateway;
 mod host;
 mod input;
+mod selection;
 
 pub use api::patterns;
 pub use host::{ClusterState, DISCONNECTED, Host, HostFuture};

@@ -17,6 +17,7 @@ mod slice;
 
 use std::rc::Rc;
 
+use klamm_client::{Isolation, SeekPosition, Topic};
 use klamm_http::Parameters;
 use klamm_http::response::{self, Response};
 use klamm_metadata::acl::{Operation, Resource};
@@ -31,7 +32,7 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
 use crate::input::malformed;
-use crate::kafka::{Isolation, SeekPosition, Topic};
+use crate::selection::{parse_position, select_partitions};
 
 /// Searches and live views at a time. They take turns on the gateway's two background threads.
 pub(crate) const RUNNING_MAX: usize = 32;
@@ -131,9 +132,7 @@ fn is_newest_first(parameters: &mut Parameters, cursor: &Cursor) -> Result<bool,
 fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError> {
     let mut position = |name| {
         let position = parameters.text(name);
-        position
-            .map(|text| SeekPosition::parse(name, &text))
-            .transpose()
+        position.map(|text| parse_position(name, &text)).transpose()
     };
     let (from, until) = (position("from")?, position("until")?);
     let (partitions, follows) = (parameters.text("partition"), parameters.flag("follow")?);
@@ -147,7 +146,7 @@ fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError
         Some(text) => Cursor::parse(&text)?,
         None => {
             let (span, window) = range(from.unwrap_or(SeekPosition::Beginning), until, late_by)?;
-            let partitions = topic.select(partitions.as_deref())?.into_iter();
+            let partitions = select_partitions(topic, partitions.as_deref())?.into_iter();
             let spans = partitions
                 .map(|partition| (partition.number(), span))
                 .collect();

@@ -111,7 +111,7 @@ pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
         let host: Rc<dyn Host> = host.into();
         let server = Rc::new(Server {
             gateway: Rc::new(Gateway {
-                pool: Pool::new(host.clone(), CLIENT_ID, IDLE_CONNECTIONS_MAX),
+                pool: Rc::new(Pool::new(host.clone(), CLIENT_ID, IDLE_CONNECTIONS_MAX)),
                 host,
                 clock: config.clock,
                 schemas: config.schemas,

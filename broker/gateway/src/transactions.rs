@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use klamm_client::{GATHER_TIMEOUT, Isolation, OffsetSpec, Partition, PartitionId, topic_name};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_protocol::messages::ProducerId;
 use klamm_protocol::messages::describe_producers_request::{
@@ -17,7 +18,6 @@ use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest
 use klamm_view::search::OpenTransaction;
 
 use crate::caller::Caller;
-use crate::kafka::{GATHER_TIMEOUT, Isolation, OffsetSpec, Partition, PartitionId, topic_name};
 
 /// The offsets of each partition from its oldest open transaction to its end. Consumers with
 /// `read_committed` do not get them yet.

@@ -5,6 +5,7 @@ use futures_util::future::join_all;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
+use klamm_client::{GATHER_TIMEOUT, REQUEST_TIMEOUT, UnreachableBroker, with_timeout};
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
 use klamm_http::response::{self, Response};
 use klamm_model::BrokerId;
@@ -12,9 +13,8 @@ use serde_json::{Value, json};
 
 use super::route::AdminRoute;
 use crate::caller::Caller;
-use crate::error::{ApiError, UnreachableBroker};
+use crate::error::ApiError;
 use crate::input::{BODY_BYTES_MAX, read_body};
-use crate::kafka::{GATHER_TIMEOUT, REQUEST_TIMEOUT, with_timeout};
 
 pub(super) async fn relay(
     caller: &Caller,
@@ -46,7 +46,7 @@ pub(super) async fn relay(
             json!({ "definition": text(&response.body) })
         }
         Ok(Value::Array(replays)) => {
-            json!({ "replays": replays, "unreachable": caller.kafka.unreachable() })
+            json!({ "replays": replays, "unreachable": caller.unreachable_brokers() })
         }
         Ok(Value::Object(mut fields)) => {
             if !status.is_success() && !fields.contains_key("error") {
@@ -105,7 +105,7 @@ async fn ask_all_brokers(caller: &Caller, request: &AdminRequest) -> Result<Resp
             Err(error) => caller.kafka.mark_unreachable(error),
         }
     }
-    let body = json!({ "brokers": brokers, "unreachable": caller.kafka.unreachable() });
+    let body = json!({ "brokers": brokers, "unreachable": caller.unreachable_brokers() });
     Ok(response::json(StatusCode::OK, &body))
 }
 

@@ -6,6 +6,7 @@ mod lag;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use klamm_client::{GATHER_TIMEOUT, PartitionId, UnreachableBroker, code_of, group_id};
 use klamm_metadata::acl::Resource;
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
@@ -24,8 +25,7 @@ use serde_json::{Value, json};
 pub(super) use self::changes::{delete, reset};
 use self::lag::Lags;
 use crate::caller::Caller;
-use crate::error::{ApiError, UnreachableBroker, code_of};
-use crate::kafka::{GATHER_TIMEOUT, PartitionId, group_id};
+use crate::error::ApiError;
 use crate::transactions;
 
 /// A group, as its coordinator describes it.
@@ -70,7 +70,7 @@ pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, 
         .iter()
         .map(|group| group.summary(caller, &lags))
         .collect();
-    Ok(json!({ "groups": groups, "unreachable": kafka.unreachable() }))
+    Ok(json!({ "groups": groups, "unreachable": caller.unreachable_brokers() }))
 }
 
 pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiError> {
@@ -100,7 +100,7 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
     described["members"] = group.described.member_rows().into();
     described["partitions"] = rows.collect();
     described["transactions"] = json!(open);
-    described["unreachable"] = caller.kafka.unreachable();
+    described["unreachable"] = caller.unreachable_brokers();
     Ok(described)
 }
 

@@ -2,6 +2,7 @@
 
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
+use klamm_client::{Isolation, OPERATION_TIMEOUT_MS, Partition, Topic, topic_name};
 use klamm_data_plane::entropy;
 use klamm_http::response::{self, Response};
 use klamm_model::Timestamp;
@@ -18,7 +19,6 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
 use crate::input::{BODY_BYTES_MAX, malformed, read_body};
-use crate::kafka::{Isolation, OPERATION_TIMEOUT_MS, Partition, Topic, topic_name};
 
 /// The largest record in its JSON form.
 const RECORD_BYTES_MAX: usize = 32 << 20;
@@ -76,8 +76,8 @@ pub(super) async fn produce(
 fn partition_for<'a>(input: &Input, topic: &'a Topic) -> Result<&'a Partition, ApiError> {
     let count = topic.partition_count();
     match (input.partition, &input.key) {
-        (Some(number), _) => topic.partition(number),
-        (None, Some(key)) => topic.partition(partitioner::murmur2(key, count)),
+        (Some(number), _) => Ok(topic.partition(number)?),
+        (None, Some(key)) => Ok(topic.partition(partitioner::murmur2(key, count))?),
         (None, None) => {
             let first = entropy::seed() as usize % topic.partitions.len();
             let (before, from) = topic.partitions.split_at(first);

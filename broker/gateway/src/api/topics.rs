@@ -6,6 +6,10 @@ mod preview;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use klamm_client::{
+    Bounds, GATHER_TIMEOUT, Isolation, OffsetSpec, Partition, PartitionId, Topic,
+    UnreachableBroker, topic_name,
+};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_protocol::config_codes::TOPIC_RESOURCE;
 use klamm_protocol::messages::describe_configs_request::{
@@ -19,10 +23,8 @@ use serde_json::{Value, json};
 
 pub(super) use self::changes::{configure, create, delete, empty, grow};
 use crate::caller::Caller;
-use crate::error::{ApiError, UnreachableBroker};
-use crate::kafka::{
-    Bounds, GATHER_TIMEOUT, Isolation, OffsetSpec, Partition, PartitionId, Topic, topic_name,
-};
+use crate::error::ApiError;
+use crate::host::DISCONNECTED;
 
 /// The offsets and sizes of partitions, from their leaders.
 struct Contents {
@@ -41,12 +43,12 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
         .values()
         .map(|topic| summary(caller, topic, &contents));
     let topics: Vec<_> = topics.collect();
-    Ok(json!({ "topics": topics, "unreachable": caller.kafka.unreachable() }))
+    Ok(json!({ "topics": topics, "unreachable": caller.unreachable_brokers() }))
 }
 
 pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiError> {
     let topic = caller.kafka.topic(name).await?;
-    let partitions = topic.select(None)?;
+    let partitions = Vec::from_iter(&topic.partitions);
     let contents = Contents::of(caller, &partitions).await;
     let local_begins = caller
         .kafka
@@ -68,7 +70,7 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
     let mut described = summary(caller, &topic, &contents);
     described["partitions"] = rows.collect();
     described["configs"] = configs(caller, name).await?;
-    described["unreachable"] = caller.kafka.unreachable();
+    described["unreachable"] = caller.unreachable_brokers();
     Ok(described)
 }
 
@@ -112,9 +114,10 @@ fn note_lost_replicas(caller: &Caller, partitions: &[&Partition]) {
             .iter()
             .any(|partition| partition.replicas.contains(&broker.0))
         {
-            caller
-                .kafka
-                .mark_unreachable(UnreachableBroker::disconnected(*broker));
+            caller.kafka.mark_unreachable(UnreachableBroker {
+                broker: *broker,
+                reason: DISCONNECTED.to_owned(),
+            });
         }
     }
 }

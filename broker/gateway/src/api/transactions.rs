@@ -17,6 +17,6 @@ pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, 
     Ok(json!({
         "transactions": transactions,
         "unchecked_partitions": partitions.len() - unstable.len(),
-        "unreachable": caller.kafka.unreachable(),
+        "unreachable": caller.unreachable_brokers(),
     }))
 }

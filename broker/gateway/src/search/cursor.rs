@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use klamm_client::SeekPosition;
 use klamm_view::time::Window;
 
 use crate::error::ApiError;
 use crate::input::malformed;
-use crate::kafka::SeekPosition;
 
 /// The offsets and the time window that a search has not read yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use klamm_client::Partition;
 use klamm_view::search::{Event, HeldOffsets};
 use tokio::time::Instant;
 
 use crate::caller::Caller;
-use crate::kafka::Partition;
 use crate::transactions::{self, UnstableOffsets};
 
 /// How often a live view looks for transactions.

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use klamm_client::{
+    Bounds, Isolation, OffsetSpec, Partition, PartitionId, SeekPosition, Topic, UserClient,
+};
 use klamm_model::record_batch::BatchHeader;
 use klamm_view::partitioner;
 use klamm_view::search::{Estimate, Event};
@@ -11,9 +14,7 @@ use super::cursor::{Cursor, Span};
 use super::slice::Slice;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::kafka::{
-    Bounds, Isolation, OffsetSpec, Partition, PartitionId, SeekPosition, Topic, UserClient,
-};
+use crate::selection::check_not_a_timestamp;
 use crate::transactions::UnstableOffsets;
 
 /// The archive is read in pieces of this size, with one request each.
@@ -87,7 +88,7 @@ impl Plan {
                 .collect();
             // Users name one position for all partitions.
             if let Some((_, first)) = positions.first() {
-                first.check_within(&partitions, &bounds)?;
+                check_not_a_timestamp(*first, &partitions, &bounds)?;
             }
             Ok::<_, ApiError>(kafka.resolve(&positions, &bounds).await)
         };
@@ -102,7 +103,7 @@ impl Plan {
             let found = (starts.get(id), ends.get(id), local_begins.get(id));
             let (Some(&next), Some(&end), Some(&local_begin)) = found else {
                 skipped.insert(number, span);
-                problems.push((number, kafka.missing_offset_error(partition)));
+                problems.push((number, kafka.missing_offset_error(partition).into()));
                 continue;
             };
             if let SeekPosition::Offset(from) = span.from {

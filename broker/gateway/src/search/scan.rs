@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_client::{FetchedPartition, Isolation, OffsetSpec};
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_search::Matcher;
@@ -20,7 +21,6 @@ use super::report::{Report, SearchAbort};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
-use crate::kafka::{FetchedPartition, Isolation, OffsetSpec};
 
 /// Partitions in one fetch.
 const PARTITIONS_MAX: usize = 64;
@@ -203,7 +203,7 @@ impl Scan {
     }
 
     fn leader_of(&self, partition: i32) -> Result<BrokerId, ApiError> {
-        self.plan.topic.partition(partition)?.leader()
+        Ok(self.plan.topic.partition(partition)?.leader()?)
     }
 
     async fn read(

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyper::body::Incoming;
+use klamm_client::{Isolation, Partition, PartitionId, group_id, topic_name};
 use klamm_model::BrokerId;
 use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use klamm_protocol::messages::offset_commit_request::{
@@ -14,7 +15,7 @@ use super::{Group, coordinator};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{Fields, text};
-use crate::kafka::{Isolation, Partition, PartitionId, SeekPosition, group_id, topic_name};
+use crate::selection::{check_not_a_timestamp, parse_position, select_partitions};
 
 /// Shows new offsets, and commits them if asked to. The coordinator accepts them only while the
 /// group has no members, so a consumer that joins meanwhile is safe.
@@ -22,7 +23,7 @@ pub(crate) async fn reset(caller: &Caller, name: &str, body: Incoming) -> Result
     let mut fields = Fields::read(body).await?;
     let kafka = &caller.kafka;
     let (choices, executes) = (fields.list("topics")?, fields.flag("execute")?);
-    let position = SeekPosition::parse("to", &fields.required("to")?)?;
+    let position = parse_position("to", &fields.required("to")?)?;
     fields.end()?;
     let coordinator = coordinator(caller, name).await?;
     let group = Group::find(caller, coordinator, name).await?;
@@ -33,7 +34,7 @@ pub(crate) async fn reset(caller: &Caller, name: &str, body: Incoming) -> Result
     let chosen = choose(caller, choices).await?;
     let partitions: Vec<_> = chosen.values().collect();
     let bounds = kafka.bounds(&partitions, Isolation::Committed).await;
-    position.check_within(&partitions, &bounds)?;
+    check_not_a_timestamp(position, &partitions, &bounds)?;
     let positions: Vec<_> = partitions
         .iter()
         .map(|partition| (*partition, position))
@@ -43,7 +44,7 @@ pub(crate) async fn reset(caller: &Caller, name: &str, body: Incoming) -> Result
         .iter()
         .find(|partition| !offsets.contains_key(&partition.id))
     {
-        return Err(kafka.missing_offset_error(unknown));
+        return Err(kafka.missing_offset_error(unknown).into());
     }
     if executes {
         commit(caller, coordinator, name, &offsets).await?;
@@ -82,7 +83,7 @@ async fn choose(
         lists.sort();
         lists.dedup();
         for list in lists {
-            let partitions = topic.select(list.as_deref())?.into_iter();
+            let partitions = select_partitions(&topic, list.as_deref())?.into_iter();
             chosen.extend(partitions.map(|partition| (partition.id.clone(), partition.clone())));
         }
     }

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use klamm_client::{Bounds, Isolation, Partition, PartitionId, Topic};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_view::lag::Total;
 use tokio::time::{Instant, timeout_at};
@@ -15,7 +16,6 @@ use tokio::time::{Instant, timeout_at};
 use super::Group;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::kafka::{Bounds, Isolation, Partition, PartitionId, Topic};
 use crate::transactions::UnstableOffsets;
 
 /// How long records are read for one response. The ages of the others stay unknown.

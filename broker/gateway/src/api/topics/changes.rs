@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use hyper::body::Incoming;
+use klamm_client::{OPERATION_TIMEOUT_MS, topic_name};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::config_codes::{TOPIC_RESOURCE, operation_for};
 use klamm_protocol::messages::create_partitions_request::{
@@ -27,7 +28,6 @@ use crate::api::route::Target;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::input::{BODY_BYTES_MAX, Fields, malformed, missing, read_body};
-use crate::kafka::{OPERATION_TIMEOUT_MS, topic_name};
 
 pub(crate) async fn create(caller: &Caller, body: Incoming) -> Result<Value, ApiError> {
     let mut fields = Fields::read(body).await?;

@@ -1,12 +1,12 @@
 //! Finds out which records a change of a topic's settings would delete.
 
+use klamm_client::{OffsetSpec, SeekPosition};
 use klamm_metadata::{ResourceKind, TopicConfig};
 use serde_json::{Value, json};
 
 use super::Contents;
 use crate::caller::Caller;
 use crate::error::ApiError;
-use crate::kafka::{OffsetSpec, SeekPosition};
 
 /// The ways in which new settings keep fewer records than the present ones.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub(super) async fn deletions(
         return Ok(Vec::new());
     }
     let topic = caller.kafka.topic(name).await?;
-    let partitions = topic.select(None)?;
+    let partitions = Vec::from_iter(&topic.partitions);
     let Contents { bounds, bytes } = Contents::of(caller, &partitions).await;
     let local_begins = caller
         .kafka

@@ -12,14 +12,17 @@ use klamm_protocol::messages::list_offsets_request::{
 use super::{
     GATHER_TIMEOUT, Isolation, Partition, PartitionId, REQUEST_TIMEOUT, UserClient, topic_name,
 };
-use crate::error::ApiError;
-use crate::input::malformed;
+use crate::ClientError;
+use crate::offsets::{EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIMESTAMP};
 
-/// A position that a user has named.
+/// A place in a partition as a user names it. [`UserClient::resolve`] finds its offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SeekPosition {
+pub enum SeekPosition {
+    /// [`Bounds::begin`].
     Beginning,
+    /// [`Bounds::end`].
     End,
+    /// This offset.
     Offset(i64),
     /// This many offsets before the end.
     BeforeEnd(i64),
@@ -29,79 +32,44 @@ pub(crate) enum SeekPosition {
 
 /// An offset that leaders can look up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OffsetSpec {
+pub enum OffsetSpec {
+    /// The log start offset.
     Earliest,
-    /// Earlier records are only in the archive.
+    /// The first offset on the leader's disk. Earlier records are only in the archive.
     EarliestLocal,
+    /// The last stable offset for committed reads, and otherwise the high watermark.
     Latest(Isolation),
-    /// The result is -1 if all records are older.
+    /// The first record with at least this timestamp. The result is -1 if all records are older.
     Time(i64),
 }
 
-/// The first offset of a partition, and the one after its last record.
+/// The offsets that can be read in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Bounds {
-    pub(crate) begin: i64,
-    pub(crate) end: i64,
+pub struct Bounds {
+    /// The first offset.
+    pub begin: i64,
+    /// The offset after the last readable record. Never less than `begin`.
+    pub end: i64,
 }
 
 impl SeekPosition {
-    pub(crate) fn parse(name: &str, text: &str) -> Result<Self, ApiError> {
-        Ok(match (text, text.parse::<i64>()) {
-            ("beginning", _) => Self::Beginning,
-            ("end", _) => Self::End,
-            (_, Ok(offset @ 0..)) => Self::Offset(offset),
-            (_, Ok(negative)) => Self::BeforeEnd(negative.saturating_neg()),
-            (_, Err(_)) => Self::Time(klamm_view::time::parse(text).map_err(|error| {
-                malformed(format!(
-                    "{name} is not beginning, end, an offset or a time: {error}"
-                ))
-            })?),
-        })
-    }
-
-    pub(crate) fn time(self) -> Option<i64> {
+    /// The timestamp, if the position is a time.
+    pub fn time(self) -> Option<i64> {
         match self {
             Self::Time(millis) => Some(millis),
             _ => None,
         }
     }
-
-    /// Refuses an offset that was obviously meant as a time. Other offsets beyond the end of all
-    /// partitions mean the end.
-    pub(crate) fn check_within(
-        self,
-        partitions: &[&Partition],
-        bounds: &BTreeMap<PartitionId, Bounds>,
-    ) -> Result<(), ApiError> {
-        let end_of = |partition: &&Partition| {
-            bounds
-                .get(&partition.id)
-                .map_or(i64::MAX, |bounds| bounds.end)
-        };
-        if let Self::Offset(offset) = self
-            && partitions
-                .iter()
-                .all(|partition| end_of(partition) < offset)
-            && let Some(time) = klamm_view::time::likely(offset)
-        {
-            let time = klamm_view::time::format(time);
-            let text =
-                format!("no partition reaches offset {offset}; did you mean the time {time}?");
-            return Err(malformed(text));
-        }
-        Ok(())
-    }
 }
 
 impl UserClient {
     /// The bounds of those partitions whose leaders respond.
-    pub(crate) async fn bounds(
+    pub async fn bounds(
         &self,
         partitions: &[&Partition],
         isolation: Isolation,
     ) -> BTreeMap<PartitionId, Bounds> {
-        // In this order, so that no begin is beyond its end.
+        // Both offsets grow. Read the start first, so that it cannot overtake the end between the two requests.
         let begins = self.look_up_offsets(partitions, OffsetSpec::Earliest).await;
         let ends = self
             .look_up_offsets(partitions, OffsetSpec::Latest(isolation))
@@ -113,9 +81,8 @@ impl UserClient {
         bounds.collect()
     }
 
-    /// The offsets of positions, within the bounds of their partitions. Those that cannot be found
-    /// are left out.
-    pub(crate) async fn resolve(
+    /// Converts positions to offsets, clamped to the partitions' bounds. Partitions whose lookup fails are left out.
+    pub async fn resolve(
         &self,
         positions: &[(&Partition, SeekPosition)],
         bounds: &BTreeMap<PartitionId, Bounds>,
@@ -143,8 +110,8 @@ impl UserClient {
         offsets.collect()
     }
 
-    /// The same kind of offset of those partitions whose leaders respond.
-    pub(crate) async fn look_up_offsets(
+    /// Looks up one kind of offset in all partitions. Partitions whose lookup fails are left out.
+    pub async fn look_up_offsets(
         &self,
         partitions: &[&Partition],
         lookup: OffsetSpec,
@@ -153,15 +120,14 @@ impl UserClient {
         self.list_offsets(GATHER_TIMEOUT, lookups).await
     }
 
-    /// Why an offset of a partition was not found.
-    pub(crate) fn missing_offset_error(&self, partition: &Partition) -> ApiError {
+    /// Explains why a lookup has left out a partition.
+    pub fn missing_offset_error(&self, partition: &Partition) -> ClientError {
         match partition.leader().map(|leader| self.failure_of(leader)) {
             Err(error) => error,
             Ok(Some(failure)) => failure.into(),
-            Ok(None) => ApiError::Unavailable(format!(
-                "the offsets of {} are unavailable at the moment",
-                partition.name()
-            )),
+            Ok(None) => ClientError::OffsetsUnavailable {
+                partition: partition.name(),
+            },
         }
     }
 
@@ -197,11 +163,11 @@ fn add_to_request(request: &mut ListOffsetsRequest, partition: &Partition, looku
     const CONSUMER: i32 = -1;
     request.replica_id = CONSUMER.into();
     let timestamp = match lookup {
-        OffsetSpec::Earliest => -2,
-        OffsetSpec::EarliestLocal => -4,
+        OffsetSpec::Earliest => EARLIEST_TIMESTAMP,
+        OffsetSpec::EarliestLocal => EARLIEST_LOCAL_TIMESTAMP,
         OffsetSpec::Latest(isolation) => {
             request.isolation_level = isolation as i8;
-            -1
+            LATEST_TIMESTAMP
         }
         OffsetSpec::Time(time) => time,
     };

@@ -1,5 +1,5 @@
-//! The gateway's Kafka client. It names the user in front of each request, as brokers do when they
-//! forward requests to the controller.
+//! A Kafka client that acts for one user, so that the brokers apply that user's ACLs and quotas. Each request is
+//! prefixed with the user, as when a broker forwards a request to the controller.
 
 mod fetch;
 mod offsets;
@@ -15,35 +15,36 @@ use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_model::BrokerId;
 use klamm_protocol::client::ClientRequest;
 use klamm_protocol::messages::{self, text_of};
-use serde_json::Value;
 
-pub(crate) use self::fetch::{FetchedPartition, Isolation};
-pub(crate) use self::offsets::{Bounds, OffsetSpec, SeekPosition};
-pub(crate) use self::topics::{Partition, PartitionId, Topic};
-use crate::error::UnreachableBroker;
-use crate::gateway::Gateway;
+pub use self::fetch::{FetchedPartition, Isolation};
+pub use self::offsets::{Bounds, OffsetSpec, SeekPosition};
+pub use self::topics::{Partition, PartitionId, Topic};
+use crate::{Pool, UnreachableBroker};
 
-/// How long a page waits for a broker before it is shown without that broker's part. One that is
-/// known to be down costs no time.
-pub(crate) const GATHER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a broker may take for a change, as told in the request.
-pub(crate) const OPERATION_TIMEOUT_MS: i32 = 15_000;
-/// How long a broker may take for a request without which there is no result.
-pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long to wait for a broker whose results can be left out. A request to a broker that is known to be down
+/// fails at once.
+pub const GATHER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The `timeout_ms` in requests that change something.
+pub const OPERATION_TIMEOUT_MS: i32 = 15_000;
+/// How long to wait for a response that is required for the result.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A client for the requests of one caller.
-pub(crate) struct UserClient {
-    gateway: Rc<Gateway>,
+/// A client for one operation of one user, such as an HTTP request. It never forgets an unreachable broker, so each
+/// operation needs a new client.
+pub struct UserClient {
+    pool: Rc<Pool>,
     own: BrokerId,
-    pub(crate) client: ForwardedClient,
-    /// The brokers whose parts are missing. They are not asked for further parts.
+    /// The user and address that the brokers see.
+    pub client: ForwardedClient,
+    /// [`gather`](Self::gather) skips these brokers, so that a hung broker costs only one timeout.
     unreachable: RefCell<BTreeMap<BrokerId, UnreachableBroker>>,
 }
 
 impl UserClient {
-    pub(crate) fn new(gateway: Rc<Gateway>, own: BrokerId, client: ForwardedClient) -> Self {
+    /// `own` is the broker for requests that any broker can answer.
+    pub fn new(pool: Rc<Pool>, own: BrokerId, client: ForwardedClient) -> Self {
         Self {
-            gateway,
+            pool,
             own,
             client,
             unreachable: RefCell::default(),
@@ -51,7 +52,7 @@ impl UserClient {
     }
 
     /// Sends a request that any broker can answer.
-    pub(crate) async fn call_any<R: ClientRequest>(
+    pub async fn call_any<R: ClientRequest>(
         &self,
         request: &R,
     ) -> Result<R::Response, UnreachableBroker> {
@@ -59,7 +60,7 @@ impl UserClient {
     }
 
     /// Sends a request to a broker.
-    pub(crate) async fn call<R: ClientRequest>(
+    pub async fn call<R: ClientRequest>(
         &self,
         broker: BrokerId,
         request: &R,
@@ -70,7 +71,7 @@ impl UserClient {
 
     /// Sends requests to several brokers at once, and returns the responses that arrive in `time`.
     /// The other brokers are listed by [`unreachable`](Self::unreachable).
-    pub(crate) async fn gather<R: ClientRequest>(
+    pub async fn gather<R: ClientRequest>(
         &self,
         time: Duration,
         requests: impl IntoIterator<Item = (BrokerId, R)>,
@@ -86,23 +87,18 @@ impl UserClient {
         join_all(calls).await.into_iter().flatten().collect()
     }
 
-    /// Notes that a broker's part is missing.
-    pub(crate) fn mark_unreachable(&self, error: UnreachableBroker) {
+    /// Records that a broker's results are missing.
+    pub fn mark_unreachable(&self, error: UnreachableBroker) {
         self.unreachable.borrow_mut().insert(error.broker, error);
     }
 
-    /// Why a broker's part is missing, if it is.
-    pub(crate) fn failure_of(&self, broker: BrokerId) -> Option<UnreachableBroker> {
+    fn failure_of(&self, broker: BrokerId) -> Option<UnreachableBroker> {
         self.unreachable.borrow().get(&broker).cloned()
     }
 
-    /// The brokers whose parts are missing, for a response.
-    pub(crate) fn unreachable(&self) -> Value {
-        let unreachable = self.unreachable.borrow();
-        unreachable
-            .values()
-            .map(UnreachableBroker::to_json)
-            .collect()
+    /// The brokers whose results are missing, in the order of their ids.
+    pub fn unreachable(&self) -> Vec<UnreachableBroker> {
+        self.unreachable.borrow().values().cloned().collect()
     }
 
     async fn call_with_timeout<R: ClientRequest>(
@@ -111,13 +107,13 @@ impl UserClient {
         broker: BrokerId,
         request: &R,
     ) -> Result<R::Response, UnreachableBroker> {
-        let exchange = self.gateway.pool.call(&self.client, broker, request);
+        let exchange = self.pool.call(&self.client, broker, request);
         with_timeout(time, broker, exchange).await
     }
 }
 
-/// Waits for a broker, but only for `time`.
-pub(crate) async fn with_timeout<T>(
+/// Waits up to `time` for a broker's response.
+pub async fn with_timeout<T>(
     time: Duration,
     broker: BrokerId,
     response: impl Future<Output = Result<T, String>>,
@@ -128,12 +124,12 @@ pub(crate) async fn with_timeout<T>(
     response.map_err(|reason| UnreachableBroker { broker, reason })
 }
 
-/// A topic's name in the type of requests.
-pub(crate) fn topic_name(name: &str) -> messages::TopicName {
+/// Converts a topic's name to the type that requests use.
+pub fn topic_name(name: &str) -> messages::TopicName {
     messages::TopicName(text_of(name))
 }
 
-/// A group's name in the type of requests.
-pub(crate) fn group_id(name: &str) -> messages::GroupId {
+/// Converts a group's name to the type that requests use.
+pub fn group_id(name: &str) -> messages::GroupId {
     messages::GroupId(text_of(name))
 }

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_data_plane::tasks::AbortOnDrop;
 use klamm_model::BrokerId;
 use klamm_model::record_batch::{Marker, Record, RecordBatch};
 use klamm_protocol::ErrorCode;
@@ -15,32 +16,36 @@ use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchT
 use klamm_protocol::client::fetch_response::PartitionData;
 
 use super::{Partition, UserClient, topic_name};
-use crate::error::{ApiError, UnreachableBroker, code_of};
-use crate::gateway::in_background;
+use crate::{ClientError, UnreachableBroker, code_of};
 
 /// The size of a response, unless its first batch is larger.
 const RESPONSE_BYTES: i32 = 256 << 10;
-/// The least share of one partition in a response.
+/// The lower bound for one partition's share of a response.
 const PARTITION_BYTES_MIN: i32 = 16 << 10;
 /// The largest size of a batch after decompression.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
-/// Fetches for one record. The archive responds with nothing while it loads, and transactions can
-/// fill many responses with records that have to be skipped.
+/// How many fetches may be spent on finding one record. A fetch from the archive is empty while the data loads, and
+/// transactions can fill many responses with records that have to be skipped.
 const ATTEMPTS_MAX: usize = 32;
 
 /// Whether records of open and aborted transactions are read. The numbers are Kafka's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Isolation {
+pub enum Isolation {
+    /// Reads all records up to the high watermark.
     Uncommitted = 0,
+    /// Reads up to the last stable offset, and skips aborted transactions.
     Committed = 1,
 }
 
 /// The part of a response for one partition.
 #[derive(Debug)]
-pub(crate) struct FetchedPartition {
-    pub(crate) partition: i32,
-    pub(crate) error: ErrorCode,
-    pub(crate) batches: Bytes,
+pub struct FetchedPartition {
+    /// The partition's number.
+    pub partition: i32,
+    /// The partition's error code.
+    pub error: ErrorCode,
+    /// The encoded batches.
+    pub batches: Bytes,
     high_watermark: i64,
     /// The first offset of the oldest open transaction, or the high watermark.
     last_stable_offset: i64,
@@ -50,7 +55,7 @@ pub(crate) struct FetchedPartition {
 
 impl UserClient {
     /// Reads partitions of a topic from their leader, each from its offset.
-    pub(crate) async fn fetch(
+    pub async fn fetch(
         &self,
         leader: BrokerId,
         topic: &str,
@@ -64,12 +69,12 @@ impl UserClient {
     }
 
     /// The first record at or after an offset.
-    pub(crate) async fn first_record(
+    pub async fn first_record(
         &self,
         partition: &Partition,
         mut offset: i64,
         isolation: Isolation,
-    ) -> Result<Option<Record>, ApiError> {
+    ) -> Result<Option<Record>, ClientError> {
         let (leader, name) = (partition.leader()?, partition.name());
         for _ in 0..ATTEMPTS_MAX {
             // One batch is enough, and the first one is returned whatever its size.
@@ -80,7 +85,7 @@ impl UserClient {
             };
             match fetched.error {
                 ErrorCode::OffsetOutOfRange => return Ok(None),
-                error => ApiError::check(&name, error.code(), None)?,
+                code => ClientError::check(&name, code)?,
             }
             let end = match isolation {
                 Isolation::Committed => fetched.last_stable_offset,
@@ -89,22 +94,28 @@ impl UserClient {
             if offset >= end {
                 return Ok(None);
             }
-            let (first, walked) = in_background(move || {
+            // Decompressing a batch can take long, so it must not block this thread.
+            let decoding = tokio::task::spawn_blocking(move || {
                 let mut first = None;
                 let walked = fetched.walk(&mut offset, |record| {
                     first = Some(record.clone());
                     ControlFlow::Break(())
                 });
                 (first, walked.map(|()| offset))
-            })
-            .await;
-            offset = walked.map_err(|error| ApiError::Refused(format!("{name}: {error}")))?;
+            });
+            let (first, walked) = AbortOnDrop(decoding).ended().await;
+            offset = walked.map_err(|reason| ClientError::DamagedBatch {
+                partition: name.clone(),
+                reason,
+            })?;
             if first.is_some() {
                 return Ok(first);
             }
         }
-        let text = format!("{name} cannot be read at offset {offset} at the moment");
-        Err(ApiError::Unavailable(text))
+        Err(ClientError::RecordUnavailable {
+            partition: name,
+            offset,
+        })
     }
 
     async fn send_fetch(
@@ -113,7 +124,8 @@ impl UserClient {
         request: &FetchRequest,
     ) -> Result<Vec<FetchedPartition>, UnreachableBroker> {
         let response = self.call(leader, request).await?;
-        // Brokers do not slow down connections that carry the requests of many users.
+        // The client has to enforce the quota. A broker does not mute a connection that carries the requests of
+        // many users.
         if let Ok(throttle_ms @ 1..) = u64::try_from(response.throttle_time_ms) {
             tokio::time::sleep(Duration::from_millis(throttle_ms)).await;
         }
@@ -153,10 +165,10 @@ impl FetchedPartition {
         }
     }
 
-    /// Passes the records from `next` on to `visit`, without markers and aborted transactions, and
-    /// moves `next` behind everything that was passed or skipped. The record for which `visit`
-    /// breaks is not passed. The error says what is damaged.
-    pub(crate) fn walk(
+    /// Calls `visit` for each record from offset `next` on, skipping markers and aborted transactions. Advances
+    /// `next` past all visited and skipped records. If `visit` breaks, `next` stays at that record. The error
+    /// describes a damaged batch.
+    pub fn walk(
         mut self,
         next: &mut i64,
         mut visit: impl FnMut(&Record) -> ControlFlow<()>,

@@ -64,7 +64,7 @@ pub(crate) async fn describe(
             let state = producer.and_then(|producer| states.get(&producer));
             let started = state.and_then(|state| start_time(state, &partition.id));
             rows.push(OpenTransaction {
-                topic: partition.id.0.to_string(),
+                topic: partition.id.topic.to_string(),
                 partition: partition.number(),
                 first_offset,
                 end: range.end,
@@ -79,7 +79,10 @@ pub(crate) async fn describe(
 }
 
 /// When a transaction began; `None` if the coordinator's current one is not about this partition.
-fn start_time(state: &TransactionState, (topic, number): &PartitionId) -> Option<i64> {
+fn start_time(
+    state: &TransactionState,
+    PartitionId { topic, number }: &PartitionId,
+) -> Option<i64> {
     let mut topics = state.topics.iter();
     let is_same =
         topics.any(|entry| entry.topic.as_str() == &**topic && entry.partitions.contains(number));
@@ -93,12 +96,12 @@ async fn starts(
     partitions: impl Iterator<Item = &Partition>,
 ) -> BTreeMap<PartitionId, BTreeSet<(i64, i64)>> {
     let mut requests: BTreeMap<_, DescribeProducersRequest> = BTreeMap::new();
-    for partition in
-        partitions.filter(|partition| caller.may(Operation::Read, Resource::topic(&partition.id.0)))
+    for partition in partitions
+        .filter(|partition| caller.may(Operation::Read, Resource::topic(&partition.id.topic)))
     {
         if let Some(leader) = partition.leader {
             let topic = TopicRequest::default()
-                .with_name(topic_name(&partition.id.0))
+                .with_name(topic_name(&partition.id.topic))
                 .with_partition_indexes(vec![partition.number()]);
             requests.entry(leader).or_default().topics.push(topic);
         }
@@ -117,7 +120,7 @@ async fn starts(
             let producers = partition.active_producers.iter();
             let open = producers
                 .map(|producer| (producer.current_txn_start_offset, producer.producer_id.0));
-            let id = (topic.name.as_str().into(), partition.partition_index);
+            let id = PartitionId::new(topic.name.as_str().into(), partition.partition_index);
             starts.insert(id, open.filter(|(start, _)| *start >= 0).collect());
         }
     }

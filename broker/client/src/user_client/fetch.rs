@@ -78,7 +78,7 @@ impl UserClient {
         let (leader, name) = (partition.leader()?, partition.name());
         for _ in 0..ATTEMPTS_MAX {
             // One batch is enough, and the first one is returned whatever its size.
-            let request = request(&partition.id.0, &[(partition.number(), offset)], 1);
+            let request = request(&partition.id.topic, &[(partition.number(), offset)], 1);
             let request = request.with_isolation_level(isolation as i8);
             let Some(fetched) = self.send_fetch(leader, &request).await?.pop() else {
                 continue;

@@ -151,7 +151,10 @@ impl UserClient {
                     .iter()
                     .filter(|partition| partition.error_code == 0);
                 offsets.extend(found.map(|partition| {
-                    ((name.clone(), partition.partition_index), partition.offset)
+                    (
+                        PartitionId::new(name.clone(), partition.partition_index),
+                        partition.offset,
+                    )
                 }));
             }
         }
@@ -175,10 +178,10 @@ fn add_to_request(request: &mut ListOffsetsRequest, partition: &Partition, looku
         .with_partition_index(partition.number())
         .with_timestamp(timestamp);
     match request.topics.last_mut() {
-        Some(topic) if topic.name.as_str() == &*partition.id.0 => topic.partitions.push(wanted),
+        Some(topic) if topic.name.as_str() == &*partition.id.topic => topic.partitions.push(wanted),
         _ => request.topics.push(
             ListOffsetsTopic::default()
-                .with_name(topic_name(&partition.id.0))
+                .with_name(topic_name(&partition.id.topic))
                 .with_partitions(vec![wanted]),
         ),
     }

@@ -11,7 +11,20 @@ use super::{UserClient, topic_name};
 use crate::{ClientError, code_of};
 
 /// A topic's name, and the number of one of its partitions.
-pub type PartitionId = (Rc<str>, i32);
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PartitionId {
+    /// The topic's name.
+    pub topic: Rc<str>,
+    /// The partition's number within the topic.
+    pub number: i32,
+}
+
+impl PartitionId {
+    /// Identifies partition `number` of `topic`.
+    pub fn new(topic: Rc<str>, number: i32) -> Self {
+        Self { topic, number }
+    }
+}
 
 /// A topic in a Metadata response.
 #[derive(Debug)]
@@ -63,7 +76,7 @@ impl Topic {
     fn from_response(topic: MetadataResponseTopic) -> Self {
         let name: Rc<str> = topic.name.unwrap_or_default().as_str().into();
         let partitions = topic.partitions.into_iter().map(|partition| Partition {
-            id: (name.clone(), partition.partition_index),
+            id: PartitionId::new(name.clone(), partition.partition_index),
             leader: (partition.leader_id.0 >= 0).then_some(BrokerId(partition.leader_id.0)),
             replicas: partition.replica_nodes.iter().map(|id| id.0).collect(),
             in_sync: partition.isr_nodes.iter().map(|id| id.0).collect(),
@@ -92,12 +105,12 @@ impl Topic {
 impl Partition {
     /// The partition's number within its topic.
     pub fn number(&self) -> i32 {
-        self.id.1
+        self.id.number
     }
 
     /// The partition's name in messages.
     pub fn name(&self) -> String {
-        format!("{}-{}", self.id.0, self.id.1)
+        format!("{}-{}", self.id.topic, self.id.number)
     }
 
     /// The leader, or an error that names the partition's brokers.

@@ -85,8 +85,8 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
     let waiting = lags.waiting(caller, &group, &unstable).await;
     let rows = lags.of(&group).into_iter().map(|lag| {
         json!({
-            "topic": *lag.id.0,
-            "partition": lag.id.1,
+            "topic": *lag.id.topic,
+            "partition": lag.id.number,
             "committed": lag.committed,
             "begin": lag.bounds.map(|bounds| bounds.begin),
             "end": lag.bounds.map(|bounds| bounds.end),
@@ -181,17 +181,16 @@ impl Group {
                 .iter()
                 .filter(|partition| partition.committed_offset >= 0)
             {
-                let (id, offset) = (
-                    (name.clone(), partition.partition_index),
-                    partition.committed_offset,
-                );
+                let id = PartitionId::new(Rc::clone(&name), partition.partition_index);
+                let offset = partition.committed_offset;
                 let metadata = partition.metadata.as_deref().unwrap_or_default();
                 oldest.insert(id.clone(), oldest_unconsumed(offset, metadata));
                 committed.insert(id, offset);
             }
         }
         let owners = described.owners().into_iter();
-        let owners = owners.map(|((topic, index), member)| ((topic.into(), index), member));
+        let owners =
+            owners.map(|((topic, index), member)| (PartitionId::new(topic.into(), index), member));
         let owners = owners.collect();
         Self {
             described,
@@ -212,12 +211,12 @@ impl Group {
     /// The topics for which the group has offsets or members.
     fn topics(&self) -> BTreeSet<&str> {
         let partitions = self.committed.keys().chain(self.owners.keys());
-        partitions.map(|(topic, _)| &**topic).collect()
+        partitions.map(|id| &*id.topic).collect()
     }
 
     fn summary(&self, caller: &Caller, lags: &Lags) -> Value {
         let lags = lags.of(self);
-        let topics: BTreeSet<&str> = lags.iter().map(|lag| &*lag.id.0).collect();
+        let topics: BTreeSet<&str> = lags.iter().map(|lag| &*lag.id.topic).collect();
         let (records, seconds) = lag::total(&lags, topics.len() < self.topics().len());
         let mut summary = self.described.summary();
         summary["topics"] = json!(topics);

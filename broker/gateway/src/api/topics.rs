@@ -135,7 +135,7 @@ async fn sizes(caller: &Caller, partitions: &[&Partition]) -> BTreeMap<Partition
     {
         let topics = by_leader.entry(leader).or_default();
         topics
-            .entry(&partition.id.0)
+            .entry(&partition.id.topic)
             .or_default()
             .push(partition.number());
     }
@@ -160,7 +160,7 @@ async fn sizes(caller: &Caller, partitions: &[&Partition]) -> BTreeMap<Partition
             .filter(|partition| !partition.is_future_key);
         sizes.extend(current.map(|partition| {
             (
-                (name.clone(), partition.partition_index),
+                PartitionId::new(name.clone(), partition.partition_index),
                 partition.partition_size,
             )
         }));

@@ -105,7 +105,9 @@ impl Scan {
             let plan_event = self.plan.plan_event(&self.caller).await;
             self.report.event(&plan_event).await?;
             if !self.plan.held.is_empty() {
-                let partitions = self.plan.partitions(self.plan.held.keys().map(|id| id.1));
+                let partitions = self
+                    .plan
+                    .partitions(self.plan.held.keys().map(|id| id.number));
                 let held = held::event(&self.caller, &partitions, &self.plan.held).await;
                 self.report.event(&held).await?;
             }

@@ -52,8 +52,8 @@ pub(crate) async fn reset(caller: &Caller, name: &str, body: Incoming) -> Result
     let rows = offsets.iter().map(|(id, new)| {
         json!({
             "group": name,
-            "topic": *id.0,
-            "partition": id.1,
+            "topic": *id.topic,
+            "partition": id.number,
             "committed": group.committed.get(id),
             "new": new,
             "end": bounds[id].end,
@@ -97,9 +97,9 @@ async fn commit(
     offsets: &BTreeMap<PartitionId, i64>,
 ) -> Result<(), ApiError> {
     let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-    for ((topic, index), offset) in offsets {
+    for (PartitionId { topic, number }, offset) in offsets {
         let partition = OffsetCommitRequestPartition::default()
-            .with_partition_index(*index)
+            .with_partition_index(*number)
             .with_committed_offset(*offset);
         topics.entry(topic).or_default().push(partition);
     }

@@ -79,10 +79,10 @@ impl Lags {
         if next >= end {
             return Some(0);
         }
-        if Instant::now() >= deadline || !caller.may(Operation::Read, Resource::topic(&id.0)) {
+        if Instant::now() >= deadline || !caller.may(Operation::Read, Resource::topic(&id.topic)) {
             return None;
         }
-        let partition = self.topics.get(&id.0)?.partition(id.1).ok()?;
+        let partition = self.topics.get(&id.topic)?.partition(id.number).ok()?;
         let record = caller
             .kafka
             .first_record(partition, next, Isolation::Uncommitted);
@@ -122,7 +122,7 @@ impl Lags {
                 .get(id)
                 .map_or(0, |offset| *offset)
                 .max(bounds.begin);
-            let may_read = || caller.may(Operation::Read, Resource::topic(&id.0));
+            let may_read = || caller.may(Operation::Read, Resource::topic(&id.topic));
             let has_reached = if next < held.start && may_read() {
                 let record = caller
                     .kafka

@@ -7,7 +7,7 @@ pub trait AclTerm: Copy + std::fmt::Debug + 'static {
     /// All values.
     const VALUES: &[Self];
 
-    /// Such as `describe-configs`.
+    /// The name in kebab case, such as `describe-configs`.
     fn name(self) -> String {
         let mut name = String::new();
         for letter in format!("{self:?}").chars() {

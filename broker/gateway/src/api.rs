@@ -41,6 +41,7 @@ pub(crate) async fn respond(
     has_user: &Cell<bool>,
 ) -> Result<Response, ApiError> {
     let (head, body) = request.into_parts();
+    // 1. Refuse cross-site requests before any route runs, including signing in and out.
     check_site(&head)?;
     let mut parameters = Parameters::decoded(head.uri.query().unwrap_or_default()).unique()?;
     let (service, target) = route::find(&head.method, head.uri.path(), &mut parameters)?;
@@ -49,20 +50,22 @@ pub(crate) async fn respond(
         peer: peer.clone(),
         cluster: gateway.cluster().await?,
     };
+    // 2. The session's routes need no identity, because a user signs in through them.
     if let Service::Session(action) = service {
         parameters.end()?;
         return session::serve(context, action, &head.headers, body).await;
     }
+    // 3. All other routes run as the caller.
     let caller = Rc::new(context.identify(&head.headers).await?);
     has_user.set(true);
     let response = match service {
-        Service::Session(_) => unreachable!("it was served above"),
+        Service::Session(_) => unreachable!("step 2 has served this route"),
         Service::Search => {
             search::start(&caller, &target.name, parameters, proxy::is_proxied(&head)).await
         }
-        Service::Download { is_key } => {
+        Service::Download(field) => {
             parameters.end()?;
-            records::download(&caller, &target, is_key).await
+            records::download(&caller, &target, field).await
         }
         Service::Admin(route) => admin::relay(&caller, route, &head, body).await,
         Service::Json(handler)
@@ -76,8 +79,8 @@ pub(crate) async fn respond(
     response.map_err(|error| caller.suggest_login(error))
 }
 
-/// Refuses what pages of other sites can send without an `Origin`: images and links, which could
-/// start searches, and the forms of old browsers.
+/// Refuses the cross-site requests that have no `Origin`, and so pass the `WebGuard`: images and links, which could
+/// start searches, and forms in old browsers. A form cannot send a custom header.
 fn check_site(head: &Parts) -> Result<(), ApiError> {
     let site = head.headers.get("sec-fetch-site");
     let refusal = if site.is_some_and(|site| site != "same-origin" && site != "none") {

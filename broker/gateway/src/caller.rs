@@ -26,7 +26,7 @@ use crate::gateway::{Gateway, not_serving};
 use crate::host::ClusterState;
 use crate::sessions::{self, Token};
 
-/// The sender of a request, who may not have been identified yet.
+/// The connection and cluster state of a request whose sender is not identified yet.
 #[derive(Clone)]
 pub(crate) struct RequestContext {
     pub(crate) gateway: Rc<Gateway>,
@@ -35,7 +35,7 @@ pub(crate) struct RequestContext {
     pub(crate) cluster: ClusterState,
 }
 
-/// A visitor that is served.
+/// The identified sender of a request, who may be the anonymous user.
 pub(crate) struct Caller {
     pub(crate) context: RequestContext,
     pub(crate) principal: Principal,
@@ -43,7 +43,7 @@ pub(crate) struct Caller {
     authentication: Authentication,
 }
 
-/// How a caller has shown who it is.
+/// How a caller was identified.
 enum Authentication {
     /// With a certificate, or not at all.
     Connection,
@@ -56,9 +56,11 @@ const SESSION_ENDED: &str = "the session has ended: sign in again";
 impl RequestContext {
     pub(crate) async fn identify(self, headers: &HeaderMap) -> Result<Caller, ApiError> {
         let (token, is_browser) = (
-            Cookie::of(headers).token(headers),
+            Cookie::for_request(headers).token(headers),
             proxy::is_browser(headers),
         );
+        // Without accounts, the header is ignored. But a password on an unprotected connection still goes to
+        // `log_in`, whose error says that others may have read it.
         if let Some(header) = headers.get(AUTHORIZATION)
             && (self.has_accounts() || !self.peer.can_log_in())
             && !(is_browser && token.is_some())
@@ -79,18 +81,18 @@ impl RequestContext {
             }
         }
         match token {
-            // The user must not continue as anonymous without noticing.
+            // An expired cookie is an error, so that the user does not continue as anonymous without noticing.
             Some(token) => self.with_session(token),
             None => self.without_login(),
         }
     }
 
-    /// Whether any password or token could be right.
+    /// Whether the cluster has users or a SASL listener.
     fn has_accounts(&self) -> bool {
         self.gateway.has_sasl || !self.cluster.image.users().describe([]).is_empty()
     }
 
-    /// The caller with this cookie.
+    /// Identifies the caller by the token in its cookie.
     pub(crate) fn with_session(self, token: Token) -> Result<Caller, ApiError> {
         let session = self.gateway.sessions.borrow().get(&token).cloned();
         let now = self.gateway.clock.wall();
@@ -100,7 +102,7 @@ impl RequestContext {
         }
     }
 
-    /// The caller that the connection stands for.
+    /// Identifies the caller by its TLS certificate, or as anonymous where that is allowed.
     pub(crate) fn without_login(self) -> Result<Caller, ApiError> {
         let principal = self.peer.principal.clone();
         if self.gateway.anonymous.admits(&self.peer) {
@@ -228,7 +230,8 @@ impl Caller {
         allowed.map(AclTerm::name).collect()
     }
 
-    /// Asks an anonymous caller to log in instead of refusing it, if it can.
+    /// Turns the denial of an anonymous caller into a request to log in, or explains why this connection allows no
+    /// login.
     pub(crate) fn suggest_login(&self, error: ApiError) -> ApiError {
         match error {
             ApiError::Denied(text) if self.principal == Principal::anonymous() => {

@@ -24,13 +24,14 @@ pub(crate) enum ApiError {
     /// The user lacks a permission.
     #[error("{0}")]
     Denied(String),
-    /// No user may send the request in this way.
+    /// The request is unsafe for any user: it comes from another site, or needs TLS.
     #[error("{0}")]
     Forbidden(String),
     #[error("{0}")]
     NotFound(String),
     #[error("this path supports only {0}")]
     Method(String),
+    /// The request conflicts with the state of the cluster.
     #[error("{0}")]
     Refused(String),
     #[error("{0}")]
@@ -70,7 +71,7 @@ impl ApiError {
         use ErrorCode as E;
         let message = message.filter(|text| !text.is_empty());
         let usual = match code {
-            // Kafka's text sounds as if another broker had it.
+            // Kafka's text suggests that another broker has the topic.
             E::UnknownTopicOrPartition => "there is no such topic or partition",
             _ => code.message(),
         };

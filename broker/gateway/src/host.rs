@@ -15,11 +15,10 @@ use klamm_settings::AuthorizerConfig;
 /// Why a broker that is down cannot be reached.
 pub const DISCONNECTED: &str = "it is down, or cut off from this broker";
 
-/// A result that the broker has yet to provide.
+/// The future of a call to the [`Host`].
 pub type HostFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
-/// The broker, as seen from the gateway's thread. Errors that are texts say why a broker cannot be
-/// reached.
+/// The broker, as seen from the gateway's thread.
 pub trait Host: Connector + Send {
     /// The current state of the cluster; `None` if the data plane has stopped.
     fn cluster(&self) -> HostFuture<'_, Option<ClusterState>>;
@@ -34,7 +33,7 @@ pub trait Host: Connector + Send {
         address: IpAddr,
     ) -> HostFuture<'_, Result<Login, LoginError>>;
 
-    /// Has a request answered as the admin port of a broker would.
+    /// Sends a request to the routes of a broker's admin port. The error says why that broker cannot be reached.
     fn ask_admin(
         &self,
         broker: BrokerId,
@@ -55,6 +54,6 @@ pub struct ClusterState {
     pub image: Arc<MetadataImage>,
     /// The settings of a topic that has none of its own.
     pub topic_defaults: Arc<TopicConfig>,
-    /// `None` if everybody may do everything.
+    /// `None` if no authorizer is configured.
     pub authorizer: Option<Arc<AuthorizerConfig>>,
 }

@@ -33,7 +33,7 @@ impl Fields {
         fields.map_err(|error| malformed(format!("the body is not a JSON object: {error}")))
     }
 
-    pub(crate) fn of(name: &str, value: Value) -> Result<Self, ApiError> {
+    pub(crate) fn from_value(name: &str, value: Value) -> Result<Self, ApiError> {
         match value {
             Value::Object(fields) => Ok(Self(fields)),
             _ => Err(malformed(format!("{name} must be an object"))),
@@ -80,6 +80,7 @@ impl Fields {
         self.0.into_iter().map(pair).collect()
     }
 
+    /// Refuses any field that has not been read.
     pub(crate) fn end(self) -> Result<(), ApiError> {
         match self.0.keys().next() {
             Some(name) => Err(malformed(format!("unknown field {name:?}"))),

@@ -1,6 +1,7 @@
 //! The gateway's thread: accepts connections, and passes each request to the service of its path.
 //!
-//! Invariant: the number of connections is bounded, and strangers cannot push out those of users.
+//! Invariant: the number of connections is bounded. At the limit, connections without an identified user are closed
+//! first.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -39,7 +40,7 @@ use crate::gateway::Gateway;
 use crate::host::Host;
 use crate::{api, assets, search};
 
-/// Concurrent connections; a browser opens up to six. One more pushes out the oldest.
+/// The limit on concurrent connections. A browser opens up to six.
 const CONNECTIONS_MAX: usize = 128;
 /// How long the TLS handshake may take.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
@@ -71,7 +72,7 @@ const SECURITY_HEADERS: [(&str, &str); 5] = [
     ("x-content-type-options", "nosniff"),
 ];
 
-/// Where the gateway listens, and whom it serves.
+/// The configuration of the gateway.
 pub struct Config {
     /// The sockets, which must not block.
     pub listeners: Vec<TcpListener>,
@@ -79,11 +80,11 @@ pub struct Config {
     pub hosts: Vec<String>,
     /// `None` for plaintext.
     pub tls: Option<Arc<TlsListener>>,
-    /// From where clients need no login.
+    /// Which clients are served without a login.
     pub anonymous: Anonymous,
     /// Whether a listener for Kafka clients has logins.
     pub has_sasl: bool,
-    /// The proxies that may name their clients.
+    /// The proxies whose `X-Forwarded-` headers are trusted.
     pub trusted_proxies: Vec<acl::Host>,
     /// The schema registry.
     pub schemas: Arc<dyn Schemas>,
@@ -145,7 +146,7 @@ struct Server {
 
 struct Connection {
     task: AbortOnDrop<()>,
-    /// Whether a request for data has succeeded on it.
+    /// Whether the caller of any request on this connection has been identified.
     has_user: Rc<Cell<bool>>,
 }
 
@@ -190,15 +191,16 @@ impl Server {
         match accepted.map_err(io::Error::from)?? {
             AcceptedConnection::Ready(socket, peer) => {
                 serve_requests(socket, |request| {
-                    // With HTTP/1.0, as nginx speaks by default, a stream ends with its connection.
-                    // Only a reset tells the client that it is incomplete. Without lingering, the
-                    // kernel sends one however the socket is closed, even if the process is killed.
+                    // In HTTP/1.0, which nginx uses by default, a stream ends when its connection closes. Only a
+                    // TCP reset tells the client that the stream is incomplete. With a linger time of 0, the kernel
+                    // sends a reset however the socket is closed, even if the process is killed.
                     if request.version() == Version::HTTP_10 {
                         tcp.set_linger(Some(Duration::ZERO)).ok();
                     }
                     self.respond(request, &peer, has_user)
                 })
                 .await?;
+                // The response is complete, so close without a reset.
                 Ok(tcp.set_linger(None)?)
             }
             AcceptedConnection::WithoutTls(socket) => {
@@ -219,8 +221,8 @@ impl Server {
             Ok(client) => client,
             Err(error) => return ApiError::Malformed(error.to_string()).response(),
         };
-        // Browsers also reach ports that are not on loopback, such as that of a container. With TLS,
-        // the certificate decides which names are ours.
+        // Without TLS, check `Host` on every interface: browsers also reach ports that are not on loopback, such as
+        // a container's. With TLS, the certificate decides which names are ours.
         if let Err(rejection) = self.guard.check(request.headers(), !peer.has_tls) {
             return ApiError::Forbidden(explain(rejection)).response();
         }

@@ -11,7 +11,7 @@ use klamm_model::Timestamp;
 
 /// How long a session lasts.
 pub(crate) const LIFETIME_SECONDS: i64 = 8 * 60 * 60;
-/// The sessions of one user; one more ends the oldest.
+/// The limit on one user's sessions. A further login ends the session that would expire first.
 const PER_USER_MAX: usize = 64;
 
 /// The random content of a cookie.

@@ -30,7 +30,8 @@ pub(crate) async fn unstable(caller: &Caller, partitions: &[&Partition]) -> Unst
             .kafka
             .look_up_offsets(partitions, OffsetSpec::Latest(isolation))
     };
-    // In this order, so that records that arrive in between do not look like a transaction.
+    // Read the high watermarks first. Otherwise records that arrive between the two requests would look like an
+    // open transaction.
     let high_watermarks = ends(Isolation::Uncommitted).await;
     let stable = ends(Isolation::Committed).await.into_iter();
     let ranges =
@@ -47,9 +48,9 @@ pub(crate) async fn describe(
     let held = partitions.iter();
     let held = held.filter_map(|partition| Some((*partition, unstable.get(&partition.id)?)));
     let held: Vec<_> = held.filter(|(_, range)| !range.is_empty()).collect();
-    let starts = starts(caller, held.iter().map(|(partition, _)| *partition)).await;
+    let starts = transaction_starts(caller, held.iter().map(|(partition, _)| *partition)).await;
     let producers = starts.values().flatten().map(|(_, producer)| *producer);
-    let states = states(caller, producers.collect()).await;
+    let states = coordinator_states(caller, producers.collect()).await;
     let now = caller.gateway().clock.wall().millis();
     let mut rows = Vec::new();
     for (partition, range) in held {
@@ -58,6 +59,7 @@ pub(crate) async fn describe(
                 .iter()
                 .map(|(offset, producer)| (*offset, Some(*producer)))
                 .collect(),
+            // The producers are unknown, but the last stable offset shows where the oldest transaction starts.
             None => vec![(range.start, None)],
         };
         for (first_offset, producer) in open.into_iter().filter(|(offset, _)| *offset < range.end) {
@@ -78,7 +80,7 @@ pub(crate) async fn describe(
     rows
 }
 
-/// When a transaction began; `None` if the coordinator's current one is not about this partition.
+/// When a transaction began. Returns `None` if the producer's current transaction does not include this partition.
 fn start_time(
     state: &TransactionState,
     PartitionId { topic, number }: &PartitionId,
@@ -91,7 +93,7 @@ fn start_time(
 
 /// The first offset and the producer of each open transaction, in the partitions that the caller
 /// may read.
-async fn starts(
+async fn transaction_starts(
     caller: &Caller,
     partitions: impl Iterator<Item = &Partition>,
 ) -> BTreeMap<PartitionId, BTreeSet<(i64, i64)>> {
@@ -127,8 +129,11 @@ async fn starts(
     starts
 }
 
-/// What the coordinators know about these producers, as far as the caller may see it.
-async fn states(caller: &Caller, producers: BTreeSet<i64>) -> BTreeMap<i64, TransactionState> {
+/// The transaction state of each of these producers that the caller may describe.
+async fn coordinator_states(
+    caller: &Caller,
+    producers: BTreeSet<i64>,
+) -> BTreeMap<i64, TransactionState> {
     if producers.is_empty() {
         return BTreeMap::new();
     }

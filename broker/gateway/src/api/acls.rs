@@ -50,7 +50,7 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
 
 pub(super) async fn add(caller: &Caller, body: Incoming) -> Result<Value, ApiError> {
     let acls = parse_all(Fields::read(body).await?)?;
-    acls.iter().try_for_each(check_effect)?;
+    acls.iter().try_for_each(check_can_apply)?;
     let request = CreateAclsRequest::default().with_creations(acls);
     for result in caller.kafka.call_any(&request).await?.results {
         ApiError::check(SUBJECT, result.error_code, result.error_message.as_ref())?;
@@ -87,7 +87,8 @@ pub(super) async fn remove(caller: &Caller, body: Incoming) -> Result<Value, Api
 fn parse_all(mut fields: Fields) -> Result<Vec<AclCreation>, ApiError> {
     let acls = fields.list("acls")?.into_iter();
     fields.end()?;
-    acls.map(|acl| parse(Fields::of("an ACL", acl)?)).collect()
+    acls.map(|acl| parse(Fields::from_value("an ACL", acl)?))
+        .collect()
 }
 
 fn parse(mut fields: Fields) -> Result<AclCreation, ApiError> {
@@ -109,9 +110,10 @@ fn parse(mut fields: Fields) -> Result<AclCreation, ApiError> {
 }
 
 /// Refuses an ACL that brokers would accept, although it can never apply.
-fn check_effect(acl: &AclCreation) -> Result<(), ApiError> {
-    let resource = ResourceType::from_wire(acl.resource_type).expect("it was parsed");
-    let operation = Operation::from_wire(acl.operation).expect("it was parsed");
+fn check_can_apply(acl: &AclCreation) -> Result<(), ApiError> {
+    let resource =
+        ResourceType::from_wire(acl.resource_type).expect("the code comes from the enum");
+    let operation = Operation::from_wire(acl.operation).expect("the code comes from the enum");
     if operation != Operation::All {
         check_operation(resource, operation).map_err(malformed)?;
     }

@@ -54,12 +54,13 @@ pub(super) async fn relay(
             }
             fields.into()
         }
-        _ => return Err(error(&response)),
+        _ => return Err(plain_text_error(&response)),
     };
     Ok(response::json(status, &body))
 }
 
-/// Only the controller changes replays and subscriptions. Any broker can list them.
+/// Sends a request to the controller, because only the controller changes replays, mirrors and subscriptions. A GET
+/// falls back to this broker, which can list them too.
 async fn ask_controller(caller: &Caller, request: AdminRequest) -> Result<AdminResponse, ApiError> {
     let (cluster, host) = (caller.cluster(), &caller.gateway().host);
     let ask = |time, broker| with_timeout(time, broker, host.ask_admin(broker, request.clone()));
@@ -94,23 +95,31 @@ async fn ask_all_brokers(caller: &Caller, request: &AdminRequest) -> Result<Resp
     };
     let mut brokers: Vec<Value> = Vec::new();
     for (broker, response) in join_all(caller.brokers().into_iter().map(ask)).await {
-        match response.map(|response| (serde_json::from_slice(&response.body), response)) {
-            Ok((Ok(body), AdminResponse { status: 200, .. })) => brokers.push(body),
-            Ok((_, response)) => match error(&response) {
-                ApiError::Unavailable(reason) => caller
-                    .kafka
-                    .mark_unreachable(UnreachableBroker { broker, reason }),
-                refusal => return Err(refusal),
-            },
-            Err(error) => caller.kafka.mark_unreachable(error),
+        let response = match response {
+            Ok(response) => response,
+            Err(error) => {
+                caller.kafka.mark_unreachable(error);
+                continue;
+            }
+        };
+        if response.status == 200
+            && let Ok(body) = serde_json::from_slice(&response.body)
+        {
+            brokers.push(body);
+            continue;
+        }
+        match plain_text_error(&response) {
+            ApiError::Unavailable(reason) => caller
+                .kafka
+                .mark_unreachable(UnreachableBroker { broker, reason }),
+            refusal => return Err(refusal),
         }
     }
     let body = json!({ "brokers": brokers, "unreachable": caller.unreachable_brokers() });
     Ok(response::json(StatusCode::OK, &body))
 }
 
-/// The error for a response in plain text.
-fn error(response: &AdminResponse) -> ApiError {
+fn plain_text_error(response: &AdminResponse) -> ApiError {
     let text = text(&response.body);
     match response.status {
         400 | 405 => ApiError::Malformed(text),

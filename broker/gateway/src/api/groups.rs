@@ -39,6 +39,20 @@ struct Group {
 }
 
 pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, ApiError> {
+    let mut groups = read_all(caller).await;
+    groups.retain(|group| group.exists() && topic.is_none_or(|name| group.topics().contains(name)));
+    groups.sort_by(|left, right| left.name().cmp(right.name()));
+    groups.dedup_by(|left, right| left.name() == right.name());
+    let lags = Lags::measure(caller, &groups).await?;
+    let groups: Vec<_> = groups
+        .iter()
+        .map(|group| group.summary(caller, &lags))
+        .collect();
+    Ok(json!({ "groups": groups, "unreachable": caller.unreachable_brokers() }))
+}
+
+/// Reads the groups of all coordinators. A broker whose list is incomplete is marked as unreachable.
+async fn read_all(caller: &Caller) -> Vec<Group> {
     let kafka = &caller.kafka;
     let brokers = caller.brokers().into_iter();
     let requests = brokers.map(|broker| (broker, ListGroupsRequest::default()));
@@ -62,15 +76,7 @@ pub(super) async fn list(caller: &Caller, topic: Option<&str>) -> Result<Value, 
             Err(error) => kafka.mark_unreachable(error),
         }
     }
-    groups.retain(|group| group.exists() && topic.is_none_or(|name| group.topics().contains(name)));
-    groups.sort_by(|left, right| left.name().cmp(right.name()));
-    groups.dedup_by(|left, right| left.name() == right.name());
-    let lags = Lags::measure(caller, &groups).await?;
-    let groups: Vec<_> = groups
-        .iter()
-        .map(|group| group.summary(caller, &lags))
-        .collect();
-    Ok(json!({ "groups": groups, "unreachable": caller.unreachable_brokers() }))
+    groups
 }
 
 pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiError> {
@@ -82,8 +88,10 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
     let partitions = lags.partitions();
     let unstable = transactions::unstable(caller, &partitions).await;
     let open = transactions::describe(caller, &partitions, &unstable).await;
-    let waiting = lags.waiting(caller, &group, &unstable).await;
-    let rows = lags.of(&group).into_iter().map(|lag| {
+    let waiting = lags
+        .blocked_by_transactions(caller, &group, &unstable)
+        .await;
+    let rows = lags.for_group(&group).into_iter().map(|lag| {
         json!({
             "topic": *lag.id.topic,
             "partition": lag.id.number,
@@ -138,6 +146,7 @@ impl Group {
         group.map_err(|code| ApiError::from_kafka(&format!("group {name}"), code, None))
     }
 
+    /// Reads the members and committed offsets of groups. Each group can fail on its own.
     async fn read(
         caller: &Caller,
         coordinator: BrokerId,
@@ -215,9 +224,10 @@ impl Group {
     }
 
     fn summary(&self, caller: &Caller, lags: &Lags) -> Value {
-        let lags = lags.of(self);
+        let lags = lags.for_group(self);
         let topics: BTreeSet<&str> = lags.iter().map(|lag| &*lag.id.topic).collect();
-        let (records, seconds) = lag::total(&lags, topics.len() < self.topics().len());
+        let has_hidden_topics = topics.len() < self.topics().len();
+        let lag::GroupLag { records, seconds } = lag::total(&lags, has_hidden_topics);
         let mut summary = self.described.summary();
         summary["topics"] = json!(topics);
         summary["lag"] = json!(records.exact);

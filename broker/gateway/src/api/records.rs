@@ -1,4 +1,4 @@
-//! Single records: produces one, and returns the exact bytes of one.
+//! Produces a single record, or downloads the exact bytes of a record's key or value.
 
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
@@ -14,7 +14,7 @@ use klamm_view::partitioner;
 use klamm_view::record::Input;
 use serde_json::{Value, json};
 
-use super::route::Target;
+use super::route::{RecordField, Target};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
@@ -32,6 +32,8 @@ pub(super) async fn produce(
 ) -> Result<Value, ApiError> {
     const ALL_REPLICAS: i16 = -1;
     let topic = caller.kafka.topic(name).await?;
+    // Take the lock before reading the body, so that only one large record is in memory. A body of unknown size
+    // counts as large.
     let _large_record_guard = match body.size_hint().upper() {
         Some(bytes) if bytes <= BODY_BYTES_MAX as u64 => None,
         _ => Some(caller.gateway().large_record.lock().await),
@@ -106,7 +108,7 @@ fn batch_of(input: &Input, now: Timestamp) -> RecordBatch {
 pub(super) async fn download(
     caller: &Caller,
     target: &Target,
-    is_key: bool,
+    field: RecordField,
 ) -> Result<Response, ApiError> {
     let topic = caller.kafka.topic(&target.name).await?;
     let (partition, offset) = (topic.partition(target.partition)?, target.offset);
@@ -118,10 +120,9 @@ pub(super) async fn download(
     let record = record.filter(|record| record.offset.get() == offset);
     let absent = |part| ApiError::NotFound(format!("{name} has no {part} at offset {offset}"));
     let record = record.ok_or_else(|| absent("record"))?;
-    let (kind, bytes) = if is_key {
-        ("key", record.key)
-    } else {
-        ("value", record.value)
+    let (kind, bytes) = match field {
+        RecordField::Key => ("key", record.key),
+        RecordField::Value => ("value", record.value),
     };
     let bytes = bytes.ok_or_else(|| absent(kind))?;
     let mut response = response::whole(StatusCode::OK, "application/octet-stream", bytes);

@@ -30,8 +30,8 @@ const ROUTES: &[(&str, Service)] = &[
     ("GET /v1/topics/{topic}/records", Search),
     ("POST /v1/topics/{topic}/records", Json(|caller, target, body| Box::pin(records::produce(caller, &target.name, body)))),
     ("DELETE /v1/topics/{topic}/records", Json(|caller, target, body| Box::pin(topics::empty(caller, &target.name, body)))),
-    ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/key", Download { is_key: true }),
-    ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/value", Download { is_key: false }),
+    ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/key", Download(RecordField::Key)),
+    ("GET /v1/topics/{topic}/partitions/{partition}/records/{offset}/value", Download(RecordField::Value)),
 
     ("GET /v1/groups", WithTopicFilter(|caller, target, _| Box::pin(groups::list(caller, target.topic.as_deref())))),
     ("GET /v1/groups/{name}", Json(|caller, target, _| Box::pin(groups::describe(caller, &target.name)))),
@@ -70,9 +70,7 @@ static ROUTER: LazyLock<Router<Service>> = LazyLock::new(|| Router::new(ROUTES.i
 pub(super) enum Service {
     Session(SessionAction),
     Search,
-    Download {
-        is_key: bool,
-    },
+    Download(RecordField),
     Admin(AdminRoute),
     /// The request has no parameters, and the response is one JSON object.
     Json(Handler),
@@ -86,6 +84,12 @@ type Handler =
     for<'a> fn(&'a Caller, &'a Target, Incoming) -> LocalBoxFuture<'a, Result<Value, ApiError>>;
 
 #[derive(Clone, Copy)]
+pub(super) enum RecordField {
+    Key,
+    Value,
+}
+
+#[derive(Clone, Copy)]
 pub(super) enum SessionAction {
     Show,
     SignIn,
@@ -97,6 +101,7 @@ pub(super) enum SessionAction {
 pub(super) enum AdminRoute {
     /// This broker answers it.
     Own,
+    /// This broker answers with a table's definition as text, which the gateway wraps in JSON.
     Table,
     /// The controller answers it.
     Controller,
@@ -135,7 +140,7 @@ pub(super) fn find(
     let mut target = Target::default();
     for (placeholder, segment) in segments {
         match placeholder {
-            // Browsers rewrite the segments `.` and `..`.
+            // Browsers rewrite the segments `.` and `..`, so such a name is sent as `-?name=..`.
             "name" if segment == "-" => {
                 target.name = bounded("name", parameters.text("name").unwrap_or(segment))?;
             }

@@ -1,4 +1,4 @@
-//! Signing in and out, and who the user is.
+//! Signs users in and out, and describes the current session.
 
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, SET_COOKIE};
@@ -15,7 +15,7 @@ use crate::caller::{Caller, Cookie, RequestContext};
 use crate::error::ApiError;
 use crate::input::{Fields, read_body};
 
-/// The largest login. Strangers can send one.
+/// The largest body of a sign-in. The limit is low because the sender is not identified yet.
 const LOGIN_BYTES_MAX: usize = 64 << 10;
 
 pub(super) async fn serve(
@@ -24,16 +24,16 @@ pub(super) async fn serve(
     headers: &HeaderMap,
     body: Incoming,
 ) -> Result<Response, ApiError> {
-    let cookie = Cookie::of(headers);
+    let cookie = Cookie::for_request(headers);
     let (gateway, has_tls) = (context.gateway.clone(), context.peer.has_tls);
-    let earlier = cookie.token(headers);
+    let old_token = cookie.token(headers);
     let (mut response, token) = match action {
         SessionAction::Show => match context.clone().identify(headers).await {
             Ok(caller) => return Ok(describe(&context, Some(&caller))),
             Err(error) if headers.contains_key(AUTHORIZATION) && !proxy::is_browser(headers) => {
                 return Err(error);
             }
-            // The page learns here that the session has ended, so its cookie can go.
+            // This response tells the page that the session has ended, so the cookie can be deleted.
             Err(_) => {
                 let caller = context.clone().without_login().ok();
                 (describe(&context, caller.as_ref()), None)
@@ -49,10 +49,10 @@ pub(super) async fn serve(
         }
         SessionAction::SignOut => (response::json(StatusCode::OK, &json!({})), None),
     };
-    if let Some(earlier) = earlier {
-        gateway.sessions.borrow_mut().remove(&earlier);
+    if let Some(old_token) = old_token {
+        gateway.sessions.borrow_mut().remove(&old_token);
     }
-    if token.or(earlier).is_some() {
+    if token.or(old_token).is_some() {
         let header = cookie.header(token.as_ref(), has_tls);
         response.headers_mut().insert(SET_COOKIE, header);
     }
@@ -70,7 +70,7 @@ fn login(mut fields: Fields) -> Result<HttpLogin, ApiError> {
     fields.end().map(|()| login)
 }
 
-/// Strangers learn nothing about the cluster.
+/// Describes the session. The cluster's id, the broker and the version are shown only to an identified caller.
 fn describe(context: &RequestContext, caller: Option<&Caller>) -> Response {
     let cluster = &context.cluster;
     let body = json!({

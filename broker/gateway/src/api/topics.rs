@@ -38,7 +38,7 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
         .values()
         .flat_map(|topic| &topic.partitions)
         .collect();
-    let contents = Contents::of(caller, &partitions).await;
+    let contents = Contents::read(caller, &partitions).await;
     let topics = topics
         .values()
         .map(|topic| summary(caller, topic, &contents));
@@ -49,7 +49,7 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
 pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiError> {
     let topic = caller.kafka.topic(name).await?;
     let partitions = Vec::from_iter(&topic.partitions);
-    let contents = Contents::of(caller, &partitions).await;
+    let contents = Contents::read(caller, &partitions).await;
     let local_begins = caller
         .kafka
         .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
@@ -95,8 +95,8 @@ fn summary(caller: &Caller, topic: &Topic, contents: &Contents) -> Value {
 }
 
 impl Contents {
-    async fn of(caller: &Caller, partitions: &[&Partition]) -> Self {
-        note_lost_replicas(caller, partitions);
+    async fn read(caller: &Caller, partitions: &[&Partition]) -> Self {
+        mark_down_replicas_unreachable(caller, partitions);
         Self {
             bounds: caller
                 .kafka
@@ -107,8 +107,9 @@ impl Contents {
     }
 }
 
-/// Names the brokers that are down, although no request fails because others lead now.
-fn note_lost_replicas(caller: &Caller, partitions: &[&Partition]) {
+/// Reports the brokers that are down and have a replica of these partitions. No request would reveal them, because
+/// other brokers have taken over as leaders.
+fn mark_down_replicas_unreachable(caller: &Caller, partitions: &[&Partition]) {
     for broker in &caller.cluster().down {
         if partitions
             .iter()

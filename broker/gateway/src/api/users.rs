@@ -39,7 +39,8 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
     Ok(json!({ "users": rows.collect::<Vec<_>>() }))
 }
 
-/// Sets the password for both mechanisms. A request may name a user only once, so it takes two.
+/// Sets the password for both SCRAM mechanisms. Kafka's request may name a user only once, so each mechanism needs
+/// its own request.
 pub(super) async fn set(caller: &Caller, name: &str, body: Incoming) -> Result<Value, ApiError> {
     let mut fields = Fields::read(body).await?;
     caller.context.check_password_is_protected()?;

@@ -16,7 +16,7 @@ pub(crate) struct Cookie {
 
 impl Cookie {
     /// The cookie for the port that the browser has connected to, which may be that of a tunnel.
-    pub(crate) fn of(headers: &HeaderMap) -> Self {
+    pub(crate) fn for_request(headers: &HeaderMap) -> Self {
         let host = headers.get(HOST).map(HeaderValue::as_bytes);
         let port = host.and_then(|host| Authority::try_from(host).ok()?.port_u16());
         let name = format!("klamm_session_{}", port.unwrap_or_default());
@@ -55,13 +55,13 @@ mod tests {
     fn a_token_is_found_only_for_its_port_and_among_other_cookies() {
         let mut headers = HeaderMap::new();
         headers.insert(HOST, HeaderValue::from_static("localhost:8080"));
-        let set = Cookie::of(&headers).header(Some(&[7; 32]), true);
+        let set = Cookie::for_request(&headers).header(Some(&[7; 32]), true);
         let (pair, attributes) = set.to_str().unwrap().split_once(';').unwrap();
         assert!(attributes.ends_with("HttpOnly; SameSite=Strict; Secure"));
         let sent = HeaderValue::from_bytes(format!("a=\u{e9}; {pair}; b").as_bytes());
         headers.insert(COOKIE, sent.unwrap());
-        assert_eq!(Cookie::of(&headers).token(&headers), Some([7; 32]));
+        assert_eq!(Cookie::for_request(&headers).token(&headers), Some([7; 32]));
         headers.insert(HOST, HeaderValue::from_static("localhost:808"));
-        assert_eq!(Cookie::of(&headers).token(&headers), None);
+        assert_eq!(Cookie::for_request(&headers).token(&headers), None);
     }
 }

@@ -18,9 +18,9 @@ use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::transactions::UnstableOffsets;
 
-/// How long records are read for one response. The ages of the others stay unknown.
+/// How long one response may spend on reading records. Ages that are not read by then stay unknown.
 const READING_TIME: Duration = Duration::from_secs(3);
-/// Records that are read at a time.
+/// The limit on concurrent reads.
 const READS_MAX: usize = 4;
 
 /// The offsets and record ages from which the lags of groups are computed.
@@ -67,6 +67,8 @@ impl Lags {
         Ok(lags)
     }
 
+    /// The age in seconds of the first record at or after `oldest`. Returns 0 if there is no such record, and
+    /// `None` if the age is unknown.
     async fn age(
         &self,
         caller: &Caller,
@@ -103,7 +105,7 @@ impl Lags {
 
     /// The partitions in which a group has consumed every record before an open transaction, and
     /// none from there on. Markers and aborted records may lie in between.
-    pub(super) async fn waiting(
+    pub(super) async fn blocked_by_transactions(
         &self,
         caller: &Caller,
         group: &Group,
@@ -137,7 +139,7 @@ impl Lags {
     }
 
     /// The lags of a group in all partitions of its topics.
-    pub(super) fn of(&self, group: &Group) -> Vec<Lag<'_>> {
+    pub(super) fn for_group(&self, group: &Group) -> Vec<Lag<'_>> {
         let topics = group.topics().into_iter();
         let topics = topics.filter_map(|name| self.topics.get(name));
         let lags = topics.flat_map(|topic| &topic.partitions).map(|partition| {
@@ -169,18 +171,29 @@ impl Lag<'_> {
     }
 }
 
-/// The lag of a whole group in records and in seconds. `has_more` says whether the group has further
-/// partitions, which the caller cannot see.
-pub(super) fn total(lags: &[Lag<'_>], has_more: bool) -> (Total, Total) {
+/// The lag of a whole group.
+pub(super) struct GroupLag {
+    /// The sum over all partitions.
+    pub(super) records: Total,
+    /// The maximum over all partitions.
+    pub(super) seconds: Total,
+}
+
+/// Combines the lags of a group's partitions. If the group has topics that the caller cannot see, the result is
+/// only a lower bound.
+pub(super) fn total(lags: &[Lag<'_>], has_hidden_topics: bool) -> GroupLag {
     if lags.iter().all(|lag| lag.committed.is_none()) {
-        return (Total::UNKNOWN, Total::UNKNOWN);
+        return GroupLag {
+            records: Total::UNKNOWN,
+            seconds: Total::UNKNOWN,
+        };
     }
     let total = |amount: fn(&Lag<'_>) -> Option<i64>, combine| {
         let parts = lags.iter().map(|lag| amount(lag).or(lag.zero_if_empty()));
-        Total::of(parts.chain(has_more.then_some(None)), combine)
+        Total::of(parts.chain(has_hidden_topics.then_some(None)), combine)
     };
-    (
-        total(|lag| lag.records(), i64::saturating_add),
-        total(|lag| lag.seconds, i64::max),
-    )
+    GroupLag {
+        records: total(|lag| lag.records(), i64::saturating_add),
+        seconds: total(|lag| lag.seconds, i64::max),
+    }
 }

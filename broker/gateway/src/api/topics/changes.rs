@@ -33,7 +33,7 @@ pub(crate) async fn create(caller: &Caller, body: Incoming) -> Result<Value, Api
     let mut fields = Fields::read(body).await?;
     let name = fields.required("topic")?;
     let configs = match fields.value("configs") {
-        Some(configs) => Fields::of("configs", configs)?.into_texts()?,
+        Some(configs) => Fields::from_value("configs", configs)?.into_texts()?,
         None => Vec::new(),
     };
     let configs = configs.iter().map(|(name, value)| {
@@ -70,7 +70,7 @@ pub(crate) async fn delete(caller: &Caller, name: &str) -> Result<Value, ApiErro
 /// Deletes all records, and keeps the topic. Nothing is deleted while a partition has no leader.
 pub(crate) async fn empty(caller: &Caller, name: &str, body: Incoming) -> Result<Value, ApiError> {
     const HIGH_WATERMARK: i64 = -1;
-    // Whoever names a partition or an offset does not want to lose everything.
+    // Refuse any field. A user who names a partition or an offset does not mean to delete all records.
     let body = read_body(body, BODY_BYTES_MAX).await?;
     if !matches!(body.trim_ascii(), b"" | b"null") {
         Fields::parse(&body)?.end().map_err(|error| {
@@ -133,7 +133,7 @@ pub(crate) async fn grow(caller: &Caller, name: &str, body: Incoming) -> Result<
     outcome(name, errors, &format!("has {count} partitions"))
 }
 
-/// A preview only checks the changes, and says what they would delete.
+/// Changes a topic's settings. A preview only validates the changes, and reports which records they would delete.
 pub(crate) async fn configure(
     caller: &Caller,
     target: &Target,

@@ -33,8 +33,8 @@ impl RetentionCuts {
     }
 }
 
-/// One object for each reason for which the changes delete records, now or later. `None` restores a
-/// default.
+/// Returns one JSON object for each reason why the changes would delete records, at once or later. A change to
+/// `None` restores the setting's default.
 pub(super) async fn deletions(
     caller: &Caller,
     name: &str,
@@ -53,7 +53,7 @@ pub(super) async fn deletions(
     }
     let topic = caller.kafka.topic(name).await?;
     let partitions = Vec::from_iter(&topic.partitions);
-    let Contents { bounds, bytes } = Contents::of(caller, &partitions).await;
+    let Contents { bounds, bytes } = Contents::read(caller, &partitions).await;
     let local_begins = caller
         .kafka
         .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
@@ -76,7 +76,7 @@ pub(super) async fn deletions(
     }
     if let Some(limit) = cuts.retention_bytes {
         let excess = ids().map(|id| {
-            // The size of what is only in the archive is unknown.
+            // Give no estimate if some records are only in the archive, because their size is unknown.
             let bounds = bounds
                 .get(id)
                 .filter(|bounds| local_begins.get(id) <= Some(&bounds.begin))?;

@@ -4,8 +4,8 @@
 //! small steps, and the [`Report`] sends what it finds. A search has no state in the broker once its
 //! connection is closed: its [`Cursor`] says what is left.
 //!
-//! Invariant: a search ends as `finished` only if it has read every record of its ranges, and
-//! says what open transactions have kept out of them.
+//! Invariant: a search ends as `finished` only if it has read every record of its ranges. It also reports the
+//! offsets that open transactions hold back.
 
 mod cursor;
 mod held;
@@ -34,7 +34,7 @@ use crate::gateway::in_background;
 use crate::input::malformed;
 use crate::selection::{parse_position, select_partitions};
 
-/// Searches and live views at a time. They take turns on the gateway's two background threads.
+/// The limit on concurrent searches and live views. They share the gateway's two background threads.
 pub(crate) const RUNNING_MAX: usize = 32;
 
 /// Checks the request, and starts the search. It runs until it ends or the client disconnects.
@@ -44,6 +44,7 @@ pub(crate) async fn start(
     mut parameters: Parameters,
     is_proxied: bool,
 ) -> Result<Response, ApiError> {
+    // 1. Parse the request.
     let [key, text, filter] = ["key", "text", "filter"].map(|name| parameters.text(name));
     let presentation = Presentation {
         decodes: parameters.flag("decode")?,
@@ -60,10 +61,11 @@ pub(crate) async fn start(
     let is_newest_first = is_newest_first(&mut parameters, &cursor)?;
     parameters.end()?;
 
+    // 2. Check and plan before the response begins, while an error can still have its own status.
     check_permission(caller, &topic).await?;
     let gateway = caller.gateway();
-    let running = gateway.searches.clone().try_acquire_owned();
-    let running = running.map_err(|_| {
+    let permit = gateway.searches.clone().try_acquire_owned();
+    let permit = permit.map_err(|_| {
         ApiError::Busy(format!("{RUNNING_MAX} searches are running on this broker"))
     })?;
     // Regular expressions can take long to compile.
@@ -74,9 +76,11 @@ pub(crate) async fn start(
     if is_newest_first {
         plan.reverse();
     }
-    if !has_events && let Some((_, error)) = plan.problems.pop() {
-        return Err(error);
+    // A response without events cannot say that a partition is missing, so it has to fail.
+    if !has_events && let Some(problem) = plan.problems.pop() {
+        return Err(problem.error);
     }
+    // 3. Stream the results from a task, which holds the permit until it ends.
     let (mut response, parts) = response::lines();
     if is_download {
         response::offer_as_file(&mut response, &format!("{}.ndjson", plan.topic.name));
@@ -102,7 +106,7 @@ pub(crate) async fn start(
             _ = scan.run() => {}
             () = parts.closed() => {}
         }
-        drop(running);
+        drop(permit);
     });
     Ok(response)
 }
@@ -128,7 +132,8 @@ fn is_newest_first(parameters: &mut Parameters, cursor: &Cursor) -> Result<bool,
     }
 }
 
-/// Where to search: as in the cursor of an earlier search, or as the other parameters say.
+/// The spans to search: from the parameter `cursor` if there is one, and otherwise from `from`, `until` and
+/// `partition`.
 fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError> {
     let mut position = |name| {
         let position = parameters.text(name);
@@ -159,8 +164,8 @@ fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError
     Ok(cursor)
 }
 
-/// The offsets to read, and the timestamps to look for among them. A late record can be anywhere
-/// behind the others of its time, so only `late_by` lets a search end before the partition does.
+/// The span to read, and the window of timestamps to match in it. A record that arrives late can be at any later
+/// offset, so a search for a time has to read to the partition's end, unless `late_by` bounds the delay.
 fn range(
     from: SeekPosition,
     until: Option<SeekPosition>,
@@ -182,13 +187,13 @@ fn range(
     Ok((Span { from, until }, window))
 }
 
-/// Finds a missing permission before the response begins, and even if there is nothing to read. The
-/// refusal comes from a broker, so that the audit log has it.
+/// Checks the permission before the response begins, and even if there is nothing to read.
 async fn check_permission(caller: &Caller, topic: &Topic) -> Result<(), ApiError> {
     if caller.may(Operation::Read, Resource::topic(&topic.name)) {
         return Ok(());
     }
     let (kafka, own) = (&caller.kafka, caller.cluster().own);
+    // This fetch is expected to be refused. It is sent so that the audit log records the attempt.
     let refused = kafka.fetch(own, &topic.name, &[(0, 0)], Isolation::Committed);
     refused.await?;
     let (user, name) = (&caller.principal, &topic.name);

@@ -1,4 +1,4 @@
-//! Tells the client of a search about the offsets that open transactions keep from it.
+//! Reports *held* offsets: those that a search of committed records cannot read yet because of an open transaction.
 
 use std::time::Duration;
 
@@ -31,17 +31,17 @@ pub(super) async fn event(
     })
 }
 
-/// Finds the transactions that hold up a live view. Most end within moments, so one counts only
-/// when it is seen twice.
+/// Finds the transactions that hold up a live view. Most transactions end within moments, so only those that are
+/// open at two consecutive checks are reported.
 pub(super) struct TransactionWatch {
     checked_at: Instant,
     previous: UnstableOffsets,
-    /// Whether the client was last told of any.
+    /// Whether the last event reported held offsets. If so, the client needs another event when they are released.
     has_reported: bool,
 }
 
 impl TransactionWatch {
-    /// `held` is what the client has been told.
+    /// `held` has the offsets that were reported at the start of the search.
     pub(super) fn new(held: &UnstableOffsets) -> Self {
         Self {
             checked_at: Instant::now(),

@@ -7,22 +7,21 @@ use std::time::Duration;
 
 use klamm_data_plane::process::{thread_cpu_time, thread_queue_time};
 
-/// The rest, as a multiple of the time that a search has waited for a core.
+/// The pause, as a multiple of the time that a search has waited for a core.
 const PAUSE_PER_QUEUE_TIME: u32 = 10;
-/// The longest rest, as a multiple of the search's CPU time, so that it ends on any machine.
+/// The longest pause, as a multiple of the search's CPU time, so that a search finishes even on an overloaded machine.
 const PAUSE_PER_CPU_TIME_MAX: u32 = 20;
 
-/// The time that a search has spent since its last rest.
+/// A search's use of the CPU since its last pause.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CpuUsage {
-    /// CPU time.
     cpu_time: Duration,
-    /// Time in which it was ready, but other threads had the cores.
+    /// The time that the thread has waited in the kernel's run queue.
     queue_time: Duration,
 }
 
 impl CpuUsage {
-    /// Does work on this thread, and adds its effort.
+    /// Runs `work` on this thread, and adds its times.
     pub(super) fn measure<T>(&mut self, work: impl FnOnce() -> T) -> T {
         let (cpu_time, queue_time) = (thread_cpu_time(), thread_queue_time());
         let result = work();

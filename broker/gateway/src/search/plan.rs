@@ -31,14 +31,19 @@ pub(super) struct Plan {
     pub(super) ranges: BTreeMap<i32, Range>,
     /// The slice of each range that is being read; empty unless the newest records come first.
     pub(super) slices: BTreeMap<i32, Slice>,
-    /// The partitions that have been given up, with what is left of them.
+    /// The partitions that could not be read, with their unread spans.
     pub(super) skipped: BTreeMap<i32, Span>,
     /// The offsets that were asked for, but are not in the ranges because of open transactions.
     pub(super) held: UnstableOffsets,
     /// The number of offsets that were asked for, but had been deleted before they could be read.
     pub(super) deleted: u64,
     /// The reasons for skipped partitions that have not been reported yet.
-    pub(super) problems: Vec<(i32, ApiError)>,
+    pub(super) problems: Vec<PartitionProblem>,
+}
+
+pub(super) struct PartitionProblem {
+    pub(super) partition: i32,
+    pub(super) error: ApiError,
 }
 
 /// The remaining offsets of one partition.
@@ -46,7 +51,7 @@ pub(super) struct Plan {
 pub(super) struct Range {
     /// The first offset that is left.
     pub(super) begin: i64,
-    /// The offset to read next: `begin`, or one in the last slice.
+    /// The offset to fetch next. Equals `begin`, except in a newest-first search, where it is in the current slice.
     pub(super) next: i64,
     /// `None` to continue with new records.
     pub(super) until: Option<i64>,
@@ -54,8 +59,8 @@ pub(super) struct Range {
     pub(super) planned_end: i64,
     /// Earlier records are only in the archive.
     pub(super) local_begin: i64,
-    /// Whether producers usually put the key of the search here. The others are searched too, but
-    /// later: a producer may choose any partition, and their number may have grown.
+    /// Whether the usual partitioners choose this partition for the searched key. Other partitions are searched
+    /// too, but later: a producer may choose any partition, and the number of partitions may have grown.
     pub(super) is_likely_for_key: bool,
 }
 
@@ -72,12 +77,13 @@ impl Plan {
         let spans = spans.map(|(number, span)| Ok((topic.partition(number)?, span)));
         let spans = spans.collect::<Result<Vec<(&Partition, Span)>, ApiError>>()?;
         let partitions: Vec<_> = spans.iter().map(|(partition, _)| *partition).collect();
-        // Before the bounds, so that records that arrive in between do not look like a transaction.
-        let written = kafka
+        // Read the high watermarks before the bounds. Otherwise records that arrive between the two requests would
+        // look like an open transaction.
+        let high_watermarks = kafka
             .look_up_offsets(&partitions, OffsetSpec::Latest(Isolation::Uncommitted))
             .await;
         let bounds = kafka.bounds(&partitions, isolation).await;
-        let held = held(kafka, &spans, &bounds, &written).await;
+        let held = held_offsets(kafka, &spans, &bounds, &high_watermarks).await;
         let local_begins = kafka
             .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
             .await;
@@ -103,16 +109,13 @@ impl Plan {
             let found = (starts.get(id), ends.get(id), local_begins.get(id));
             let (Some(&next), Some(&end), Some(&local_begin)) = found else {
                 skipped.insert(number, span);
-                problems.push((number, kafka.missing_offset_error(partition).into()));
+                problems.push(PartitionProblem {
+                    partition: number,
+                    error: kafka.missing_offset_error(partition).into(),
+                });
                 continue;
             };
-            if let SeekPosition::Offset(from) = span.from {
-                let until = match span.until {
-                    Some(SeekPosition::Offset(until)) => until.min(next),
-                    _ => next,
-                };
-                deleted += u64::try_from(until - from).unwrap_or(0);
-            }
+            deleted += deleted_offsets(span, next);
             let range = Range {
                 begin: next,
                 next,
@@ -138,7 +141,7 @@ impl Plan {
         })
     }
 
-    /// Lets the newest records come first.
+    /// Switches to newest-first order.
     pub(super) fn reverse(&mut self) {
         for (number, range) in &mut self.ranges {
             let slice = Slice::first(range.begin, range.planned_end);
@@ -175,15 +178,18 @@ impl Plan {
             .collect()
     }
 
-    /// Gives up a partition.
+    /// Stops reading a partition. Its unread offsets stay in the cursor.
     pub(super) fn skip(&mut self, partition: i32, reason: ApiError) {
         if let Some(range) = self.ranges.remove(&partition) {
             self.skipped.insert(partition, range.span());
-            self.problems.push((partition, reason));
+            self.problems.push(PartitionProblem {
+                partition,
+                error: reason,
+            });
         }
     }
 
-    /// The event that announces the search.
+    /// The first event of a search, with an estimate of its cost.
     pub(super) async fn plan_event(&self, caller: &Caller) -> Event {
         let archived = self.ranges.values().map(Range::archived);
         let archived: Vec<_> = archived.filter(|count| *count > 0).collect();
@@ -218,15 +224,27 @@ impl Plan {
     }
 }
 
-/// The parts of the spans between the ends of their `bounds` and the ends of what is `written`.
-async fn held(
+/// How many of the offsets that `span` names are deleted, given the first offset that can be read.
+fn deleted_offsets(span: Span, first_readable: i64) -> u64 {
+    let SeekPosition::Offset(from) = span.from else {
+        return 0;
+    };
+    let until = match span.until {
+        Some(SeekPosition::Offset(until)) => until.min(first_readable),
+        _ => first_readable,
+    };
+    u64::try_from(until - from).unwrap_or(0)
+}
+
+/// The parts of the spans that lie between the end of `bounds` and the high watermark.
+async fn held_offsets(
     kafka: &UserClient,
     spans: &[(&Partition, Span)],
     bounds: &BTreeMap<PartitionId, Bounds>,
-    written: &BTreeMap<PartitionId, i64>,
+    high_watermarks: &BTreeMap<PartitionId, i64>,
 ) -> UnstableOffsets {
     let unstable = bounds.iter().filter_map(|(id, stable)| {
-        let (begin, end) = (stable.end, *written.get(id)?);
+        let (begin, end) = (stable.end, *high_watermarks.get(id)?);
         (begin < end).then(|| (id.clone(), Bounds { begin, end }))
     });
     let unstable: BTreeMap<_, _> = unstable.collect();

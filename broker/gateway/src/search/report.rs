@@ -10,12 +10,14 @@ use tokio::time::Instant;
 
 /// The time between two events about the progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a client may read nothing before its search makes room for others.
+/// How long a client may stop reading before its search is aborted to make room for others.
 const UNREAD_TIME: Duration = Duration::from_secs(300);
 
-/// How long a response without events may be silent, since proxies cut it after a while. It then gets
-/// a space, which JSON allows before the next record. A search that ends may have no next record, and
-/// a last line of spaces could confuse its reader; so it gets them only where they are needed.
+/// How long a response without events may be silent before a space is sent. Proxies close silent connections, and
+/// JSON allows a space before the next record.
+///
+/// A search with an end may have no next record, and a last line of spaces could confuse its reader. So such a
+/// search sends spaces only through a proxy.
 pub(super) fn silence_max(follows: bool, is_proxied: bool) -> Duration {
     match (follows, is_proxied) {
         (true, _) => Duration::from_secs(2),

@@ -16,19 +16,20 @@ use tokio::time::Instant;
 
 use super::held::{self, TransactionWatch};
 use super::pace::CpuUsage;
-use super::plan::{Plan, Range};
+use super::plan::{PartitionProblem, Plan, Range};
 use super::report::{Report, SearchAbort};
+use super::slice::MatchLimits;
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::gateway::in_background;
 
-/// Partitions in one fetch.
+/// The most partitions in one fetch.
 const PARTITIONS_MAX: usize = 64;
-/// Output after which the rest of a response is fetched again later. Compressed records can be a
-/// thousand times larger than their response.
+/// Limits the output from one fetched partition. The remaining records are fetched again later. Decompressed
+/// records can be a thousand times larger than their response.
 const LINES_BYTES_MAX: usize = 16 << 20;
-/// Records after which a search offers its core to other threads. Despite its low priority, a thread
-/// that wakes behind it would otherwise wait for the kernel's next tick.
+/// A search yields its core after this many records. Despite the search's low priority, a thread that wakes on the
+/// same core would otherwise wait for the kernel's next tick.
 const RECORDS_PER_YIELD: u32 = 16;
 /// The pause after a round that has found nothing to read.
 const IDLE_PAUSE: Duration = Duration::from_millis(200);
@@ -45,6 +46,27 @@ pub(super) struct Limits {
     pub(super) bytes: u64,
 }
 
+#[derive(Clone, Copy)]
+enum EndReason {
+    Finished,
+    /// Some partitions could not be read.
+    Incomplete,
+    RecordLimit,
+    ByteLimit,
+}
+
+impl EndReason {
+    /// The field `reason` of the last event.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Finished => "finished",
+            Self::Incomplete => "incomplete",
+            Self::RecordLimit => "limit",
+            Self::ByteLimit => "bytes",
+        }
+    }
+}
+
 /// A running search.
 pub(super) struct Scan {
     caller: Rc<Caller>,
@@ -53,11 +75,14 @@ pub(super) struct Scan {
     matcher: Option<Matcher>,
     limits: Limits,
     report: Report,
+    /// The number of offsets in the plan when the search began.
     total: u64,
+    /// The number of offsets that have been searched, or deleted meanwhile.
     searched: u64,
+    /// The size of the fetched batches.
     bytes: u64,
+    /// The number of records sent.
     matched: u64,
-    /// Since when each partition has been failing.
     failing_since: BTreeMap<i32, Instant>,
     login_checked_at: Instant,
     cpu_usage: CpuUsage,
@@ -71,6 +96,7 @@ struct ScanResult {
     lines: Vec<u8>,
     /// The offset of each line.
     offsets: Vec<i64>,
+    /// Set if a damaged batch has stopped the search.
     damage: Option<String>,
 }
 
@@ -114,14 +140,16 @@ impl Scan {
         }
         let mut round = 0;
         let reason = loop {
-            self.keep_informed().await?;
+            self.recheck_login().await?;
+            self.send_status().await?;
             match self.reason_to_end() {
                 Some(reason) => break reason,
                 None => self.read_round(round).await?,
             }
             round += 1;
         };
-        // Only events can say that matches may be missing.
+        // A filter may have missed records whose schema was unavailable. Without events, only a broken connection
+        // can tell the client that.
         let has_missed_schemas = self
             .matcher
             .as_ref()
@@ -134,17 +162,21 @@ impl Scan {
         self.report.finish().await
     }
 
-    fn reason_to_end(&self) -> Option<&'static str> {
+    fn reason_to_end(&self) -> Option<EndReason> {
         if self.plan.ranges.is_empty() {
-            let is_whole = self.plan.skipped.is_empty();
-            return Some(if is_whole { "finished" } else { "incomplete" });
+            return Some(if self.plan.skipped.is_empty() {
+                EndReason::Finished
+            } else {
+                EndReason::Incomplete
+            });
         }
         if self.matched >= self.limits.records {
-            return Some("limit");
+            return Some(EndReason::RecordLimit);
         }
-        // A small limit must not end each run before its first slice does.
+        // A newest-first cursor advances only by whole slices. Finish one, or a search with a small byte limit
+        // would never make progress.
         let is_in_first_slice = self.searched == 0 && !self.plan.slices.is_empty();
-        (self.bytes >= self.limits.bytes && !is_in_first_slice).then_some("bytes")
+        (self.bytes >= self.limits.bytes && !is_in_first_slice).then_some(EndReason::ByteLimit)
     }
 
     async fn read_round(&mut self, round: usize) -> Result<(), SearchAbort> {
@@ -158,7 +190,8 @@ impl Scan {
                     let appended = self.appended_records();
                     self.read(leader, partitions).await?;
                     self.pause_for_producers(appended).await;
-                    self.keep_informed().await?;
+                    self.recheck_login().await?;
+                    self.send_status().await?;
                 }
             }
         }
@@ -178,7 +211,7 @@ impl Scan {
         self.caller.gateway().host.appended_records()
     }
 
-    /// Rests after a read, if producers have been active during it.
+    /// Pauses after a read if producers have written during it. See [`CpuUsage::pause`].
     async fn pause_for_producers(&mut self, appended_before: u64) {
         let pause = std::mem::take(&mut self.cpu_usage).pause();
         if !pause.is_zero() && self.appended_records() != appended_before {
@@ -186,7 +219,8 @@ impl Scan {
         }
     }
 
-    /// The partitions for the next round, by leader.
+    /// The partitions for the next round, by leader. While a partition that is likely to have the searched key can
+    /// be read, the others wait.
     fn due_partitions(&self) -> BTreeMap<Option<BrokerId>, Vec<i32>> {
         let is_urgent = |(number, range): &(&i32, &Range)| {
             range.is_likely_for_key
@@ -238,9 +272,9 @@ impl Scan {
             .await
         {
             Ok(parts) => {
-                let has_records = parts.iter().any(|part| !part.batches.is_empty());
+                let response_has_records = parts.iter().any(|part| !part.batches.is_empty());
                 for part in parts {
-                    self.take(part, has_records).await?;
+                    self.handle_partition(part, response_has_records).await?;
                 }
             }
             Err(error) => partitions
@@ -250,8 +284,12 @@ impl Scan {
         Ok(())
     }
 
-    /// Handles one partition's part of a response. `has_records` is about the whole response.
-    async fn take(&mut self, part: FetchedPartition, has_records: bool) -> Result<(), SearchAbort> {
+    /// Searches one partition's part of a response, or handles its error.
+    async fn handle_partition(
+        &mut self,
+        part: FetchedPartition,
+        response_has_records: bool,
+    ) -> Result<(), SearchAbort> {
         let number = part.partition;
         let Some(range) = self.plan.ranges.get(&number).copied() else {
             return Ok(());
@@ -269,9 +307,10 @@ impl Scan {
             code if code.is_retriable() => self.record_failure(number, failure(code)),
             code if !code.is_none() => self.plan.skip(number, failure(code)),
             _ if !part.batches.is_empty() => self.search(part, range, &name).await?,
+            // A live view has caught up, and waits for new records.
             _ if range.next >= range.planned_end => drop(self.failing_since.remove(&number)),
             // Other partitions may have filled the response.
-            _ if has_records => {}
+            _ if response_has_records => {}
             _ => {
                 let text = format!("{name} returns no records from offset {}", range.next);
                 self.record_failure(number, ApiError::Unavailable(text));
@@ -296,25 +335,19 @@ impl Scan {
         }
         let read_bytes = part.batches.len() as u64;
         self.bytes += read_bytes;
-        // In a slice, the last matches count.
+        // A slice keeps its newest matches, so it has to be searched to its end.
         let matches_max = if self.plan.slices.is_empty() {
             share
         } else {
             u64::MAX
         };
-        let mut matcher = self.matcher.take().expect("it is returned after each use");
-        let (mut cpu_usage, window) = (self.cpu_usage, self.plan.window);
-        let (searched, matcher, cpu_usage) = in_background(move || {
-            let searched =
-                cpu_usage.measure(|| search_part(part, range, window, matches_max, &mut matcher));
-            (searched, matcher, cpu_usage)
-        })
-        .await;
-        self.cpu_usage = cpu_usage;
-        self.matcher = Some(matcher);
+        let searched = self.search_in_background(part, range, matches_max).await;
         if let Some(slice) = self.plan.slices.get_mut(&number) {
-            let room = (share, LINES_BYTES_MAX / self.plan.ranges.len());
-            slice.add(&searched.offsets, &searched.lines, read_bytes, room);
+            let limits = MatchLimits {
+                lines_max: share,
+                bytes_max: LINES_BYTES_MAX / self.plan.ranges.len(),
+            };
+            slice.add(&searched.offsets, &searched.lines, read_bytes, limits);
         } else {
             self.report.records(searched.lines).await?;
             self.matched += searched.offsets.len() as u64;
@@ -327,9 +360,37 @@ impl Scan {
         Ok(())
     }
 
+    /// Runs [`search_part`] on a search thread, which has the matcher meanwhile.
+    async fn search_in_background(
+        &mut self,
+        part: FetchedPartition,
+        range: Range,
+        matches_max: u64,
+    ) -> ScanResult {
+        let mut matcher = self
+            .matcher
+            .take()
+            .expect("the matcher is put back after each use");
+        let mut cpu_usage = self.cpu_usage;
+        let window = self.plan.window;
+        let (result, matcher, cpu_usage) = in_background(move || {
+            let result =
+                cpu_usage.measure(|| search_part(part, range, window, matches_max, &mut matcher));
+            (result, matcher, cpu_usage)
+        })
+        .await;
+        self.cpu_usage = cpu_usage;
+        self.matcher = Some(matcher);
+        result
+    }
+
     /// Continues at the new beginning of a partition.
     async fn skip_deleted(&mut self, partition: i32, begin: i64) -> Result<(), SearchAbort> {
-        let range = self.plan.ranges.get_mut(&partition).expect("it was read");
+        let range = self
+            .plan
+            .ranges
+            .get_mut(&partition)
+            .expect("the caller has found the range");
         let begin = begin.min(range.until.unwrap_or(begin));
         let deleted = range.offsets_before(begin);
         self.searched += deleted;
@@ -341,19 +402,26 @@ impl Scan {
     /// Notes that a partition has been read up to `next`.
     async fn advance(&mut self, partition: i32, next: i64) -> Result<(), SearchAbort> {
         self.failing_since.remove(&partition);
-        let range = self.plan.ranges.get_mut(&partition).expect("it was read");
+        let range = self
+            .plan
+            .ranges
+            .get_mut(&partition)
+            .expect("the caller has found the range");
         range.next = next;
         let left = self.limits.records - self.matched;
         match self.plan.slices.get_mut(&partition) {
+            // Oldest first: the range shrinks from its start.
             None => {
                 self.searched += range.offsets_before(next.min(range.until.unwrap_or(next)));
                 range.begin = next;
             }
+            // Newest first: the range shrinks from its end, whenever a slice is complete.
             Some(slice) if next >= range.planned_end && left > 0 => {
                 let finished = slice.finish(range.begin, range.planned_end, left);
                 self.searched += finished.until.abs_diff(range.planned_end);
                 self.matched += finished.matched;
-                (range.until, range.planned_end) = (Some(finished.until), finished.until);
+                range.until = Some(finished.until);
+                range.planned_end = finished.until;
                 range.next = slice.start();
                 self.report.records(finished.lines).await?;
             }
@@ -375,7 +443,7 @@ impl Scan {
         begins.into_values().next()
     }
 
-    /// Notes a failure that may pass, and gives the partition up if it has not.
+    /// Records a retriable failure. Skips the partition once it has been failing for [`FAILURE_TIME_MAX`].
     fn record_failure(&mut self, partition: i32, error: ApiError) {
         let since = self
             .failing_since
@@ -387,13 +455,19 @@ impl Scan {
         }
     }
 
-    /// Tells the client about problems and progress, if it may still read.
-    async fn keep_informed(&mut self) -> Result<(), SearchAbort> {
+    /// Aborts the search if the caller's session has ended.
+    async fn recheck_login(&mut self) -> Result<(), SearchAbort> {
         if self.login_checked_at.elapsed() >= LOGIN_INTERVAL {
             self.caller.check_login().await.map_err(|_| SearchAbort)?;
             self.login_checked_at = Instant::now();
         }
-        for (partition, error) in std::mem::take(&mut self.plan.problems) {
+        Ok(())
+    }
+
+    /// Sends the problems, held offsets, progress and keep-alives that are due.
+    async fn send_status(&mut self) -> Result<(), SearchAbort> {
+        for PartitionProblem { partition, error } in std::mem::take(&mut self.plan.problems) {
+            // Without events, the result would look complete unless the connection breaks.
             if !self.report.has_events {
                 return Err(SearchAbort);
             }
@@ -417,7 +491,7 @@ impl Scan {
         self.report.keep_alive().await
     }
 
-    fn progress(&self, reason: Option<&str>) -> Progress {
+    fn progress(&self, reason: Option<EndReason>) -> Progress {
         Progress {
             searched: self.searched,
             total: self.total.max(self.searched),
@@ -426,7 +500,7 @@ impl Scan {
             deleted: self.plan.deleted,
             undecoded: self.matcher.as_ref().map_or(0, Matcher::undecoded),
             cursor: self.plan.cursor(),
-            reason: reason.map(str::to_owned),
+            reason: reason.map(|reason| reason.name().to_owned()),
         }
     }
 }

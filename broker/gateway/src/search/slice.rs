@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-/// The offsets in the first slice, and the least in any.
+/// The number of offsets in the first slice, and the minimum for later slices.
 const OFFSETS_MIN: i64 = 256;
 /// Slices grow up to this size: large enough for the archive, and small enough for a cursor that
 /// advances only with whole slices.
@@ -21,6 +21,12 @@ pub(super) struct Slice {
     /// Whether older matches had no room. They are found again in the next slice.
     has_dropped: bool,
     read_bytes: u64,
+}
+
+/// Bounds the matches that a slice keeps in memory.
+pub(super) struct MatchLimits {
+    pub(super) lines_max: u64,
+    pub(super) bytes_max: usize,
 }
 
 /// The result of a complete slice.
@@ -52,14 +58,13 @@ impl Slice {
         self.start
     }
 
-    /// Adds the matches among `read_bytes`, with one line for each offset. Keeps at most `room`
-    /// lines and bytes, but always the newest line.
+    /// Adds the matches from `read_bytes` of batches. `lines` has one line for each of `offsets`.
     pub(super) fn add(
         &mut self,
         offsets: &[i64],
         lines: &[u8],
         read_bytes: u64,
-        room: (u64, usize),
+        limits: MatchLimits,
     ) {
         self.read_bytes += read_bytes;
         self.found_bytes += lines.len();
@@ -67,11 +72,13 @@ impl Slice {
             .split_inclusive(|byte| *byte == b'\n')
             .map(<[u8]>::to_vec);
         self.found.extend(offsets.iter().copied().zip(lines));
-        self.keep(room);
+        self.drop_oldest(limits);
     }
 
-    fn keep(&mut self, (lines, bytes): (u64, usize)) {
-        while self.found.len() > 1 && (self.found.len() as u64 > lines || self.found_bytes > bytes)
+    /// Drops the oldest matches beyond the limits. Always keeps the newest match, so that the search advances.
+    fn drop_oldest(&mut self, limits: MatchLimits) {
+        while self.found.len() > 1
+            && (self.found.len() as u64 > limits.lines_max || self.found_bytes > limits.bytes_max)
         {
             let (_, line) = self.found.pop_front().expect("there are several");
             self.found_bytes -= line.len();
@@ -79,23 +86,27 @@ impl Slice {
         }
     }
 
-    /// Ends this slice of the range from `begin` to `until`, with at most `matches_max` matches, and
-    /// becomes the next one.
+    /// Returns at most `matches_max` matches of this slice, and replaces it with the next older slice of the range
+    /// `begin..until`.
     pub(super) fn finish(&mut self, begin: i64, until: i64, matches_max: u64) -> SliceResult {
-        self.keep((matches_max, usize::MAX));
+        self.drop_oldest(MatchLimits {
+            lines_max: matches_max,
+            bytes_max: usize::MAX,
+        });
+        // If matches were dropped, everything before the oldest kept match has to be read again.
         let rest_until = match self.found.front() {
             Some((oldest, _)) if self.has_dropped => *oldest,
             _ => self.start.max(begin),
         };
-        let done = until - rest_until;
-        let offsets = if self.has_dropped || self.read_bytes > BYTES_MAX {
-            done / 2
+        let finished_offsets = until - rest_until;
+        let next_length = if self.has_dropped || self.read_bytes > BYTES_MAX {
+            finished_offsets / 2
         } else {
-            done.saturating_mul(2)
+            finished_offsets.saturating_mul(2)
         };
         let next = Self::at(
             rest_until
-                .saturating_sub(offsets.max(OFFSETS_MIN))
+                .saturating_sub(next_length.max(OFFSETS_MIN))
                 .max(begin),
         );
         let found = std::mem::replace(self, next).found;

@@ -1,24 +1,25 @@
 //! Restores state that exists only in the archive: a whole cluster that has lost its disks, or a
 //! deleted topic.
 //!
-//! For this, the controller and the coordinators regularly write topics, settings and groups to the
-//! archive ([`snapshot`]).
+//! To make this possible, the controller and the coordinators regularly save topics, settings and groups in
+//! the archive ([`snapshot`]). A recovery begins by reading them ([`mod@survey`]). It copies no records:
+//! logs start empty at the end of the archive, and older records are read from there.
 //!
-//! The controller recovers a cluster in these steps:
-//! 1. Find out what the archive contains ([`mod@survey`]).
-//! 2. Take the archive over if it belongs to another cluster.
-//! 3. Restore the committed offsets of consumer groups ([`groups`]).
-//! 4. Create the topics with their old ids ([`restore`]), and order their other replicas ([`replicas`]).
+//! Every recovery needs an operator's command, an [`Order`]:
 //!
-//! No records are copied: logs start empty at the end of the archive, and older records are read
-//! from there.
+//! | situation | detected by | resolved by |
+//! |---|---|---|
+//! | a new cluster finds another cluster's archive | [`lost_cluster`] | [`recover_cluster`] or [`start_fresh`] |
+//! | a single broker's disks are older than its archive | [`old_disks`] | [`old_disks::continue_from_archive`] |
+//! | in a cluster, a partition's only replica is older | [`old_disks`] | [`old_replicas::recover_withheld`] |
+//! | disks and archive differ, and the disks should win | the operator | [`claim::keep_disks`] |
+//! | a topic was deleted by mistake | the operator | [`undelete`] |
 //!
-//! The topics come last, in one metadata change. Until then the cluster has not begun and clients
-//! have to wait ([`lost_cluster`]), so an interrupted recovery can be repeated, also by another
-//! controller. After it, the partitions' leaders do the rest by themselves.
-//!
-//! If disks and archive both exist but differ, an operator chooses: [`old_disks`] and [`old_replicas`]
-//! continue from the archive, [`claim`] lets the archive follow the disks.
+//! These terms are used throughout:
+//! - The *mark* is the object `klamm.json`, which names the cluster that owns the archive.
+//! - The *topic list* is the object with all topics and cluster-wide settings.
+//! - A *deletion marker* describes a deleted topic that can still be restored.
+//! - A cluster has *begun* once it has topics or has assigned producer ids.
 
 mod acls;
 mod claim;
@@ -27,6 +28,7 @@ mod groups;
 mod history;
 pub(crate) mod lost_cluster;
 mod mirrors;
+mod offsets;
 pub(crate) mod old_disks;
 pub(crate) mod old_replicas;
 mod pushes;
@@ -56,7 +58,7 @@ use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::lost_cluster::{self as waiting, RecoveryGuard, has_begun};
 use klamm_data_plane::tasks;
 use klamm_metadata::Refusal;
-use klamm_model::{ProducerId, Timestamp, TopicId};
+use klamm_model::{BrokerId, ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{CopyError, DiskError, OpenLogError};
 use klamm_tiering::{
@@ -66,10 +68,10 @@ use klamm_tiering::{
 use serde_json::Value;
 
 use self::report::report;
-use self::restore::Scope;
+use self::restore::{RefusedTopic, Scope};
 use self::rows::UnfinishedFiles;
 use self::snapshot::Snapshots;
-use self::survey::{deleted_topics, listed_topics, survey, survey_deleted};
+use self::survey::{Survey, deleted_topics, listed_topics, survey, survey_deleted};
 use crate::controller::requests::skip_used_producer_ids;
 use crate::controller::{Controller, PRODUCER_IDS_SKIPPED};
 use crate::coordinator::Coordinators;
@@ -81,7 +83,7 @@ pub(crate) struct Recovery {
     archiver: Rc<Archiver>,
     coordinators: Rc<Coordinators>,
     snapshots: Snapshots,
-    /// Whether this process has seen to the claim of the archive.
+    /// Whether this process has written its [`claim`] since it started.
     has_claimed: Cell<bool>,
     job: Job,
 }
@@ -106,13 +108,13 @@ impl Recovery {
 }
 
 /// How long a fresh start waits for an archive that an interrupted recovery may have taken over.
-const UNDOING_TIME: Duration = Duration::from_secs(5);
+const UNDO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long to wait for this cluster's archive.
-const OPENING_TIME: Duration = Duration::from_secs(30);
-const OPENING_PAUSE: Duration = Duration::from_millis(100);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
+const OPEN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What an operator is told while the archive's list of topics is [newer](claim) than the metadata.
+/// The advice for the operator while the archive's topic list is [newer](claim) than the metadata.
 pub(crate) const NEWER_LIST: &str = "the archive has later topics or settings than this cluster, whose disks \
     are a backup or a copy: start with empty disks and run `klamm recover`, give a copy \
     klamm.archive.url=none, or overwrite them with `klamm recover --keep-disks`";
@@ -139,8 +141,8 @@ pub(super) enum RecoveryError {
     NotRecovered,
     #[error("the offsets of groups cannot be saved, so repeat the command: {0}")]
     Offsets(GroupError),
-    #[error("broker {0} has not continued from the archive: {1}")]
-    AtBroker(i32, String),
+    #[error("broker {} has not continued from the archive: {reason}", .broker.0)]
+    SkipFailed { broker: BrokerId, reason: String },
     #[error(
         "the archive is newer than the disks: first run `klamm recover`, or `klamm recover --keep-disks`"
     )]
@@ -196,7 +198,7 @@ pub(crate) enum Order {
     Cluster { dry_run: bool },
     /// Start an empty cluster and ignore the archive's content.
     StartFresh,
-    /// Let the archive follow the disks wherever they differ.
+    /// Treat the disks as right wherever they differ from the archive.
     KeepDisks { accepts_loss: bool },
     /// List the deleted topics that can be restored, optionally only those with a given name.
     ListDeleted { topic: Option<String> },
@@ -219,107 +221,141 @@ pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, JobS
     if !recovery.shard.is_controller() {
         return Err(JobStartError::NotController);
     }
-    let is_alone = matches!(
+    let is_exclusive = matches!(
         order,
         Order::Cluster { .. } | Order::StartFresh | Order::KeepDisks { .. }
     );
-    let ordered = recovery.clone();
+    let task_recovery = recovery.clone();
     let work = async move {
-        let done = carry_out(&ordered, order).await;
-        done.inspect_err(|error| tracing::warn!(%error, "nothing was restored from the archive"))
+        let result = execute(&task_recovery, order).await;
+        result.inspect_err(|error| tracing::warn!(%error, "nothing was restored from the archive"))
     };
-    if is_alone {
+    if is_exclusive {
         job::begin(recovery, |recovery| &recovery.job, work)
     } else {
         Ok(job::begin_another(recovery, |recovery| &recovery.job, work))
     }
 }
 
-async fn carry_out(recovery: &Rc<Recovery>, order: Order) -> Result<Value, RecoveryError> {
+async fn execute(recovery: &Rc<Recovery>, order: Order) -> Result<Value, RecoveryError> {
     Ok(match order {
-        Order::Cluster { dry_run } if old_disks::are_awaited(recovery) => {
+        Order::Cluster { dry_run } if old_disks::is_awaiting_order(recovery) => {
             to_json(&old_disks::continue_from_archive(recovery, dry_run).await?)
         }
         Order::KeepDisks { accepts_loss } => {
             to_json(&claim::keep_disks(recovery, accepts_loss).await?)
         }
-        Order::Cluster { dry_run } => to_json(&recover(recovery, dry_run).await?),
+        Order::Cluster { dry_run } if has_topics(recovery) => match recovery.archiver.opened() {
+            Some(_) => to_json(&old_replicas::recover_withheld(recovery, dry_run).await?),
+            None => return Err(RecoveryError::NotEmpty),
+        },
+        Order::Cluster { dry_run } => to_json(&recover_cluster(recovery, dry_run).await?),
         Order::StartFresh => to_json(&start_fresh(recovery).await?),
         Order::ListDeleted { topic } => to_json(&list_deleted(recovery, topic).await?),
-        Order::Undelete(deleted) => to_json(&undelete(recovery, deleted).await?),
+        Order::Undelete(selector) => to_json(&undelete(recovery, selector).await?),
     })
 }
 
-/// Status of an order, or of the last one, and the lost cluster that waits for an order, if any.
+/// The status of the order with this number, or of the last order. If the cluster is waiting for an order,
+/// the status also gives the reason.
 pub(crate) fn state(recovery: &Recovery, number: Option<u64>) -> Value {
     let mut state = recovery.job.state(number);
-    let found = lost_cluster::report(recovery);
-    if !found.is_null() {
-        state["lost_cluster"] = found;
+    let obstacle = lost_cluster::report(recovery);
+    if !obstacle.is_null() {
+        state["lost_cluster"] = obstacle;
     }
     state
 }
 
-async fn recover(recovery: &Rc<Recovery>, dry_run: bool) -> Result<RecoveryReport, RecoveryError> {
-    if has_topics(recovery) {
-        return match recovery.archiver.opened() {
-            Some(_) => old_replicas::recover_withheld(recovery, dry_run).await,
-            None => Err(RecoveryError::NotEmpty),
-        };
-    }
-    let archive = &recovery.archiver;
-    let store = store(recovery).await?;
+/// Restores a lost cluster into this one, which has no topics.
+///
+/// Step 7 is the commit point. Until then the cluster has not begun, so clients keep waiting and an
+/// interrupted recovery can be repeated, also by another controller. Everything that must not be left out
+/// therefore comes before that step or is part of it.
+async fn recover_cluster(
+    recovery: &Rc<Recovery>,
+    dry_run: bool,
+) -> Result<RecoveryReport, RecoveryError> {
+    // 1. Read the archive. This changes nothing, so a dry run ends here.
+    let runtime = &recovery.archiver.runtime;
+    let store = connect_store(recovery).await?;
     let defaults = recovery.shard.config().topic_defaults.clone();
-    let looking = tasks::run_on(&archive.runtime, survey(store.clone(), defaults));
-    let found = looking.await?;
-    let with_settings = |mut report: RecoveryReport| {
-        report.users = Some(users::state(&recovery.shard, &found.settings));
-        report
-            .warnings
-            .extend(pushes::warnings(&recovery.shard, &found.settings["pushes"]));
-        report
-    };
+    let survey = tasks::run_on(runtime, survey(store.clone(), defaults)).await?;
     if dry_run {
-        return Ok(with_settings(report(&found, &[], &[])));
+        return Ok(cluster_report(recovery, &survey, &[], &[]));
     }
-    let recovering = RecoveryGuard::begin(&recovery.shard);
+
+    // 2. Hold clients off, and take over the archive before anything else in it changes. Brokers of the old
+    //    cluster may still be alive. They check the mark before each object, and stop writing.
+    let clients_wait = RecoveryGuard::begin(&recovery.shard);
     let cluster_id = recovery.shard.cluster_id();
-    let unfinished = UnfinishedFiles::of(&found.topics);
-    let taken = store.clone();
-    let taking = tasks::run_on(&archive.runtime, async move {
-        take_over_archive(&*taken, &cluster_id).await?;
-        unfinished.settle(&*taken).await
-    });
-    taking.await?;
-    let restored = settings::restore(recovery, &found.settings).await;
-    restored.map_err(RecoveryError::Metadata)?;
-    replicas::await_brokers(recovery, &found.topics).await;
-    let groups = groups::restore(recovery, &found).await?;
-    // Before the topics, whose creation ends the recovery. No subscription runs without its topic.
-    pushes::restore(recovery, &found.settings["pushes"])
+    let unfinished = UnfinishedFiles::of(&survey.topics);
+    let task_store = store.clone();
+    tasks::run_on(runtime, async move {
+        take_over_archive(&*task_store, &cluster_id).await?;
+        unfinished.clean_up(&*task_store).await
+    })
+    .await?;
+
+    // 3. Restore the cluster-wide settings. ACLs have to be in force when the topics appear, and step 7 links a
+    //    topic to its mirror only if that mirror exists.
+    settings::restore(recovery, &survey.settings)
         .await
         .map_err(RecoveryError::Metadata)?;
-    let next = ProducerId(found.next_producer_id.saturating_add(PRODUCER_IDS_SKIPPED));
-    let scope = Scope::Cluster {
-        next_producer_id: next,
-    };
-    let refused = restore::bring_back(recovery, &store, &found.topics, scope).await?;
-    drop(recovering);
-    let mut report = with_settings(report(&found, &refused, &groups));
+
+    // 4. Wait for brokers that are still starting. Step 7 assigns replicas to live brokers only.
+    replicas::await_brokers(recovery, &survey.topics).await;
+
+    // 5. Commit and sync the groups' offsets, so that no consumer finds its topic without them.
+    let groups = groups::restore(recovery, &survey).await?;
+
+    // 6. Restore the push subscriptions, which continue at the offsets of step 5. They cannot start too early,
+    //    because no subscription runs without its topic.
+    pushes::restore(recovery, &survey.settings["pushes"])
+        .await
+        .map_err(RecoveryError::Metadata)?;
+
+    // 7. Create the topics. The same metadata change skips the producer ids that the lost cluster may have
+    //    assigned since it wrote the topic list, because those producers may still be running.
+    let next_producer_id = ProducerId(survey.next_producer_id.saturating_add(PRODUCER_IDS_SKIPPED));
+    let scope = Scope::Cluster { next_producer_id };
+    let refused = restore::restore_topics(recovery, &store, &survey.topics, scope).await?;
+    drop(clients_wait);
+
+    // 8. The leaders add the other replicas on their own. This wait only serves the report.
+    let mut report = cluster_report(recovery, &survey, &refused, &groups);
     report
         .warnings
-        .extend(replicas::await_copies(recovery, &found.topics).await);
+        .extend(replicas::await_copies(recovery, &survey.topics).await);
     tracing::info!(
-        topics = found.topics.len(),
+        topics = survey.topics.len(),
         groups = groups.len(),
         "the cluster continues with its archive"
     );
     Ok(report)
 }
 
-/// Whether the archive is that of a lost cluster, and waits for an order. An interrupted recovery has
-/// already taken it over, but its list of topics must stay: this cluster would list none.
-fn awaits_order(recovery: &Recovery) -> bool {
+/// Like [`report()`], but also says whether users and push subscriptions can be restored.
+fn cluster_report(
+    recovery: &Recovery,
+    survey: &Survey,
+    refused: &[RefusedTopic],
+    restored_groups: &[String],
+) -> RecoveryReport {
+    let shard = &recovery.shard;
+    let mut report = report(survey, refused, restored_groups);
+    report.users = Some(users::state(shard, &survey.settings));
+    report
+        .warnings
+        .extend(pushes::warnings(shard, &survey.settings["pushes"]));
+    report
+}
+
+/// Whether the archive holds a lost cluster that has not been recovered yet.
+///
+/// After an interrupted recovery, this cluster already owns the archive and can open it. It still must not
+/// write the topic list, because it would replace the lost cluster's topics with an empty list.
+fn has_unrecovered_cluster(recovery: &Recovery) -> bool {
     let obstacle = waiting::obstacle(&recovery.shard);
     matches!(obstacle, Some(waiting::Obstacle::Found(_)))
 }
@@ -333,13 +369,14 @@ fn has_topics(recovery: &Recovery) -> bool {
 async fn start_fresh(recovery: &Rc<Recovery>) -> Result<ArchiveLocation, RecoveryError> {
     let archive = recovery.archiver.place.as_ref().map(described);
     let report = ArchiveLocation { archive };
-    if old_disks::are_awaited(recovery) {
+    if old_disks::is_awaiting_order(recovery) {
         return Err(RecoveryError::OldDisks);
     }
     if has_begun(&recovery.shard.image()) {
         return Ok(report);
     }
-    match tokio::time::timeout(UNDOING_TIME, undo_interrupted(recovery)).await {
+    // The undo is best effort: a fresh start is also the way out if the archive is unreachable.
+    match tokio::time::timeout(UNDO_TIMEOUT, undo_interrupted(recovery)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
             tracing::warn!(%error, "the archive was not checked for an interrupted recovery")
@@ -348,17 +385,21 @@ async fn start_fresh(recovery: &Rc<Recovery>) -> Result<ArchiveLocation, Recover
             "the archive was not checked for an interrupted recovery: it does not answer"
         ),
     }
-    let begun = skip_used_producer_ids(&recovery.controller).await;
-    begun.map_err(RecoveryError::Metadata)?;
+    // After this change the cluster has begun, so clients stop waiting.
+    skip_used_producer_ids(&recovery.controller)
+        .await
+        .map_err(RecoveryError::Metadata)?;
     tracing::info!("the cluster starts empty, and leaves the archive unchanged");
     Ok(report)
 }
 
-/// Undoes an interrupted recovery. It had taken over the archive, so this cluster would remove the
-/// archived topics that it does not have; and it left empty logs, which would be in the way of new
-/// topics.
+/// Undoes an interrupted recovery, if there was one:
+///
+/// - The archive goes back to its previous owner. Otherwise this cluster would treat the archived topics as
+///   deleted, and remove their records.
+/// - The empty logs are removed, because they would be in the way of new topics with the same names.
 async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> {
-    let store = store(recovery).await?;
+    let store = connect_store(recovery).await?;
     let cluster_id = recovery.shard.cluster_id();
     let undoing = tasks::run_on(&recovery.archiver.runtime, async move {
         if check_archive(&*store, &cluster_id).await.is_err() {
@@ -373,88 +414,102 @@ async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> 
 }
 
 /// Opens the store, whichever cluster owns the archive.
-async fn store(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryError> {
-    let archive = &recovery.archiver;
-    let place = archive.place.clone().ok_or(RecoveryError::NoArchive)?;
+async fn connect_store(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryError> {
+    let archiver = &recovery.archiver;
+    let place = archiver.place.clone().ok_or(RecoveryError::NoArchive)?;
     let requests = recovery.shard.counters().archive_requests.clone();
-    let opening = open_store(place, archive.open_bucket, requests);
-    Ok(archive.run(opening).await?)
+    let opening = open_store(place, archiver.open_bucket, requests);
+    Ok(archiver.run(opening).await?)
 }
 
-/// Returns this cluster's archive, after writing a marker for each deleted topic. The caller holds
-/// the lock for deleted topics.
+/// Opens this cluster's archive, and brings its deletion markers up to date, so that a topic that was
+/// deleted a moment ago can be found. The caller holds [`Snapshots::deletion_lock`].
 async fn archive_with_markers(recovery: &Rc<Recovery>) -> Result<Rc<OpenArchive>, RecoveryError> {
     if recovery.archiver.place.is_none() {
         return Err(RecoveryError::NoArchive);
     }
-    if old_disks::are_awaited(recovery) {
+    if old_disks::is_awaiting_order(recovery) {
         return Err(RecoveryError::OldDisks);
     }
-    if awaits_order(recovery) {
+    if has_unrecovered_cluster(recovery) {
         return Err(RecoveryError::NotRecovered);
     }
-    recovery.archiver.open_when_needed();
-    let deadline = recovery.shard.clock.now() + OPENING_TIME;
-    let archive = loop {
-        if let Some(archive) = recovery.archiver.opened() {
-            break archive;
-        }
-        let trouble = recovery.archiver.trouble.borrow().clone();
-        if trouble.is_some() || recovery.shard.clock.now() > deadline {
-            let reason = trouble.unwrap_or_else(|| "it does not answer".to_owned());
-            return Err(RecoveryError::Open(reason));
-        }
-        tokio::time::sleep(OPENING_PAUSE).await;
-    };
+    let archive = await_open_archive(recovery).await?;
     snapshot::write_topics_now(recovery, &archive).await?;
     Ok(archive)
+}
+
+async fn await_open_archive(recovery: &Recovery) -> Result<Rc<OpenArchive>, RecoveryError> {
+    recovery.archiver.open_when_needed();
+    let deadline = recovery.shard.clock.now() + OPEN_TIMEOUT;
+    loop {
+        if let Some(archive) = recovery.archiver.opened() {
+            return Ok(archive);
+        }
+        let open_error = recovery.archiver.trouble.borrow().clone();
+        if open_error.is_some() || recovery.shard.clock.now() > deadline {
+            let reason = open_error.unwrap_or_else(|| "it does not answer".to_owned());
+            return Err(RecoveryError::Open(reason));
+        }
+        tokio::time::sleep(OPEN_POLL_INTERVAL).await;
+    }
 }
 
 async fn list_deleted(
     recovery: &Rc<Recovery>,
     topic: Option<String>,
 ) -> Result<DeletedTopics, RecoveryError> {
-    let _turn = recovery.snapshots.deleted_turn.lock().await;
+    let _deletion_lock = recovery.snapshots.deletion_lock.lock().await;
     let archive = archive_with_markers(recovery).await?;
     let (store, founder) = (archive.store.clone(), archive.founder.clone());
-    let kept = recovery.shard.config().archive.deleted_retention;
+    let retention = recovery.shard.config().archive.deleted_retention;
     let defaults = recovery.shard.config().topic_defaults.clone();
-    let looking =
+    let lookup =
         archive.run(async move { deleted_topics(&store, &founder, topic, &defaults).await });
-    let deleted = looking.await?;
-    let deleted = deleted.iter().map(|topic| topic.report(kept)).collect();
+    let deleted = lookup.await?;
+    let deleted = deleted
+        .iter()
+        .map(|topic| topic.report(retention))
+        .collect();
     Ok(DeletedTopics { deleted })
 }
 
+/// Restores a deleted topic from its archive, with its old id.
 async fn undelete(
     recovery: &Rc<Recovery>,
-    deleted: DeletedTopicSelector,
+    selector: DeletedTopicSelector,
 ) -> Result<RecoveryReport, RecoveryError> {
-    // Hold the lock so that nobody removes the topic's archive meanwhile.
-    let _turn = recovery.snapshots.deleted_turn.lock().await;
-    if recovery.shard.image().topic(&deleted.topic).is_some() {
-        return Err(RecoveryError::Exists(deleted.topic));
+    // The lock keeps the sweep from removing the topic's archive while it is being restored.
+    let _deletion_lock = recovery.snapshots.deletion_lock.lock().await;
+    if recovery.shard.image().topic(&selector.topic).is_some() {
+        return Err(RecoveryError::Exists(selector.topic));
     }
+
+    // 1. Find the topic, and clean up the table files that were being written when it was deleted.
     let archive = archive_with_markers(recovery).await?;
     let (store, founder) = (archive.store.clone(), archive.founder.clone());
     let defaults = recovery.shard.config().topic_defaults.clone();
-    let looking = archive.run(async move {
-        let found = survey_deleted(&store, &founder, &deleted, &defaults).await?;
-        UnfinishedFiles::of(&found.topics).settle(&*store).await?;
-        Ok::<_, RecoveryError>(found)
+    let lookup = archive.run(async move {
+        let survey = survey_deleted(&store, &founder, &selector, &defaults).await?;
+        UnfinishedFiles::of(&survey.topics)
+            .clean_up(&*store)
+            .await?;
+        Ok::<_, RecoveryError>(survey)
     });
-    let mut found = looking.await?;
-    for topic in &mut found.topics {
+    let mut survey = lookup.await?;
+
+    // 2. Create the topic. Its retention is raised first, or its records could expire at once.
+    for topic in &mut survey.topics {
         let config = recovery.shard.config();
-        retention::prolong(topic, &config.topic_defaults, recovery.shard.clock.wall());
+        retention::extend(topic, &config.topic_defaults, recovery.shard.clock.wall());
     }
     let refused =
-        restore::bring_back(recovery, &archive.store, &found.topics, Scope::Topics).await?;
+        restore::restore_topics(recovery, &archive.store, &survey.topics, Scope::Topics).await?;
     if refused.is_empty() {
-        // The archive must list the topic again before the marker is gone, or nobody would find its
-        // records after the loss of this cluster, or after another deletion.
+        // 3. List the topic again, and only then remove its deletion marker. With neither of them, the
+        //    records could not be found after the loss of this cluster, or after another deletion.
         snapshot::write_topics_now(recovery, &archive).await?;
-        let topics = found.topics.iter();
+        let topics = survey.topics.iter();
         let keys: Vec<_> = topics.map(|topic| layout::deleted_key(topic.id)).collect();
         let store = archive.store.clone();
         let removing = archive.run(async move {
@@ -465,5 +520,5 @@ async fn undelete(
         });
         removing.await?;
     }
-    Ok(report(&found, &refused, &[]))
+    Ok(report(&survey, &refused, &[]))
 }

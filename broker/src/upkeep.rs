@@ -46,7 +46,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
     });
     every(RECOVERY_CHECK_INTERVAL, shard, note_recovered);
     every(worker::INTERVAL, &broker.archiver, worker::tend_all);
-    every(snapshot::INTERVAL, &broker.recovery, snapshot::tend);
+    every(snapshot::INTERVAL, &broker.recovery, snapshot::tick);
     every(SNAPSHOT_INTERVAL, &broker.controller, snapshots::tend);
     every(replays::INTERVAL, &broker.replays, replays::reconcile);
     every(history::STEP, broker, sample_latencies);

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use super::Recovery;
 use crate::controller;
 
-/// The ACLs restored by one change.
-const AT_ONCE: usize = 1_000;
+/// The maximum number of ACLs that one metadata change restores.
+const ACLS_PER_CHANGE: usize = 1_000;
 
-/// All ACLs, with Kafka's numbers.
-pub(super) fn written(image: &MetadataImage) -> Value {
+/// Serializes all ACLs. Enums are written as their codes in Kafka's protocol.
+pub(super) fn to_json(image: &MetadataImage) -> Value {
     let acls = image.acls().iter().map(|acl| {
         json!({
             "resource_type": acl.resource_type as i8,
@@ -30,11 +30,12 @@ pub(super) fn written(image: &MetadataImage) -> Value {
 }
 
 /// Restores all ACLs. Logs those that this version of Klamm does not accept.
-pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
-    let acls = written.as_array().into_iter().flatten();
-    let acls: Vec<_> = acls.map(acl).collect();
-    for some in acls.chunks(AT_ONCE) {
-        let created = controller::change(&recovery.controller, |decider| decider.create_acls(some));
+pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), ErrorCode> {
+    let acls = saved.as_array().into_iter().flatten();
+    let acls: Vec<_> = acls.map(parse_acl).collect();
+    for chunk in acls.chunks(ACLS_PER_CHANGE) {
+        let created =
+            controller::change(&recovery.controller, |decider| decider.create_acls(chunk));
         for refusal in created.await?.into_iter().filter_map(Result::err) {
             tracing::warn!(%refusal, "an ACL could not be restored");
         }
@@ -42,11 +43,11 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<
     Ok(())
 }
 
-fn acl(written: &Value) -> NewAcl {
-    let text = |key| written[key].as_str().unwrap_or_default().to_owned();
+fn parse_acl(saved: &Value) -> NewAcl {
+    let text = |key| saved[key].as_str().unwrap_or_default().to_owned();
     // 0 is Kafka's number for unknown values.
     let code = |key| {
-        let code = written[key].as_i64();
+        let code = saved[key].as_i64();
         code.and_then(|code| i8::try_from(code).ok()).unwrap_or(0)
     };
     NewAcl {

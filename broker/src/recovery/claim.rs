@@ -1,12 +1,13 @@
-//! Records in the metadata that the cluster has an archive, and of which generation.
+//! The *claim* is a metadata record which says that the cluster has an archive, and of which generation.
 //!
-//! A single broker raises the generation once after each start: first in the metadata, then in the
-//! archive's mark. So a mark with a higher generation than the metadata's was written by a later run, or
-//! by a copy of the disks.
+//! A backup or a copy of the disks has the same cluster id as the original, so the id cannot show that the
+//! disks are out of date. The generation can. It is always raised in the metadata first, and then written
+//! to the archive. So a higher generation in the archive comes from a later run, or from a copy.
 //!
-//! Any controller also raises it before it changes the archive's list of topics, and writes it into that
-//! list. So the controller of a whole cluster that is a backup or a copy leaves a later list alone, instead
-//! of taking the topics that it lacks for deleted ones.
+//! - A single broker raises the generation once after each start, and writes it into the archive's mark.
+//! - Any controller raises it before it changes the topic list, and writes it into that list. The
+//!   controller of a restored or copied cluster therefore leaves a newer list alone. Otherwise it would
+//!   treat the topics that it lacks as deleted.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &OpenArchive) {
     }
     let renewing = async {
         location::check_mark(shard, recovery.archiver.read_mark(&archive.store).await?)?;
-        raise(recovery, &archive.store, 0, Disks::Unconfirmed).await
+        raise(recovery, &archive.store, 0, ConflictPolicy::Undecided).await
     };
     match renewing.await {
         Ok(()) => recovery.has_claimed.set(true),
@@ -41,43 +42,54 @@ pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &OpenArchive) {
     }
 }
 
-/// Checks that the archive's list of topics is not from a later run or a copy. Returns the generation for
-/// the list that replaces it; `None` before level 11.
-pub(super) async fn succeed_list(
+/// Checks that the archive's topic list was not written by a later run or a copy, and so may be replaced.
+pub(super) async fn check_list_not_newer(
     recovery: &Rc<Recovery>,
-    archive: &OpenArchive,
     list: &Value,
-    is_changed: bool,
-) -> Result<Option<u64>, RecoveryError> {
-    let shard = &recovery.shard;
-    let known = || shard.image().archive_generation();
-    let listed = generation_of(recovery, list);
-    if listed > known() {
-        // A new controller may not have read its predecessor's claim yet.
-        let nothing = controller::change(&recovery.controller, |_| Decision {
+) -> Result<(), RecoveryError> {
+    let list_generation = generation_of(recovery, list);
+    let is_list_newer = || list_generation > recovery.shard.image().archive_generation();
+    if is_list_newer() {
+        // A new controller may not have applied its predecessor's claim yet. An empty change waits for that.
+        let barrier = controller::change(&recovery.controller, |_| Decision {
             records: Vec::new(),
             reply: (),
         });
-        nothing.await.map_err(RecoveryError::Metadata)?;
+        barrier.await.map_err(RecoveryError::Metadata)?;
     }
-    recovery.archiver.is_list_newer.set(listed > known());
-    if listed > known() {
+    recovery.archiver.is_list_newer.set(is_list_newer());
+    if is_list_newer() {
         return Err(RecoveryError::NewerList);
     }
-    if let Some(known) = known().filter(|_| is_changed) {
-        raise(recovery, &archive.store, known + 1, Disks::Unconfirmed).await?;
-    }
-    Ok(known())
+    Ok(())
 }
 
-/// The generation of a list of topics that this cluster, or a copy of it, has written.
+/// Raises the generation before a changed topic list is written. Does nothing without a claim, which
+/// needs [`SNAPSHOTS_LEVEL`].
+pub(super) async fn raise_for_changed_list(
+    recovery: &Rc<Recovery>,
+    archive: &OpenArchive,
+) -> Result<(), RecoveryError> {
+    let Some(generation) = recovery.shard.image().archive_generation() else {
+        return Ok(());
+    };
+    raise(
+        recovery,
+        &archive.store,
+        generation + 1,
+        ConflictPolicy::Undecided,
+    )
+    .await
+}
+
+/// The generation of a topic list; `None` if it has none, or was written under another cluster id.
 fn generation_of(recovery: &Recovery, list: &Value) -> Option<u64> {
     let is_own = list["cluster_id"] == recovery.shard.cluster_id();
     list["generation"].as_u64().filter(|_| is_own)
 }
 
 /// The number of partitions in a list of topics that the metadata lacks.
-fn count_unknown(recovery: &Recovery, list: &Value) -> usize {
+fn count_unknown_partitions(recovery: &Recovery, list: &Value) -> usize {
     let image = recovery.shard.image();
     let topics = list["topics"].as_array().into_iter().flatten();
     let unknown = topics.filter_map(|topic| {
@@ -89,46 +101,54 @@ fn count_unknown(recovery: &Recovery, list: &Value) -> usize {
 }
 
 /// Takes the archive back from a later run or a copy.
-pub(super) async fn catch_up(
+pub(super) async fn reclaim(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
 ) -> Result<(), RecoveryError> {
     match recovery.shard.image().level() >= SNAPSHOTS_LEVEL {
-        true => raise(recovery, store, 0, Disks::Unconfirmed).await,
+        true => raise(recovery, store, 0, ConflictPolicy::Undecided).await,
         false => Ok(()),
     }
 }
 
-/// The state of the disks in a claim: `Kept` after `klamm recover --keep-disks`.
+/// The operator's decision about differences between the disks and the archive.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Disks {
-    Unconfirmed,
-    Kept { accepts_loss: bool },
+enum ConflictPolicy {
+    /// The claim carries no decision.
+    Undecided,
+    /// `klamm recover --keep-disks`. With `accepts_loss`, the disks win even where that gives up records.
+    KeepDisks { accepts_loss: bool },
 }
 
-/// Claims a generation of `least` or more.
+/// Writes a claim whose generation is at least `generation_min`, and not below the mark's or the
+/// metadata's. A single broker also raises the mark.
 async fn raise(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
-    least: u64,
-    disks: Disks,
+    generation_min: u64,
+    policy: ConflictPolicy,
 ) -> Result<(), RecoveryError> {
     let (shard, archiver) = (&recovery.shard, &recovery.archiver);
     let mark = archiver.read_mark(store).await?;
-    let marked = mark.map_or(0, |mark| mark.generation);
-    let known = shard.image().archive_generation().unwrap_or(0);
+    let in_mark = mark.map_or(0, |mark| mark.generation);
+    let in_metadata = shard.image().archive_generation().unwrap_or(0);
     let is_alone = shard.peers.is_alone();
-    let generation = least.max(marked.max(known) + u64::from(is_alone));
+    let generation = generation_min.max(in_mark.max(in_metadata) + u64::from(is_alone));
+
+    // 1. The metadata comes first. In the other order, a crash between the steps would leave a mark that
+    //    makes these disks look like a backup.
     let claimed = controller::change(&recovery.controller, |_| Decision {
         records: vec![MetadataRecord::ArchiveClaim {
             generation,
-            keeps_disks: disks != Disks::Unconfirmed,
-            accepts_loss: disks == Disks::Kept { accepts_loss: true },
+            keeps_disks: policy != ConflictPolicy::Undecided,
+            accepts_loss: policy == ConflictPolicy::KeepDisks { accepts_loss: true },
         }],
         reply: (),
     });
     claimed.await.map_err(RecoveryError::Metadata)?;
-    // Other brokers would take a new generation in the mark for a copy's until they have read the claim.
+
+    // 2. Only a single broker raises the mark. In a cluster, a broker that has not applied the claim yet
+    //    would conclude that a copy of the cluster has written the mark.
     if !is_alone {
         return Ok(());
     }
@@ -137,7 +157,8 @@ async fn raise(
     Ok(archiver.run(raising).await?)
 }
 
-/// Makes the location in the settings the cluster's archive, and lets it follow the disks.
+/// `klamm recover --keep-disks`: makes the configured location the cluster's archive, and declares the
+/// disks right wherever the two differ.
 pub(super) async fn keep_disks(
     recovery: &Rc<Recovery>,
     accepts_loss: bool,
@@ -148,29 +169,45 @@ pub(super) async fn keep_disks(
     if !has_begun(&image) {
         return Err(RecoveryError::NoDisks);
     }
-    if let (Some(Obstacle::NewerArchive(behind @ 1..)), false) = (obstacle(shard), accepts_loss) {
+    // 1. Records that only the archive has are given up only if the operator accepts that.
+    if !accepts_loss && let Some(Obstacle::NewerArchive(behind @ 1..)) = obstacle(shard) {
         return Err(RecoveryError::WouldLose(behind));
     }
-    // Other brokers learn of the order only from the metadata.
-    let level = image.require_level(SNAPSHOTS_LEVEL, "Keeping the disks");
+    // Other brokers learn of the order only from the claim, so a cluster needs the level that has claims.
+    let level_check = image.require_level(SNAPSHOTS_LEVEL, "Keeping the disks");
     if !shard.is_only_broker() {
-        level.clone()?;
+        level_check.clone()?;
     }
+
+    // 2. The operator must also accept the loss of partitions that only a newer topic list has.
     let (store, _) = start_archive(archiver, place).await?;
-    let list = snapshot::written_before(archiver, &store, layout::topics_key()).await?;
-    let listed = generation_of(recovery, &list).unwrap_or(0);
-    if Some(listed) > image.archive_generation()
+    let list = snapshot::read_object(archiver, &store, layout::topics_key()).await?;
+    let list_generation = generation_of(recovery, &list).unwrap_or(0);
+    if Some(list_generation) > image.archive_generation()
         && !accepts_loss
-        && let unknown @ 1.. = count_unknown(recovery, &list)
+        && let unknown @ 1.. = count_unknown_partitions(recovery, &list)
     {
         return Err(RecoveryError::WouldLose(unknown));
     }
-    match level {
-        Ok(()) => raise(recovery, &store, listed, Disks::Kept { accepts_loss }).await?,
+
+    // 3. Record the decision. The claim reaches the list's generation, so that the list may be replaced. A
+    //    single broker that cannot write claims tells its archiver directly.
+    match level_check {
+        Ok(()) => {
+            raise(
+                recovery,
+                &store,
+                list_generation,
+                ConflictPolicy::KeepDisks { accepts_loss },
+            )
+            .await?
+        }
         Err(_) => archiver.keep_disks(accepts_loss),
     }
-    if old_disks::are_awaited(recovery) {
-        old_disks::release(recovery, 0).await?;
+
+    // 4. Let clients in, if they were waiting for this decision.
+    if old_disks::is_awaiting_order(recovery) {
+        old_disks::admit_clients(recovery, 0).await?;
     }
     tracing::warn!(
         accepts_loss,

@@ -22,22 +22,23 @@ use super::snapshot::{VERSION, put};
 /// Maximum number of bytes to read from a marker.
 const MARKER_BYTES_MAX: u64 = 16 << 20;
 
-/// Writes a marker for each of these topics that no longer exists.
-pub(super) async fn note(
+/// Writes a deletion marker for each of `candidates` that no longer exists. The candidates have the format
+/// of the topic list's entries.
+pub(super) async fn write_markers(
     recovery: &Rc<Recovery>,
     archive: &OpenArchive,
-    known: Vec<Value>,
+    candidates: Vec<Value>,
     now: Timestamp,
 ) -> Result<(), StoreError> {
     let image = recovery.shard.image();
-    let gone = known.into_iter().filter_map(|topic| {
+    let deleted_topics = candidates.into_iter().filter_map(|topic| {
         let id = TopicId::parse(topic["id"].as_str()?)?;
         image.topic_by_id(id).is_none().then_some((id, topic))
     });
-    let mut noted = BTreeSet::new();
-    for (id, mut topic) in gone.collect::<Vec<_>>() {
-        // The first entry for a topic has the correct deletion time.
-        if !noted.insert(id) {
+    let mut marked = BTreeSet::new();
+    for (id, mut topic) in deleted_topics.collect::<Vec<_>>() {
+        // A topic may occur twice. The caller puts the entry with the exact deletion time first.
+        if !marked.insert(id) {
             continue;
         }
         topic["version"] = VERSION.into();
@@ -60,11 +61,12 @@ pub(super) async fn sweep(
     archive: &OpenArchive,
     now: Timestamp,
 ) -> Result<(), StoreError> {
-    let keeps = recovery.shard.config().archive.deleted_retention;
+    let retention = recovery.shard.config().archive.deleted_retention;
     let image = recovery.shard.image();
-    let there: BTreeSet<TopicId> = image.topics().map(|topic| topic.id).collect();
+    let existing_topics: BTreeSet<TopicId> = image.topics().map(|topic| topic.id).collect();
     let store = archive.store.clone();
-    let removed = archive.run(async move { remove_old(&*store, &there, keeps, now).await });
+    let removed =
+        archive.run(async move { remove_expired(&*store, &existing_topics, retention, now).await });
     for name in removed.await? {
         tracing::info!(topic = name, "removed the archive of a deleted topic");
     }
@@ -72,23 +74,25 @@ pub(super) async fn sweep(
 }
 
 /// Removes the expired archives, and returns the names of their topics.
-async fn remove_old(
+async fn remove_expired(
     store: &dyn ObjectStore,
-    there: &BTreeSet<TopicId>,
-    keeps: Duration,
+    existing_topics: &BTreeSet<TopicId>,
+    retention: Duration,
     now: Timestamp,
 ) -> Result<Vec<String>, StoreError> {
     let mut removed = Vec::new();
     for (id, marker) in markers(store).await? {
-        let deleted = Timestamp(marker["deleted"].as_i64().unwrap_or(i64::MAX));
-        let is_old = now.millis().saturating_sub(deleted.millis()) >= millis(keeps);
-        if !there.contains(&id) {
-            if !is_old {
+        let deleted_at = Timestamp(marker["deleted"].as_i64().unwrap_or(i64::MAX));
+        let is_expired = now.millis().saturating_sub(deleted_at.millis()) >= millis(retention);
+        if !existing_topics.contains(&id) {
+            if !is_expired {
                 continue;
             }
             remove_objects(store, id, marker["partitions"].as_i64().unwrap_or(0)).await?;
             removed.push(marker["name"].as_str().unwrap_or_default().to_owned());
         }
+        // The marker goes last, so that the next sweep finishes an interrupted removal. A topic that exists
+        // again was restored, and only loses its marker.
         store.delete(&layout::deleted_key(id)).await?;
     }
     Ok(removed)

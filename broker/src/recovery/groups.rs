@@ -17,45 +17,52 @@ use tokio::time::Instant;
 
 use super::Recovery;
 use super::RecoveryError;
-use super::survey::{FoundTopic, Survey};
+use super::offsets;
+use super::survey::{Survey, SurveyedTopic};
 use crate::controller;
 use crate::controller::internal_topics::{self, Extent};
 use crate::controller::requests::await_leaders;
 
 /// How long a coordinator may take to load its log, which is new, or to sync it.
-const LOADING_TIME: Duration = Duration::from_secs(10);
-const LOADING_PAUSE: Duration = Duration::from_millis(20);
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Commits the offsets that the groups had committed. Returns the groups for which this succeeded.
 pub(super) async fn restore(
     recovery: &Rc<Recovery>,
-    found: &Survey,
+    survey: &Survey,
 ) -> Result<Vec<String>, RecoveryError> {
+    // 1. Offsets are committed to this broker's coordinators, so it has to lead the whole offsets topic.
     remove_foreign_offsets_topic(recovery).await?;
-    if found.groups.is_empty() {
+    if survey.groups.is_empty() {
         return Ok(Vec::new());
     }
     create_offsets_topic(recovery).await?;
+
+    // 2. Commit. A retriable error fails the recovery while it can still be repeated. Any other error only
+    //    loses the offsets of one group.
     let mut restored = Vec::new();
-    for (group, offsets) in &found.groups {
-        let topics = topics(&found.topics, offsets);
-        match commit(
-            recovery,
-            (group, found.share_groups.contains(group)),
-            topics,
-        )
-        .await
-        {
+    for (group, offsets) in &survey.groups {
+        let topics = commit_topics(&survey.topics, offsets);
+        let result = if topics.is_empty() {
+            Ok(())
+        } else {
+            commit(recovery, commit_request(survey, group, topics)).await
+        };
+        match result {
             Ok(()) => restored.push(group.clone()),
-            Err(error) if is_temporary(error) => return Err(RecoveryError::Offsets(error)),
+            Err(error) if is_retriable(error) => return Err(RecoveryError::Offsets(error)),
             Err(error) => tracing::warn!(group, %error, "committed offsets could not be restored"),
         }
     }
+
+    // 3. Sync. The offsets have only one replica so far. If a power failure lost them after the topics were
+    //    created, the recovery could not be repeated.
     sync_offsets(recovery).await?;
     Ok(restored)
 }
 
-fn is_temporary(error: GroupError) -> bool {
+fn is_retriable(error: GroupError) -> bool {
     matches!(
         error,
         GroupError::CoordinatorLoadInProgress
@@ -64,16 +71,17 @@ fn is_temporary(error: GroupError) -> bool {
     )
 }
 
-/// Deletes an offsets topic that an interrupted recovery has left on another broker. This one could not
-/// commit to it. No client has offsets in it, because the cluster has no topics.
+/// Deletes an offsets topic that an interrupted recovery has left on another broker, where this broker
+/// cannot commit. No client has offsets in it, because the cluster has no topics.
 async fn remove_foreign_offsets_topic(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> {
-    let here = recovery.shard.node_id;
-    let is_here = |partition: &PartitionImage| partition.broker_ids().eq([here]);
+    let this_broker = recovery.shard.node_id;
+    let is_only_here = |partition: &PartitionImage| partition.broker_ids().eq([this_broker]);
     let removed = controller::change(&recovery.controller, |decider| {
         let image = decider.image;
         let has_no_topics = image.topics().all(|topic| topic.name.is_internal());
         let topic = image.topic(OFFSETS_TOPIC);
-        let foreign = topic.filter(|topic| has_no_topics && !topic.partitions.iter().all(is_here));
+        let foreign =
+            topic.filter(|topic| has_no_topics && !topic.partitions.iter().all(is_only_here));
         Decision {
             records: Vec::from_iter(
                 foreign.map(|topic| MetadataRecord::RemoveTopic { id: topic.id }),
@@ -84,8 +92,7 @@ async fn remove_foreign_offsets_topic(recovery: &Rc<Recovery>) -> Result<(), Rec
     removed.await.map_err(RecoveryError::Metadata)
 }
 
-/// Makes the offsets durable. They have one replica so far, and once the topics exist, the recovery cannot
-/// be repeated after a power failure.
+/// Fsyncs all partitions of the offsets topic, and waits until their records are committed.
 async fn sync_offsets(recovery: &Recovery) -> Result<(), RecoveryError> {
     let mut partitions = recovery.shard.partitions();
     partitions.retain(|partition| partition.id().topic.as_str() == OFFSETS_TOPIC);
@@ -93,14 +100,14 @@ async fn sync_offsets(recovery: &Recovery) -> Result<(), RecoveryError> {
         partition.driver_mut().sync_now();
         recovery.shard.handle_pending(partition);
     }
-    let deadline = Instant::now() + LOADING_TIME;
+    let deadline = Instant::now() + COORDINATOR_TIMEOUT;
     for partition in &partitions {
         let end = partition.driver().log_end_offset();
         while partition.driver().committed_offset() < end {
             if Instant::now() > deadline {
                 return Err(RecoveryError::Offsets(GroupError::CoordinatorNotAvailable));
             }
-            tokio::time::sleep(LOADING_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -134,30 +141,27 @@ async fn create_offsets_topic(recovery: &Rc<Recovery>) -> Result<(), RecoveryErr
     Ok(())
 }
 
-/// Converts committed offsets to a commit request. `offsets` is a list of topic, partition and
-/// offset.
-fn topics(found: &[FoundTopic], offsets: &Value) -> Vec<CommitTopic> {
-    let committed = offsets.as_array().into_iter().flatten();
-    let committed: Vec<_> = committed
-        .filter_map(|entry| {
-            let partition = i32::try_from(entry[1].as_i64()?).ok()?;
-            Some((entry[0].as_str()?, partition, entry[2].as_i64()?))
-        })
-        .collect();
-    let topics = found.iter().map(|topic| {
-        let of_topic = committed
+/// Arranges a group's saved offsets by topic. Offsets of partitions that are not restored are left out.
+fn commit_topics(topics: &[SurveyedTopic], saved_offsets: &Value) -> Vec<CommitTopic> {
+    let entries: Vec<_> = offsets::parse(saved_offsets).collect();
+    let topics = topics.iter().map(|topic| {
+        let topic_entries = entries
             .iter()
-            .filter(|(name, ..)| *name == topic.name.as_str());
-        let partitions = of_topic.filter_map(|(_, partition, offset)| {
-            let found = topic.partitions.get(usize::try_from(*partition).ok()?)?;
+            .filter(|entry| entry.topic == topic.name.as_str());
+        let partitions = topic_entries.filter_map(|entry| {
+            let partition = topic
+                .partitions
+                .get(usize::try_from(entry.partition).ok()?)?;
+            // An offset beyond the log end would skip new records. In a mirror topic it stays valid, because the lost
+            // records are copied again with the same offsets.
+            let offset = if topic.link.is_some() {
+                entry.offset
+            } else {
+                entry.offset.min(partition.next_offset.get())
+            };
             Some(CommitPartition {
-                partition: *partition,
-                // A mirror gets the later records again.
-                offset: if topic.link.is_some() {
-                    *offset
-                } else {
-                    (*offset).min(found.next.get())
-                },
+                partition: i32::try_from(entry.partition).ok()?,
+                offset,
                 leader_epoch: -1,
                 metadata: None,
             })
@@ -173,19 +177,18 @@ fn topics(found: &[FoundTopic], offsets: &Value) -> Vec<CommitTopic> {
         .collect()
 }
 
-async fn commit(
-    recovery: &Recovery,
-    (group, is_shared): (&str, bool),
-    topics: Vec<CommitTopic>,
-) -> Result<(), GroupError> {
-    if topics.is_empty() {
-        return Ok(());
+fn commit_request(survey: &Survey, group: &str, topics: Vec<CommitTopic>) -> Request {
+    let commit = OffsetCommit::anonymous(group, topics);
+    if survey.share_groups.contains(group) {
+        commit.for_share_group()
+    } else {
+        Request::OffsetCommit(commit)
     }
-    let mut request = Request::OffsetCommit(OffsetCommit::anonymous(group, topics));
-    if let (Request::OffsetCommit(commit), true) = (&request, is_shared) {
-        request = commit.for_share_group();
-    }
-    let deadline = Instant::now() + LOADING_TIME;
+}
+
+/// Sends a commit to the group's coordinator on this broker. Retries while the coordinator is loading.
+async fn commit(recovery: &Recovery, request: Request) -> Result<(), GroupError> {
+    let deadline = Instant::now() + COORDINATOR_TIMEOUT;
     loop {
         let (sender, answer) = oneshot::channel();
         recovery
@@ -196,12 +199,12 @@ async fn commit(
             });
         let committed = match answer.await {
             Ok(Reply::OffsetCommit(committed)) => committed,
-            Ok(Reply::Share(moved)) => moved.map(|_| Vec::new()),
+            Ok(Reply::Share(result)) => result.map(|_| Vec::new()),
             _ => Err(GroupError::UnknownServerError),
         };
         match committed {
-            Err(error) if is_temporary(error) && Instant::now() < deadline => {
-                tokio::time::sleep(LOADING_PAUSE).await;
+            Err(error) if is_retriable(error) && Instant::now() < deadline => {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             Err(error) => return Err(error),
             Ok(topics) => {

@@ -8,16 +8,19 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use super::offsets;
+
 /// A group that this broker no longer coordinates is kept for this long, in ms. Its new coordinator has
 /// no earlier offsets, and may not have saved any yet.
-const KEPT_MS: i64 = 24 * 60 * 60 * 1_000;
+const ABSENT_RETENTION_MS: i64 = 24 * 60 * 60 * 1_000;
 
-/// The offsets of groups at some times. Offsets are lists of topic, partition and offset.
+/// Samples of the groups' [`offsets`] over time. All times are in ms since 1970.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct History {
-    /// By group, the oldest first. An empty list of offsets means that they were deleted.
+    /// Each group's samples, as the pairs of time and offsets that are stored. One broker's samples are
+    /// ordered by time. An empty list of offsets means that the offsets were deleted.
     samples: BTreeMap<String, Vec<(i64, Value)>>,
-    /// Since when this broker has had no offsets of a group.
+    /// For each group that has left this broker or was deleted, the time at which that was noticed.
     absent_since: BTreeMap<String, i64>,
 }
 
@@ -32,9 +35,9 @@ pub(super) struct Sample<'a> {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Position {
     pub(super) offsets: Value,
-    /// When the group had them; `None` if it starts at the beginning of its partitions.
+    /// The time of the chosen sample; `None` if the group starts at the beginning of its partitions.
     pub(super) as_of: Option<i64>,
-    /// By how many offsets they are behind the last known ones.
+    /// The number of offsets that the group processes again, summed over its partitions.
     pub(super) repeated: i64,
 }
 
@@ -43,8 +46,8 @@ impl History {
     pub(super) fn read(object: &Value) -> Self {
         let sample = |sample: &Value| Some((sample[0].as_i64()?, sample[1].clone()));
         let groups = object["history"].as_object().into_iter().flatten();
-        let samples = |all: &Value| {
-            all.as_array()
+        let samples = |list: &Value| {
+            list.as_array()
                 .into_iter()
                 .flatten()
                 .filter_map(sample)
@@ -53,7 +56,7 @@ impl History {
         let absent = object["absent_since"].as_object().into_iter().flatten();
         let mut history = Self {
             samples: groups
-                .map(|(group, all)| (group.clone(), samples(all)))
+                .map(|(group, list)| (group.clone(), samples(list)))
                 .collect(),
             absent_since: absent
                 .filter_map(|(group, since)| Some((group.clone(), since.as_i64()?)))
@@ -62,7 +65,7 @@ impl History {
         if let (Some(groups), Some(at)) = (object["groups"].as_object(), object["written"].as_i64())
             && history.samples.is_empty()
         {
-            history.note(groups, |_| false, at);
+            history.record(groups, |_| false, at);
         }
         history
     }
@@ -72,9 +75,11 @@ impl History {
         json!({ "groups": groups, "history": self.samples, "absent_since": self.absent_since })
     }
 
-    /// Adds the current offsets. `is_coordinated` tells whether this broker would know the offsets of a
-    /// group: if it is not in `groups` then, it was deleted or has expired, and otherwise it has moved.
-    pub(super) fn note(
+    /// Records the groups' current offsets.
+    ///
+    /// `is_coordinated` says whether this broker is a group's coordinator. It explains why a known group is
+    /// missing from `groups`: the group was deleted or has expired if so, and has moved otherwise.
+    pub(super) fn record(
         &mut self,
         groups: &Map<String, Value>,
         is_coordinated: impl Fn(&str) -> bool,
@@ -89,10 +94,11 @@ impl History {
                 return true;
             }
             if is_coordinated(group) {
+                // An empty sample keeps a recovery from bringing the deleted group back.
                 add_sample(samples, &json!([]), now);
             }
-            // Not the age of the last sample: an idle group has had the same offsets for long.
-            now - *self.absent_since.entry(group.clone()).or_insert(now) < KEPT_MS
+            // Count from when the group left. The last sample of an idle group may be much older.
+            now - *self.absent_since.entry(group.clone()).or_insert(now) < ABSENT_RETENTION_MS
         });
         self.absent_since
             .retain(|group, _| self.samples.contains_key(group));
@@ -113,8 +119,8 @@ impl History {
         })
     }
 
-    /// The last offsets that a group had at `safe_until`. `start` gives the first offset of a partition,
-    /// for those that the group had not committed then.
+    /// Chooses the offsets at which a group continues: those of its last sample up to `safe_until`. A
+    /// partition that is not in that sample begins at the offset that `start` returns.
     pub(super) fn position(
         &self,
         group: &str,
@@ -126,15 +132,19 @@ impl History {
         let safe = samples
             .filter(|(at, _)| *at <= safe_until)
             .max_by_key(|(at, _)| *at);
-        let earlier = safe.into_iter().flat_map(|(_, offsets)| entries(offsets));
-        let earlier: BTreeMap<_, _> = earlier.collect();
+        let safe_offsets: BTreeMap<_, _> = safe
+            .into_iter()
+            .flat_map(|(_, saved)| offsets::parse(saved))
+            .map(|entry| ((entry.topic, entry.partition), entry.offset))
+            .collect();
         let mut repeated = 0;
-        let offsets = entries(latest).map(|((topic, partition), latest)| {
-            let start = start(topic, partition);
-            // An operator may have moved the group back since.
-            let offset = latest.min(earlier.get(&(topic, partition)).copied().unwrap_or(start));
-            repeated += (latest - offset.max(start)).max(0);
-            json!([topic, partition, offset])
+        let offsets = offsets::parse(latest).map(|latest| {
+            let start = start(latest.topic, latest.partition);
+            let safe_offset = safe_offsets.get(&(latest.topic, latest.partition)).copied();
+            // The latest offset is the lower one if an operator has moved the group back.
+            let offset = latest.offset.min(safe_offset.unwrap_or(start));
+            repeated += (latest.offset - offset.max(start)).max(0);
+            json!([latest.topic, latest.partition, offset])
         });
         Position {
             offsets: offsets.collect(),
@@ -144,24 +154,22 @@ impl History {
     }
 }
 
-/// Adds offsets unless they are unchanged. Of earlier ones, about two are kept for each doubling of the age.
+/// Adds a sample unless the offsets are unchanged, and thins out the older samples. About two remain for
+/// each doubling of the age.
 fn add_sample(samples: &mut Vec<(i64, Value)>, offsets: &Value, now: i64) {
     if samples.last().is_some_and(|(_, last)| last == offsets) {
         return;
     }
     samples.push((now, offsets.clone()));
-    for at in (1..samples.len() - 1).rev() {
-        let earlier = samples[at - 1].0;
-        let later = samples[at + 1].0;
+    for index in (1..samples.len() - 1).rev() {
+        let (earlier, _) = samples[index - 1];
+        let (later, _) = samples[index + 1];
+        // Drop a sample if the resulting gap is no longer than its age. A recovery then goes back at most
+        // twice as far as it has to.
         if later - earlier <= now - later {
-            samples.remove(at);
+            samples.remove(index);
         }
     }
-}
-
-fn entries(offsets: &Value) -> impl Iterator<Item = ((&str, u64), i64)> {
-    let all = offsets.as_array().into_iter().flatten();
-    all.filter_map(|one| Some(((one[0].as_str()?, one[1].as_u64()?), one[2].as_i64()?)))
 }
 
 #[cfg(test)]
@@ -174,16 +182,16 @@ mod tests {
         json!([["in", 0, offset]])
     }
 
-    fn note(history: &mut History, offset: i64, now: i64) {
+    fn record(history: &mut History, offset: i64, now: i64) {
         let groups = Map::from_iter([("app".to_owned(), offsets(offset))]);
-        history.note(&groups, |_| true, now);
+        history.record(&groups, |_| true, now);
     }
 
     #[test]
     fn a_group_continues_where_it_was_when_everything_was_archived() {
         let mut history = History::default();
         for (offset, at) in [(100, 10), (200, 20), (200, 30), (300, 40)] {
-            note(&mut history, offset, at);
+            record(&mut history, offset, at);
         }
         let history = History::read(&history.object_with(&Map::new()));
         let check = |latest, safe_until, expected: (i64, Option<i64>, i64)| {
@@ -199,11 +207,15 @@ mod tests {
 
     #[test]
     fn a_group_is_kept_for_a_day_after_it_has_moved_however_long_it_was_idle() {
-        const MOVED_AT: i64 = 30 * KEPT_MS;
+        const MOVED_AT: i64 = 30 * ABSENT_RETENTION_MS;
         let mut history = History::default();
-        note(&mut history, 100, 0);
-        for (now, is_kept) in [(0, true), (KEPT_MS - 1, true), (KEPT_MS, false)] {
-            history.note(&Map::new(), |_| false, MOVED_AT + now);
+        record(&mut history, 100, 0);
+        for (now, is_kept) in [
+            (0, true),
+            (ABSENT_RETENTION_MS - 1, true),
+            (ABSENT_RETENTION_MS, false),
+        ] {
+            history.record(&Map::new(), |_| false, MOVED_AT + now);
             history = History::read(&history.object_with(&Map::new()));
             let newest = history.newest().map(|(_, sample)| sample.offsets.clone());
             assert_eq!(newest.last(), is_kept.then(|| offsets(100)), "{now}");
@@ -216,7 +228,7 @@ mod tests {
         const END: i64 = 365 * 24 * 12;
         let mut history = History::default();
         for step in 0..=END {
-            note(&mut history, step, step * 5 * MINUTE);
+            record(&mut history, step, step * 5 * MINUTE);
         }
         let count = history.samples["app"].len();
         assert!(count <= 36, "{count}");

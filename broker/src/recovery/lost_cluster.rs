@@ -25,10 +25,10 @@ use super::Recovery;
 use super::snapshot::TOPICS_BYTES_MAX;
 
 /// Maximum time that clients wait for their first response while the archive is checked.
-const FIRST_LOOK: Duration = Duration::from_secs(5);
+const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause before the second check; doubles each time.
-const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Returns the reason why the cluster waits, for the admin port; null if it does not wait.
@@ -48,20 +48,23 @@ pub(super) fn report(recovery: &Recovery) -> Value {
 }
 
 /// Checks the archive, unless the cluster has begun. Waits a few seconds for the result.
-pub(crate) async fn seek(recovery: &Rc<Recovery>) {
+pub(crate) async fn check(recovery: &Rc<Recovery>) {
     let policy = recovery.shard.config().archive.lost_cluster;
     if has_begun(&recovery.shard.image()) || policy == LostClusterPolicy::Leave {
         return;
     }
+    // Set the obstacle first, so that clients keep waiting if the check times out.
     let unknown = Obstacle::Unknown("it does not answer yet".to_owned());
     recovery.shard.lost_cluster.set_obstacle(Some(unknown));
-    tokio::time::timeout(FIRST_LOOK, look(recovery)).await.ok();
+    tokio::time::timeout(FIRST_CHECK_TIMEOUT, update_obstacle(recovery))
+        .await
+        .ok();
 }
 
 /// Waits until the cluster has begun, or has no reason to wait. Calls `report` whenever the reason
 /// changes.
 pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstacle)) {
-    let mut pause = PAUSE;
+    let mut pause = PAUSE_MIN;
     let mut reported = None;
     while let Some(obstacle) = obstacle(&recovery.shard) {
         let text = obstacle.to_string();
@@ -74,29 +77,31 @@ pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstac
                 recovery.controller.advanced().await;
             }
         };
-        let looking = async {
+        let next_check = async {
             tokio::time::sleep(pause).await;
-            look(recovery).await;
+            update_obstacle(recovery).await;
         };
         tokio::select! {
             biased;
             () = begun => {}
-            () = looking => {}
+            () = next_check => {}
         }
         pause = (pause * 2).min(PAUSE_MAX);
     }
     recovery.shard.lost_cluster.set_obstacle(None);
 }
 
-async fn look(recovery: &Rc<Recovery>) {
+/// Checks the archive once, and records whether and why clients have to wait.
+async fn update_obstacle(recovery: &Rc<Recovery>) {
     let (archiver, cluster_id) = (&recovery.archiver, recovery.shard.cluster_id());
     let found = match archiver.connect().await {
         Ok(Some(store)) => {
             archiver
-                .run(async move { find(store, &cluster_id).await })
+                .run(async move { find_foreign_archive(store, &cluster_id).await })
                 .await
         }
-        other => other.map(|_| None),
+        Ok(None) => Ok(None),
+        Err(error) => Err(error),
     };
     recovery.shard.lost_cluster.set_obstacle(match found {
         Ok(found) => found.map(Obstacle::Found),
@@ -105,21 +110,20 @@ async fn look(recovery: &Rc<Recovery>) {
 }
 
 /// Finds the archive of another cluster, if it contains anything that can be restored.
-async fn find(
+async fn find_foreign_archive(
     store: Arc<dyn ObjectStore>,
     cluster_id: &str,
 ) -> Result<Option<ForeignArchive>, OpenError> {
     let Some(mark) = archive_mark(&*store).await? else {
         return Ok(None);
     };
-    let owner = match mark.cluster_id == cluster_id {
-        false => mark.cluster_id,
-        // This cluster took the archive over, but its recovery was interrupted before it created
-        // the topics.
-        true => match mark.previous {
-            Some(previous) => previous,
-            None => return Ok(None),
-        },
+    let owner = if mark.cluster_id != cluster_id {
+        mark.cluster_id
+    } else if let Some(previous) = mark.previous {
+        // This cluster took the archive over, but its recovery was interrupted before it created the topics.
+        previous
+    } else {
+        return Ok(None);
     };
     let topics = match store
         .get_range(&layout::topics_key(), 0..TOPICS_BYTES_MAX)
@@ -129,15 +133,15 @@ async fn find(
         Err(StoreError::NotFound(_)) => return Ok(None),
         Err(error) => return Err(error.into()),
     };
-    // The recovery itself reports a list that cannot be read.
-    let listed: Value = serde_json::from_slice(&topics).unwrap_or_default();
+    // A damaged list does not count as empty, so the cluster waits. The recovery reports the damage.
+    let topic_list: Value = serde_json::from_slice(&topics).unwrap_or_default();
     let deleted = list_keys(&*store, layout::DELETED_PREFIX, |_| true).await?;
     let found = ForeignArchive {
         cluster_id: owner,
-        written: listed["written"].as_i64().unwrap_or(0),
-        topics: listed["topics"].as_array().map_or(0, Vec::len),
+        written: topic_list["written"].as_i64().unwrap_or(0),
+        topics: topic_list["topics"].as_array().map_or(0, Vec::len),
         deleted_topics: deleted.len(),
     };
-    let is_empty = listed["topics"].is_array() && found.topics + found.deleted_topics == 0;
+    let is_empty = topic_list["topics"].is_array() && found.topics + found.deleted_topics == 0;
     Ok(Some(found).filter(|_| !is_empty))
 }

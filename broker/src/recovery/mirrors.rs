@@ -13,12 +13,13 @@ use klamm_protocol::ErrorCode;
 use serde_json::{Map, Value, json};
 
 use super::Recovery;
-use super::survey::FoundTopic;
+use super::survey::SurveyedTopic;
 use crate::controller;
 
-pub(super) fn written(image: &MetadataImage) -> Value {
+pub(super) fn to_json(image: &MetadataImage) -> Value {
     let mirrors = image.mirrors().filter_map(|(name, stored)| {
-        // Not read as a `Definition`, so that one that this version cannot use is saved, too.
+        // Plain JSON instead of a `Definition`, so that a definition that this version cannot use is saved,
+        // too.
         let mut definition: Map<String, Value> = serde_json::from_str(stored).ok()?;
         let sealed = definition.insert("sealed".to_owned(), Value::Null);
         if sealed.is_some_and(|sealed| !sealed.is_null()) {
@@ -29,12 +30,12 @@ pub(super) fn written(image: &MetadataImage) -> Value {
     mirrors.collect::<Map<_, _>>().into()
 }
 
-pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
-    for (name, definition) in written.as_object().into_iter().flatten() {
+pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), ErrorCode> {
+    for (name, definition) in saved.as_object().into_iter().flatten() {
         let mut definition = definition.clone();
-        definition
-            .as_object_mut()
-            .map(|fields| fields.insert("is_paused".to_owned(), true.into()));
+        if let Some(fields) = definition.as_object_mut() {
+            fields.insert("is_paused".to_owned(), true.into());
+        }
         let restored = controller::change(&recovery.controller, |decider| {
             let old = decider.image.mirror(name).cloned();
             Decision::of_either(decider.replace_mirror(
@@ -50,39 +51,43 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<
     Ok(())
 }
 
-/// What the list of topics says about a topic whose records come from a source.
-pub(super) fn written_link(link: &MirrorLink) -> Option<Value> {
+/// Serializes a topic's link for the topic list; `None` if the topic is no longer a mirror.
+pub(super) fn link_to_json(link: &MirrorLink) -> Option<Value> {
     link.phase.is_mirror().then(|| {
+        let partitions: Vec<_> = link
+            .partitions
+            .iter()
+            .map(|partition| json!([partition.start.get(), partition.term.get()]))
+            .collect();
         json!({
             "name": link.mirror,
             "source_id": link.source_id.to_string(),
             "origin": link.origin,
             "stopped": (link.phase == MirrorPhase::Stopped).then_some(&link.note),
             "complete_at": link.complete_at.millis(),
-            "partitions": Vec::from_iter(link.partitions.iter().map(|one| json!([one.start.get(), one.term.get()]))),
+            "partitions": partitions,
         })
     })
 }
 
-pub(super) fn read_link(written: &Value) -> Option<MirrorLink> {
-    let (origin, complete_at) = (
-        written["origin"].as_str()?.to_owned(),
-        Timestamp(written["complete_at"].as_i64()?),
-    );
+pub(super) fn parse_link(saved: &Value) -> Option<MirrorLink> {
+    let origin = saved["origin"].as_str()?.to_owned();
+    let complete_at = Timestamp(saved["complete_at"].as_i64()?);
     let mut link = MirrorLink::new(
-        written["name"].as_str()?,
-        TopicId::parse(written["source_id"].as_str()?)?,
+        saved["name"].as_str()?,
+        TopicId::parse(saved["source_id"].as_str()?)?,
         origin,
         complete_at,
     );
-    if let Some(note) = written["stopped"].as_str() {
-        (link.phase, link.note) = (MirrorPhase::Stopped, note.to_owned());
+    if let Some(note) = saved["stopped"].as_str() {
+        link.phase = MirrorPhase::Stopped;
+        link.note = note.to_owned();
     }
-    let partitions = written["partitions"].as_array()?.iter();
-    let partitions = partitions.map(|one| {
+    let partitions = saved["partitions"].as_array()?.iter();
+    let partitions = partitions.map(|partition| {
         Some(LinkedPartition {
-            start: Offset::checked(one[0].as_i64()?)?,
-            term: Term::new(one[1].as_u64()?),
+            start: Offset::checked(partition[0].as_i64()?)?,
+            term: Term::new(partition[1].as_u64()?),
             end: None,
         })
     });
@@ -93,7 +98,7 @@ pub(super) fn read_link(written: &Value) -> Option<MirrorLink> {
 /// The record that makes a restored topic a mirror again, if its mirror exists.
 pub(super) fn link_record(
     decider: &Decider<'_>,
-    topic: &FoundTopic,
+    topic: &SurveyedTopic,
     now: Timestamp,
 ) -> Option<MetadataRecord> {
     let mut link = topic
@@ -101,7 +106,7 @@ pub(super) fn link_record(
         .clone()
         .filter(|link| decider.image.mirror(&link.mirror).is_some())?;
     if !topic.is_archived {
-        // Its first copy begins again.
+        // The topic is restored without records, so its initial copy starts again.
         link.complete_at = now;
     }
     Some(MetadataRecord::link(topic.id, Some(&Arc::new(link))))

@@ -1,4 +1,5 @@
-//! Replicas in a running cluster that are older than their archive, and continue at its end.
+//! Moves replicas that are older than their archive to the archive's end, in a running cluster. There are
+//! two cases:
 //!
 //! - The only replica of a partition, on a broker that was restored from a backup. It is withheld from
 //!   clients until an operator decides, while the broker serves its other partitions.
@@ -13,13 +14,14 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_data_plane::shard::{Shard, hosting};
 use klamm_data_plane::tasks;
+use klamm_metadata::MetadataImage;
 use klamm_model::BrokerId;
 use klamm_protocol::ErrorCode;
 use klamm_tiering::{ArchiveError, ObjectStore, StoreError, layout};
 
 use super::report::report;
-use super::survey::{FoundTopic, Survey, survey};
-use super::{Recovery, RecoveryError, restore, store};
+use super::survey::{Survey, SurveyedTopic, survey};
+use super::{Recovery, RecoveryError, connect_store, restore};
 
 /// Takes these partitions out of service: new records would get the offsets of archived ones.
 pub(super) async fn withhold(recovery: &Recovery, partitions: Vec<Rc<Partition>>) {
@@ -48,9 +50,35 @@ pub(super) async fn recover_withheld(
     dry_run: bool,
 ) -> Result<RecoveryReport, RecoveryError> {
     let image = recovery.shard.image();
-    let mut found = survey_topics(recovery, &store(recovery).await?).await?;
-    let mut waiting: BTreeMap<BrokerId, Vec<Group>> = BTreeMap::new();
-    let archived = found.topics.iter().filter(|topic| topic.is_archived);
+    let mut survey = survey_topics(recovery, &connect_store(recovery).await?).await?;
+    let withheld = find_withheld(recovery, &image, &survey).await;
+    if withheld.is_empty() {
+        return Err(RecoveryError::OwnArchive);
+    }
+    let topic_ids: BTreeSet<_> = withheld
+        .values()
+        .flatten()
+        .map(|group| group.topic_id)
+        .collect();
+    survey.topics.retain(|topic| topic_ids.contains(&topic.id));
+    if !dry_run {
+        for (broker, groups) in withheld {
+            order_skip(recovery, broker, groups)
+                .await
+                .map_err(|reason| RecoveryError::SkipFailed { broker, reason })?;
+        }
+    }
+    Ok(report(&survey, &[], &[]))
+}
+
+/// Finds the archived partitions whose only replica is out of service, by broker.
+async fn find_withheld(
+    recovery: &Recovery,
+    image: &MetadataImage,
+    survey: &Survey,
+) -> BTreeMap<BrokerId, Vec<Group>> {
+    let mut withheld: BTreeMap<BrokerId, Vec<Group>> = BTreeMap::new();
+    let archived = survey.topics.iter().filter(|topic| topic.is_archived);
     for topic in archived.filter_map(|topic| image.topic_by_id(topic.id)) {
         for (partition, replicas) in topic.partition_indexes().zip(&topic.partitions) {
             let topic_id = topic.id;
@@ -61,20 +89,11 @@ pub(super) async fn recover_withheld(
             if let [broker] = replicas.broker_ids().collect::<Vec<_>>()[..]
                 && is_closed(recovery, broker, group).await
             {
-                waiting.entry(broker).or_default().push(group);
+                withheld.entry(broker).or_default().push(group);
             }
         }
     }
-    let ids: BTreeSet<_> = waiting.values().flatten().map(|one| one.topic_id).collect();
-    found.topics.retain(|topic| ids.contains(&topic.id));
-    if waiting.is_empty() {
-        return Err(RecoveryError::OwnArchive);
-    }
-    for (broker, groups) in waiting.into_iter().filter(|_| !dry_run) {
-        let skipped = order_skip(recovery, broker, groups).await;
-        skipped.map_err(|reason| RecoveryError::AtBroker(broker.0, reason))?;
-    }
-    Ok(report(&found, &[], &[]))
+    withheld
 }
 
 /// Whether a broker answers that its replica is not in service.
@@ -87,7 +106,7 @@ async fn is_closed(recovery: &Recovery, broker: BrokerId, group: Group) -> bool 
     matches!(answer, Some(Answer::Refused { .. }))
 }
 
-/// Has a broker carry out [`skip_to_archive_end`]. Fails with its reason.
+/// Asks a broker, which may be this one, to run [`skip_to_archive_end`]. The error is that broker's text.
 pub(crate) async fn order_skip(
     recovery: &Rc<Recovery>,
     broker: BrokerId,
@@ -110,12 +129,15 @@ pub(crate) async fn order_skip(
     }
 }
 
-/// Lets replicas here continue at the end of their archive if it has records that they lack. Only for
-/// groups that have no majority elsewhere, and never will: the new logs would win against it.
+/// Moves this broker's replicas of `groups` to the end of their archive, if it has records that they lack.
+///
+/// The caller must know that these groups have no majority on other brokers, and never will. The new logs
+/// have much higher terms, so they would win an election against that majority.
 pub(crate) async fn skip_to_archive_end(recovery: &Rc<Recovery>, groups: &[Group]) -> Answer {
     match skip_all(recovery, groups).await {
         Ok(()) => Answer::Done,
-        // The archive lists no topics yet.
+        // Without a topic list there is nothing to skip to. Any other missing object is an error: the
+        // replica would otherwise lead with its shorter log, and give up archived records.
         Err(RecoveryError::Archive(ArchiveError::Store(StoreError::NotFound(key))))
             if key == layout::topics_key() =>
         {
@@ -130,16 +152,20 @@ pub(crate) async fn skip_to_archive_end(recovery: &Rc<Recovery>, groups: &[Group
 
 async fn skip_all(recovery: &Rc<Recovery>, groups: &[Group]) -> Result<(), RecoveryError> {
     let (shard, archiver) = (&recovery.shard, &recovery.archiver);
-    let store = store(recovery).await?;
-    let found = survey_topics(recovery, &store).await?;
+    let store = connect_store(recovery).await?;
+    let survey = survey_topics(recovery, &store).await?;
     for &group in groups {
-        let Some(topic) = found.topics.iter().find(|one| one.id == group.topic_id) else {
+        let Some(topic) = survey
+            .topics
+            .iter()
+            .find(|topic| topic.id == group.topic_id)
+        else {
             continue;
         };
         let archived = topic
             .partitions
             .get(group.partition.0.unsigned_abs() as usize);
-        let Some(archived) = archived.and_then(|one| one.records.as_ref()) else {
+        let Some(archived) = archived.and_then(|partition| partition.records.as_ref()) else {
             continue;
         };
         let is_older = |partition: &Rc<Partition>| {
@@ -147,15 +173,18 @@ async fn skip_all(recovery: &Rc<Recovery>, groups: &[Group]) -> Result<(), Recov
             !driver.is_leader() && driver.log_end_offset() < archived.range.end
         };
         let withheld = {
-            let all = shard.lost_cluster.withheld.borrow();
-            all.iter().find(|one| one.group() == group).cloned()
+            let partitions = shard.lost_cluster.withheld.borrow();
+            partitions
+                .iter()
+                .find(|partition| partition.group() == group)
+                .cloned()
         };
         let Some(partition) = withheld.or_else(|| shard.hosted(group).filter(is_older)) else {
             continue;
         };
-        let (unfinished, settled) = (topic.unfinished.of_partition(group), store.clone());
+        let (unfinished, task_store) = (topic.unfinished.of_partition(group), store.clone());
         archiver
-            .run(async move { unfinished.settle(&*settled).await })
+            .run(async move { unfinished.clean_up(&*task_store).await })
             .await?;
         replace_log(recovery, &store, topic, &partition).await?;
         tracing::warn!(partition = %partition.id(), offset = %archived.range.end,
@@ -164,19 +193,20 @@ async fn skip_all(recovery: &Rc<Recovery>, groups: &[Group]) -> Result<(), Recov
     Ok(())
 }
 
-/// Finds the archive's topics. Groups keep the offsets on the disks, so they skip nothing.
+/// Surveys the archive's topics, and drops its group offsets. Groups keep the older offsets on the disks,
+/// so they skip no records.
 pub(super) async fn survey_topics(
     recovery: &Recovery,
     store: &Arc<dyn ObjectStore>,
 ) -> Result<Survey, RecoveryError> {
     let defaults = recovery.shard.config().topic_defaults.clone();
-    let mut found = recovery
+    let mut survey = recovery
         .archiver
         .run(survey(store.clone(), defaults))
         .await?;
-    found.groups.clear();
-    found.positions.clear();
-    Ok(found)
+    survey.groups.clear();
+    survey.positions.clear();
+    Ok(survey)
 }
 
 /// Replaces a log by an empty one at the end of its archive. The old log is kept under another name: it may
@@ -184,13 +214,15 @@ pub(super) async fn survey_topics(
 pub(super) async fn replace_log(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
-    topic: &FoundTopic,
+    topic: &SurveyedTopic,
     partition: &Rc<Partition>,
 ) -> Result<(), RecoveryError> {
     let (shard, id) = (&recovery.shard, partition.id());
+    // 1. Prepare the new log first. If the archive cannot be reached, the partition stays as it is.
     let found = topic.partitions[id.partition.0.unsigned_abs() as usize].clone();
     let manifest = restore::manifest(recovery, store, partition.group(), found).await?;
-    // Another order may have been carried out meanwhile.
+
+    // 2. Take the partition out of service, unless another order has replaced it during step 1.
     let is_same = |other: &Rc<Partition>| Rc::ptr_eq(other, partition);
     let withheld = &shard.lost_cluster.withheld;
     if withheld.borrow().iter().any(is_same) {
@@ -204,6 +236,8 @@ pub(super) async fn replace_log(
     } else {
         return Ok(());
     }
+
+    // 3. Swap the logs. Reopen the partition even if that fails, because no other task would.
     let replace = || {
         shard.log_dirs.set_aside(id, topic.id)?;
         let dir = shard.log_dirs.place(id);

@@ -1,7 +1,8 @@
 //! Saves and restores push subscriptions, together with the settings.
 //!
-//! Each is saved twice: completely, encrypted with `klamm.cluster.secret`, and without its secrets. A cluster that
-//! cannot decrypt the first restores the second, paused.
+//! Each subscription is saved in two forms: complete but encrypted with `klamm.cluster.secret`, and in
+//! plain text without its secrets. A cluster that cannot decrypt the first form restores the second, and
+//! pauses the subscription if it needs a secret.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -35,7 +36,7 @@ struct ArchivedPush {
     without_secrets: Option<Definition>,
 }
 
-pub(super) fn written(shard: &Shard) -> Value {
+pub(super) fn to_json(shard: &Shard) -> Value {
     let image = shard.image();
     let pushes = image.pushes().map(|(name, push)| {
         let archived = ArchivedPush {
@@ -64,14 +65,17 @@ fn without_secrets(mut definition: Definition) -> Definition {
     definition
 }
 
-/// By group: where its subscription has begun, as a list of topic, partition and offset.
-pub(super) fn beginnings(written: &Value, topic_ids: &BTreeSet<String>) -> Map<String, Value> {
-    let groups = written
+/// The [offsets](super::offsets) at which each subscription started, by the name of its consumer group.
+pub(super) fn subscription_starts(
+    saved: &Value,
+    topic_ids: &BTreeSet<String>,
+) -> Map<String, Value> {
+    let groups = saved
         .as_object()
         .into_iter()
         .flatten()
-        .filter_map(|(name, written)| {
-            let definition = ArchivedPush::deserialize(written).ok()?.without_secrets?;
+        .filter_map(|(name, saved)| {
+            let definition = ArchivedPush::deserialize(saved).ok()?.without_secrets?;
             let offsets = definition
                 .starts
                 .iter()
@@ -85,31 +89,30 @@ pub(super) fn beginnings(written: &Value, topic_ids: &BTreeSet<String>) -> Map<S
     groups.collect()
 }
 
-/// One for each subscription that is not restored as it was.
-pub(super) fn warnings(shard: &Shard, written: &Value) -> Vec<String> {
-    let warnings =
-        written
-            .as_object()
-            .into_iter()
-            .flatten()
-            .filter_map(|(name, written)| match read(shard, written) {
-                Some(push) => Some(format!(
-                    "push subscription {name} is paused: {}",
-                    push.pause?
-                )),
-                None => Some(format!(
-                    "push subscription {name} cannot be read: create it again"
-                )),
-            });
+/// Returns a warning for each subscription that is restored paused, or cannot be restored.
+pub(super) fn warnings(shard: &Shard, saved: &Value) -> Vec<String> {
+    let warnings = saved
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter_map(|(name, saved)| match read(shard, saved) {
+            Some(push) => Some(format!(
+                "push subscription {name} is paused: {}",
+                push.pause?
+            )),
+            None => Some(format!(
+                "push subscription {name} cannot be read: create it again"
+            )),
+        });
     warnings.collect()
 }
 
-/// Restores the subscriptions that do not exist yet. Their groups must have their offsets, or delivery would begin
-/// where it first began.
-pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
-    for (name, written) in written.as_object().into_iter().flatten() {
+/// Restores the subscriptions that do not exist yet. The offsets of their groups must be restored first, or
+/// they would deliver everything again.
+pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), ErrorCode> {
+    for (name, saved) in saved.as_object().into_iter().flatten() {
         let Some(push) =
-            read(&recovery.shard, written).filter(|_| recovery.shard.image().push(name).is_none())
+            read(&recovery.shard, saved).filter(|_| recovery.shard.image().push(name).is_none())
         else {
             continue;
         };
@@ -123,8 +126,9 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<
     Ok(())
 }
 
-fn read(shard: &Shard, written: &Value) -> Option<PushImage> {
-    let archived = ArchivedPush::deserialize(written).ok()?;
+/// Rebuilds a subscription, from its encrypted form if possible. `None` if it cannot be parsed.
+fn read(shard: &Shard, saved: &Value) -> Option<PushImage> {
+    let archived = ArchivedPush::deserialize(saved).ok()?;
     let user = Principal::parse(&archived.user)?;
     let complete = archived
         .sealed

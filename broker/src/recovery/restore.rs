@@ -15,7 +15,7 @@ use klamm_tiering::{ObjectStore, StoreError};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::survey::{AT_ONCE, FoundPartition, FoundTopic};
+use super::survey::{CONCURRENT_LOOKUPS_MAX, SurveyedPartition, SurveyedTopic};
 use super::{Recovery, RecoveryError, replicas};
 use crate::controller;
 use crate::controller::requests::await_leaders;
@@ -27,10 +27,13 @@ const EPOCHS_SKIPPED: i32 = 1_000;
 /// Leader epochs to skip for partitions whose epochs are not in the archive.
 const EPOCHS_SKIPPED_UNKNOWN: i32 = 1_000_000;
 
-/// Topics that were not created, and why.
-pub(super) type RefusedTopics = Vec<(String, String)>;
+/// A topic that could not be created.
+pub(super) struct RefusedTopic {
+    pub(super) name: String,
+    pub(super) reason: String,
+}
 
-/// What is being restored.
+/// The extent of a recovery.
 #[derive(Clone, Copy)]
 pub(super) enum Scope {
     /// Some topics of a running cluster.
@@ -41,42 +44,44 @@ pub(super) enum Scope {
 
 /// Creates the topics with their ids and settings, with each partition's first replica on this
 /// broker.
-pub(super) async fn bring_back(
+pub(super) async fn restore_topics(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
-    topics: &[FoundTopic],
+    topics: &[SurveyedTopic],
     scope: Scope,
-) -> Result<RefusedTopics, RecoveryError> {
+) -> Result<Vec<RefusedTopic>, RecoveryError> {
     let names = || {
         topics
             .iter()
             .map(|topic| (topic.id, topic.name.clone()))
             .collect()
     };
-    if let Err(error) = begin_logs(recovery, store, topics).await {
+    // 1. Create the logs before the topics. A partition that is opened without a log starts at offset 0.
+    if let Err(error) = create_logs(recovery, store, topics).await {
         remove_logs(recovery, &names()).await?;
         return Err(error);
     }
-    // The logs must stay if this fails: the next controller may still commit the change, and without
-    // them the partitions would start at offset 0.
-    let refused = create(recovery, topics, scope).await?;
+    // 2. Create the topics. After an error the outcome is unknown: the next controller may still commit the
+    //    change. So the logs have to stay.
+    let refused = create_in_metadata(recovery, topics, scope).await?;
+    // 3. A refusal is final, so the logs of refused topics can go.
     if !refused.is_empty() {
         remove_logs(recovery, &names()).await?;
     }
     Ok(refused)
 }
 
-/// Adds the partitions that existing topics have got after the disks were copied, on this broker.
+/// Creates, on this broker, the partitions that were added to existing topics after the disks were copied.
 pub(super) async fn add_partitions(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
-    topics: &[FoundTopic],
+    topics: &[SurveyedTopic],
 ) -> Result<(), RecoveryError> {
     let grown = topics.iter().filter_map(|topic| {
         let added = topic
             .partitions
             .len()
-            .saturating_sub(count_known(recovery, topic));
+            .saturating_sub(existing_partition_count(recovery, topic));
         (added > 0).then(|| NewPartitions {
             topic: topic.name.as_str().to_owned(),
             count: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
@@ -87,7 +92,7 @@ pub(super) async fn add_partitions(
     if grown.is_empty() {
         return Ok(());
     }
-    begin_logs(recovery, store, topics).await?;
+    create_logs(recovery, store, topics).await?;
     let added = controller::change(&recovery.controller, |decider| {
         decider.create_partitions(&grown, false)
     });
@@ -99,7 +104,7 @@ pub(super) async fn add_partitions(
 }
 
 /// The number of a topic's partitions that the metadata has already.
-pub(super) fn count_known(recovery: &Recovery, topic: &FoundTopic) -> usize {
+pub(super) fn existing_partition_count(recovery: &Recovery, topic: &SurveyedTopic) -> usize {
     let image = recovery.shard.image();
     image
         .topic_by_id(topic.id)
@@ -107,126 +112,137 @@ pub(super) fn count_known(recovery: &Recovery, topic: &FoundTopic) -> usize {
 }
 
 /// Creates an empty log for each new partition, which starts at the partition's next offset.
-async fn begin_logs(
+async fn create_logs(
     recovery: &Rc<Recovery>,
     store: &Arc<dyn ObjectStore>,
-    topics: &[FoundTopic],
+    topics: &[SurveyedTopic],
 ) -> Result<(), RecoveryError> {
     let partitions = topics.iter().flat_map(|topic| {
         let partitions = (0..).map(PartitionIndex).zip(&topic.partitions);
-        let partitions = partitions.skip(count_known(recovery, topic));
-        partitions.map(move |(index, found)| (topic, index, found))
+        let partitions = partitions.skip(existing_partition_count(recovery, topic));
+        partitions.map(move |(index, surveyed)| (topic, index, surveyed))
     });
     let partitions: Vec<_> = partitions.collect();
-    let groups = partitions.iter().map(|&(topic, partition, found)| {
+    let groups = partitions.iter().map(|&(topic, partition, surveyed)| {
         let topic_id = topic.id;
         let group = GroupId {
             topic_id,
             partition,
         };
-        (group, found.clone())
+        (group, surveyed.clone())
     });
-    let agreeing = archive_states(store.clone(), groups.collect());
-    let states = tasks::run_on(&recovery.archiver.runtime, agreeing).await?;
-    let mut beginning = Vec::new();
-    for ((topic, index, found), state) in partitions.into_iter().zip(states) {
+    let preparation = prepare_archives(store.clone(), groups.collect());
+    let states = tasks::run_on(&recovery.archiver.runtime, preparation).await?;
+    let mut creations = Vec::new();
+    for ((topic, index, surveyed), state) in partitions.into_iter().zip(states) {
         let partition = TopicPartition::new(topic.name.clone(), index);
         let (dir, topic_id) = (recovery.shard.log_dirs.place(&partition), topic.id);
         let linked = topic.link.as_ref().and_then(|link| link.partition(index));
         let above_source = linked.map_or(Term::ZERO, |linked| {
             Term::new(linked.term.get() + EPOCHS_SKIPPED as u64)
         });
-        let manifest =
-            LogManifest::continuing_at(found.next, last_term(found).max(above_source), state);
+        let manifest = LogManifest::continuing_at(
+            surveyed.next_offset,
+            last_term(surveyed).max(above_source),
+            state,
+        );
         let begin = move || dir.begin_log(&partition, topic_id, &manifest);
-        beginning.push(recovery.shard.background.start_work(begin));
+        creations.push(recovery.shard.background.start_work(begin));
     }
-    for begun in beginning {
-        begun.await?;
+    for creation in creations {
+        creation.await?;
     }
     Ok(())
 }
 
-/// Returns the [`archive_state`] of each partition, in order.
-async fn archive_states(
+/// Runs [`prepare_archive`] for all partitions concurrently. The results are in the order of `partitions`.
+async fn prepare_archives(
     store: Arc<dyn ObjectStore>,
-    partitions: Vec<(GroupId, FoundPartition)>,
+    partitions: Vec<(GroupId, SurveyedPartition)>,
 ) -> Result<Vec<Option<ArchiveState>>, StoreError> {
     let mut states = vec![None; partitions.len()];
-    let turns = Arc::new(Semaphore::new(AT_ONCE));
-    let mut writing = JoinSet::new();
-    for (number, (group, found)) in partitions.into_iter().enumerate() {
-        let (store, turns) = (store.clone(), turns.clone());
-        writing.spawn(async move {
-            let _turn = turns.acquire().await;
-            (number, archive_state(&*store, group, found).await)
+    let permits = Arc::new(Semaphore::new(CONCURRENT_LOOKUPS_MAX));
+    let mut tasks = JoinSet::new();
+    for (number, (group, surveyed)) in partitions.into_iter().enumerate() {
+        let (store, permits) = (store.clone(), permits.clone());
+        tasks.spawn(async move {
+            let _permit = permits.acquire().await;
+            (number, prepare_archive(&*store, group, surveyed).await)
         });
     }
-    while let Some(written) = writing.join_next().await {
-        let (number, state) = written.expect("nothing there panics");
+    while let Some(joined) = tasks.join_next().await {
+        let (number, state) = joined.expect("nothing there panics");
         states[number] = state?;
     }
     Ok(states)
 }
 
 /// Returns the archive state with which the replicas start; `None` if nothing was archived.
-async fn archive_state(
+///
+/// If the log skips the offsets of lost records, this writes a placeholder object for them, so that no gap
+/// lies between the archive and the log.
+async fn prepare_archive(
     store: &dyn ObjectStore,
     group: GroupId,
-    found: FoundPartition,
+    surveyed: SurveyedPartition,
 ) -> Result<Option<ArchiveState>, StoreError> {
-    let state = match found.records {
+    let state = match surveyed.records {
+        // All archived records have expired, so the archive can simply begin where the log does.
         Some(records) if records.range.is_empty() => {
-            ArchiveState::recovered(found.next, found.next, records.plans)
+            ArchiveState::recovered(surveyed.next_offset, surveyed.next_offset, records.plans)
         }
         Some(mut records) => {
-            records.extend_to(store, group, found.next).await?;
+            records
+                .extend_to(store, group, surveyed.next_offset)
+                .await?;
             ArchiveState::recovered(records.range.start, records.range.end, records.plans)
         }
-        None if found.rows.is_none() => return Ok(None),
-        None => ArchiveState::beginning_at(found.next),
+        None if surveyed.rows.is_none() => return Ok(None),
+        None => ArchiveState::beginning_at(surveyed.next_offset),
     };
-    Ok(Some(match found.rows {
+    Ok(Some(match surveyed.rows {
         Some(rows) => state.with_rows(rows.end.max(state.start()), rows.plans),
         None => state,
     }))
 }
 
 /// Returns a term that is at least as high as that of any old leader.
-fn last_term(found: &FoundPartition) -> Term {
-    let of_records = found.records.as_ref().map(|records| records.epoch);
-    let of_rows = found.rows.map(|rows| rows.epoch);
-    let last = match of_records.max(of_rows) {
+fn last_term(surveyed: &SurveyedPartition) -> Term {
+    let archive_epoch = surveyed.records.as_ref().map(|records| records.epoch);
+    let table_epoch = surveyed.rows.map(|rows| rows.epoch);
+    let last = match archive_epoch.max(table_epoch) {
         Some(epoch) => epoch.0.saturating_add(EPOCHS_SKIPPED),
         None => EPOCHS_SKIPPED_UNKNOWN,
     };
     Term::new(u64::try_from(last).unwrap_or(0))
 }
 
-/// The manifest of an empty log that continues a partition's archive.
+/// Prepares a partition's archive, and returns the manifest of an empty log that continues it.
 pub(super) async fn manifest(
     recovery: &Recovery,
     store: &Arc<dyn ObjectStore>,
     group: GroupId,
-    found: FoundPartition,
+    surveyed: SurveyedPartition,
 ) -> Result<LogManifest, StoreError> {
-    let (store, next, term) = (store.clone(), found.next, last_term(&found));
+    let (store, next_offset, term) = (store.clone(), surveyed.next_offset, last_term(&surveyed));
     let state = recovery
         .archiver
-        .run(async move { archive_state(&*store, group, found).await });
-    Ok(LogManifest::continuing_at(next, term, state.await?))
+        .run(async move { prepare_archive(&*store, group, surveyed).await });
+    Ok(LogManifest::continuing_at(next_offset, term, state.await?))
 }
 
-async fn create(
+/// Creates the topics with their reassignments and mirror links, all in one metadata change, and waits for
+/// their leaders.
+async fn create_in_metadata(
     recovery: &Rc<Recovery>,
-    topics: &[FoundTopic],
+    topics: &[SurveyedTopic],
     scope: Scope,
-) -> Result<RefusedTopics, RecoveryError> {
+) -> Result<Vec<RefusedTopic>, RecoveryError> {
     let here = vec![recovery.shard.node_id];
-    let new = topics.iter().map(|topic| {
+    let new_topics = topics.iter().map(|topic| {
         let partitions = (0..).zip(&topic.partitions);
         let configs = topic.configs.iter();
-        let topic_new = NewTopic {
+        let new_topic = NewTopic {
             name: topic.name.as_str().to_owned(),
             num_partitions: -1,
             replication_factor: -1,
@@ -236,19 +252,19 @@ async fn create(
                 .collect(),
             is_needed: true,
         };
-        (topic.id, topic_new)
+        (topic.id, new_topic)
     });
-    let new: Vec<_> = new.collect();
+    let new_topics: Vec<_> = new_topics.collect();
     let created = controller::change(&recovery.controller, |decider| {
-        let mut decision = decider.restore_topics(&new);
-        let mut wanted: Vec<_> = topics.iter().map(replicas::ReplicationTarget::of).collect();
+        let mut decision = decider.restore_topics(&new_topics);
+        let mut targets: Vec<_> = topics.iter().map(replicas::ReplicationTarget::of).collect();
         if let Scope::Cluster { next_producer_id } = scope {
             decision
                 .records
                 .extend(decider.skip_producer_ids(next_producer_id));
-            wanted.push(replicas::ReplicationTarget::of_offsets_topic(recovery));
+            targets.push(replicas::ReplicationTarget::of_offsets_topic(recovery));
         }
-        replicas::add_reassignments(decider, &mut decision.records, &wanted);
+        replicas::add_reassignments(decider, &mut decision.records, &targets);
         let restored = topics
             .iter()
             .zip(&decision.reply)
@@ -262,9 +278,10 @@ async fn create(
     let created = created.await.map_err(RecoveryError::Metadata)?;
     let names: Vec<_> = created.iter().map(|(name, _)| name.clone()).collect();
     await_leaders(&recovery.controller, &names).await;
-    let refused = created
-        .into_iter()
-        .filter_map(|(name, outcome)| Some((name, outcome.err()?.to_string())));
+    let refused = created.into_iter().filter_map(|(name, outcome)| {
+        let reason = outcome.err()?.to_string();
+        Some(RefusedTopic { name, reason })
+    });
     Ok(refused.collect())
 }
 
@@ -274,16 +291,16 @@ pub(super) async fn remove_logs(
     topics: &BTreeMap<TopicId, TopicName>,
 ) -> Result<(), RecoveryError> {
     // Hold the lock so that no partition is opened meanwhile.
-    let _opening = recovery.shard.hosting.lock().await;
+    let _hosting_lock = recovery.shard.hosting.lock().await;
     let image = recovery.shard.image();
-    let mut left_over = recovery.shard.log_dirs.partitions();
-    // A copy that somebody made under another name has the same id, and is not ours to delete.
-    left_over.retain(|(partition, topic_id)| {
-        let is_named = topics.get(topic_id) == Some(&partition.topic);
-        is_named && image.topic_by_id(*topic_id).is_none()
+    let mut leftovers = recovery.shard.log_dirs.partitions();
+    // An operator's copy of a partition directory has the same topic id under another name. Keep it.
+    leftovers.retain(|(partition, topic_id)| {
+        let has_same_name = topics.get(topic_id) == Some(&partition.topic);
+        has_same_name && image.topic_by_id(*topic_id).is_none()
     });
     let shard = &recovery.shard;
-    let deleted = shard.log_dirs.delete_logs(&shard.background, left_over);
+    let deleted = shard.log_dirs.delete_logs(&shard.background, leftovers);
     let deleted = deleted.await.into_iter().map(|(_, files)| files);
     let files = deleted.collect::<Result<_, _>>()?;
     shard.remove_files(Duration::ZERO, files);

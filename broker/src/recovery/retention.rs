@@ -4,23 +4,24 @@
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
 
-use super::survey::FoundTopic;
+use super::survey::SurveyedTopic;
 
-/// Retention stays as it is if the topic was restored within this share of it.
-const SHARE: u64 = 20;
+/// The retention stays unchanged if the time since the deletion is at most the retention divided by this.
+const TOLERANCE_DIVISOR: u64 = 20;
 
 /// Adds the time since the deletion to a topic's retention.
-pub(super) fn prolong(topic: &mut FoundTopic, defaults: &TopicConfig, now: Timestamp) {
+pub(super) fn extend(topic: &mut SurveyedTopic, defaults: &TopicConfig, now: Timestamp) {
     let deleted = topic.deleted.unwrap_or(now);
-    let passed = u64::try_from(now.millis().saturating_sub(deleted.millis())).unwrap_or(0);
+    let elapsed_ms = u64::try_from(now.millis().saturating_sub(deleted.millis())).unwrap_or(0);
     let retention = defaults.with(&topic.configs).retention_ms;
-    let Some(retention) = retention.filter(|retention| passed > retention / SHARE) else {
+    let Some(retention) = retention.filter(|retention| elapsed_ms > retention / TOLERANCE_DIVISOR)
+    else {
         return;
     };
-    let longer = i64::try_from(retention.saturating_add(passed)).unwrap_or(i64::MAX);
+    let new_retention_ms = i64::try_from(retention.saturating_add(elapsed_ms)).unwrap_or(i64::MAX);
     let configs = &mut topic.configs;
-    configs.insert("retention.ms".to_owned(), longer.to_string());
-    topic.prolonged_to = Some(longer);
+    configs.insert("retention.ms".to_owned(), new_retention_ms.to_string());
+    topic.extended_retention_ms = Some(new_retention_ms);
 }
 
 #[cfg(test)]
@@ -36,7 +37,7 @@ mod tests {
     #[track_caller]
     fn check(retention: Option<i64>, hours_deleted: i64, expected: Option<i64>) {
         let configs = retention.map(|ms| ("retention.ms".to_owned(), ms.to_string()));
-        let mut topic = FoundTopic {
+        let mut topic = SurveyedTopic {
             link: None,
             name: TopicName::new("orders").expect("it is legal"),
             id: TopicId::ZERO,
@@ -45,12 +46,12 @@ mod tests {
             is_archived: true,
             partitions: Vec::new(),
             deleted: Some(Timestamp(HOUR)),
-            prolonged_to: None,
+            extended_retention_ms: None,
             unfinished: Default::default(),
         };
         let defaults = BrokerConfig::of_defaults().topic_defaults;
-        prolong(&mut topic, &defaults, Timestamp(HOUR * (1 + hours_deleted)));
-        assert_eq!(topic.prolonged_to, expected);
+        extend(&mut topic, &defaults, Timestamp(HOUR * (1 + hours_deleted)));
+        assert_eq!(topic.extended_retention_ms, expected);
         let set = topic.configs.get("retention.ms").cloned();
         assert_eq!(set, expected.or(retention).map(|ms| ms.to_string()));
     }

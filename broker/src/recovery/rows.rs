@@ -1,15 +1,15 @@
-//! Finds out which records are rows of a table already: none may become a row twice, and rows whose
-//! records are lost are kept.
+//! Determines how far each partition's table reaches, so that no record becomes a row twice and the rows of
+//! lost records are kept.
 //!
-//! The last plan of a partition may have been interrupted. What happens to its files depends on the
-//! archive:
+//! A *plan* turns a range of offsets into one or more table files. A partition's last plan may have been
+//! interrupted, so that only some of its files exist:
 //!
-//! - If it has none of the plan's records, they stay in the table.
-//! - Otherwise these records become rows again, and the files are moved to `lost/`. They are not
-//!   deleted, because later records may exist only there.
+//! - If the archive has none of the plan's records, the files stay in the table.
+//! - Otherwise the archived records are converted again, and the files are moved to `lost/`. They are not
+//!   deleted, because they may hold the only copy of later records.
 //!
-//! An Iceberg table ends where its counts do, or one plan earlier. Its leaders find that out, so a recovery
-//! does not need its catalogue.
+//! An Iceberg table ends at the offset up to which the archive has row counts, or one plan earlier. The
+//! partitions' leaders determine which, so a recovery does not need the catalogue.
 
 use std::sync::Arc;
 
@@ -23,12 +23,12 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::RecoveryError;
-use super::survey::{AT_ONCE, FoundRows, FoundTopic};
+use super::survey::{CONCURRENT_LOOKUPS_MAX, SurveyedTopic, TableProgress};
 
 /// Maximum number of bytes to read from a file.
 const BYTES_MAX: u64 = 4 << 30;
 
-/// Stands for the number of an Iceberg table's plans, until its leaders have read it from the table.
+/// A placeholder for the number of an Iceberg table's plans, until the leader reads it from the table.
 const RECOVERED_PLANS: u64 = 1;
 
 /// The files of interrupted plans.
@@ -36,50 +36,60 @@ const RECOVERED_PLANS: u64 = 1;
 pub(super) struct UnfinishedFiles {
     /// Files to move out of the table.
     pub(super) moved: Vec<ObjectKey>,
-    /// Plans whose files stay in the table, and the number of these files.
-    cut: Vec<(GroupId, ObjectName, usize)>,
+    kept: Vec<KeptPlan>,
 }
 
-/// Finds the end of each partition's table. Topics whose table is disabled are no exception: it may
-/// be enabled again.
+/// An interrupted plan whose files stay in the table.
+#[derive(Clone, Copy, Debug)]
+struct KeptPlan {
+    group: GroupId,
+    plan: ObjectName,
+    /// The number of the plan's files that were written.
+    file_count: usize,
+}
+
+/// Finds the end of each partition's table. This includes disabled tables, which may be enabled again.
 pub(super) async fn find_rows(
     store: &Arc<dyn ObjectStore>,
-    topics: &mut [FoundTopic],
+    topics: &mut [SurveyedTopic],
     defaults: &TopicConfig,
 ) -> Result<(), RecoveryError> {
-    let turns = Arc::new(Semaphore::new(AT_ONCE));
-    let mut looking = JoinSet::new();
+    let permits = Arc::new(Semaphore::new(CONCURRENT_LOOKUPS_MAX));
+    let mut lookups = JoinSet::new();
     for (number, topic) in topics.iter().enumerate() {
         let settings = defaults.with(&topic.configs).table;
         let (name, id) = (topic.name.clone(), topic.id);
-        let (store, turns) = (store.clone(), turns.clone());
-        looking.spawn(async move {
-            let _turn = turns.acquire().await;
+        let (store, permits) = (store.clone(), permits.clone());
+        lookups.spawn(async move {
+            let _permit = permits.acquire().await;
             (number, plans(&*store, &name, id, &settings).await)
         });
     }
-    while let Some(looked) = looking.join_next().await {
-        let (number, found) = looked.expect("nothing there panics");
-        let (topic, mut found) = (&mut topics[number], found?);
+    while let Some(joined) = lookups.join_next().await {
+        let (number, partition_plans) = joined.expect("nothing there panics");
+        let (topic, mut partition_plans) = (&mut topics[number], partition_plans?);
         if defaults.with(&topic.configs).table.is_iceberg {
-            note_counts(&**store, topic).await?;
+            find_iceberg_ends(&**store, topic).await?;
             let is_counted = |index: i32| {
                 topic
                     .partitions
                     .get(index as usize)
-                    .is_some_and(|it| it.rows.is_some())
+                    .is_some_and(|partition| partition.rows.is_some())
             };
-            found.retain(|index, _| !is_counted(index.0));
+            partition_plans.retain(|index, _| !is_counted(index.0));
         }
-        for (index, plans) in found {
-            note_plans(&**store, topic, index, plans).await?;
+        for (index, plans) in partition_plans {
+            find_table_end(&**store, topic, index, plans).await?;
         }
     }
     Ok(())
 }
 
-/// Notes how far the partitions of an Iceberg table were counted.
-async fn note_counts(store: &dyn ObjectStore, topic: &mut FoundTopic) -> Result<(), StoreError> {
+/// Sets the end of each partition's Iceberg table from the row counts in the archive.
+async fn find_iceberg_ends(
+    store: &dyn ObjectStore,
+    topic: &mut SurveyedTopic,
+) -> Result<(), StoreError> {
     for (index, partition) in (0..).zip(&mut topic.partitions) {
         let group = GroupId {
             topic_id: topic.id,
@@ -87,7 +97,7 @@ async fn note_counts(store: &dyn ObjectStore, topic: &mut FoundTopic) -> Result<
         };
         if let Some(end) = counts::counted_end(store, group).await? {
             partition.skip_to(end);
-            partition.rows = Some(FoundRows {
+            partition.rows = Some(TableProgress {
                 end,
                 plans: RECOVERED_PLANS,
                 epoch: LeaderEpoch(0),
@@ -97,10 +107,11 @@ async fn note_counts(store: &dyn ObjectStore, topic: &mut FoundTopic) -> Result<
     Ok(())
 }
 
-/// Notes the plans of a partition that were carried out, and what to do about an interrupted one.
-async fn note_plans(
+/// Sets the end of a partition's table from its last plan, and decides about the files of an interrupted
+/// plan.
+async fn find_table_end(
     store: &dyn ObjectStore,
-    topic: &mut FoundTopic,
+    topic: &mut SurveyedTopic,
     index: PartitionIndex,
     mut plans: Plans,
 ) -> Result<(), StoreError> {
@@ -110,24 +121,30 @@ async fn note_plans(
     };
     if let Some(last) = plans.last_entry() {
         let plan = *last.key();
+        // Rows with these offsets may exist even if the plan is incomplete, so new records must not reuse
+        // them.
         partition.skip_to(plan.end());
         let group = GroupId {
             topic_id: topic.id,
             partition: index,
         };
-        let files = last.get().own.len();
+        let file_count = last.get().own.len();
         // An earlier recovery may have decided to keep the files. Since then, the archive contains
         // a gap in the place of the lost records.
-        let is_kept = cut_plans::noted(store, group, &plan).await? == Some(files as u64);
-        if !is_kept && !is_whole(store, &last.get().own).await? {
+        let is_kept = cut_plans::noted(store, group, &plan).await? == Some(file_count as u64);
+        if !is_kept && !is_plan_complete(store, &last.get().own).await? {
             if partition.has_records_from(plan.base()) {
                 topic.unfinished.moved.extend(last.remove().into_all());
             } else {
-                topic.unfinished.cut.push((group, plan, files));
+                topic.unfinished.kept.push(KeptPlan {
+                    group,
+                    plan,
+                    file_count,
+                });
             }
         }
     }
-    partition.rows = plans.last_key_value().map(|(last, _)| FoundRows {
+    partition.rows = plans.last_key_value().map(|(last, _)| TableProgress {
         end: last.end(),
         plans: last.plan(),
         epoch: last.epoch(),
@@ -135,8 +152,11 @@ async fn note_plans(
     Ok(())
 }
 
-/// Whether all files of a plan exist.
-async fn is_whole(store: &dyn ObjectStore, files: &[ObjectKey]) -> Result<bool, StoreError> {
+/// Whether all files of a plan exist. Each file records how many files its plan has.
+async fn is_plan_complete(
+    store: &dyn ObjectStore,
+    files: &[ObjectKey],
+) -> Result<bool, StoreError> {
     let Some(first) = files.first() else {
         return Ok(false);
     };
@@ -147,11 +167,11 @@ async fn is_whole(store: &dyn ObjectStore, files: &[ObjectKey]) -> Result<bool, 
 
 impl UnfinishedFiles {
     /// The interrupted plans of all these topics.
-    pub(super) fn of(topics: &[FoundTopic]) -> Self {
+    pub(super) fn of(topics: &[SurveyedTopic]) -> Self {
         let mut all = Self::default();
         for topic in topics {
             all.moved.extend_from_slice(&topic.unfinished.moved);
-            all.cut.extend_from_slice(&topic.unfinished.cut);
+            all.kept.extend_from_slice(&topic.unfinished.kept);
         }
         all
     }
@@ -162,22 +182,23 @@ impl UnfinishedFiles {
             TableFileName::of(file, group.topic_id)
                 .is_some_and(|name| name.partition == group.partition)
         };
-        let cut = self.cut.iter().filter(|(of, ..)| *of == group);
+        let kept = self.kept.iter().filter(|plan| plan.group == group);
         Self {
             moved: self.moved.iter().filter(is_own).cloned().collect(),
-            cut: cut.copied().collect(),
+            kept: kept.copied().collect(),
         }
     }
 
-    /// Moves the files, and notes which plans stay incomplete.
-    pub(super) async fn settle(self, store: &dyn ObjectStore) -> Result<(), RecoveryError> {
-        for (group, plan, files) in &self.cut {
-            cut_plans::note(store, *group, plan, *files).await?;
+    /// Applies the survey's decisions to the archive: records which plans stay incomplete, and moves the
+    /// files of the other plans to `lost/`.
+    pub(super) async fn clean_up(self, store: &dyn ObjectStore) -> Result<(), RecoveryError> {
+        for kept in &self.kept {
+            cut_plans::note(store, kept.group, &kept.plan, kept.file_count).await?;
         }
         for file in self.moved {
-            let place = orphans::move_to_lost(store, &file).await;
-            let place = place.map_err(|error| RecoveryError::Open(error.to_string()))?;
-            tracing::warn!(%file, moved_to = %place,
+            let new_key = orphans::move_to_lost(store, &file).await;
+            let new_key = new_key.map_err(|error| RecoveryError::Open(error.to_string()))?;
+            tracing::warn!(%file, moved_to = %new_key,
                 "moved a file of an interrupted plan out of its table: archived records become rows \
                  again, but rows of lost records are only in this file");
         }

@@ -17,7 +17,7 @@ use crate::controller;
 const ENTITY: &str = "entity";
 const LIMITS: &str = "limits";
 
-pub(super) fn written(shard: &Shard) -> Value {
+pub(super) fn to_json(shard: &Shard) -> Value {
     let image = &shard.image();
     let quotas = image.client_quotas().described().map(|quotas| {
         let parts = quotas.entity.into_iter();
@@ -35,15 +35,25 @@ pub(super) fn written(shard: &Shard) -> Value {
         "groups": groups.collect::<Map<_, _>>(),
         "brokers": image.configs(ResourceKind::Broker, ""),
         "quotas": quotas.collect::<Vec<_>>(),
-        "acls": acls::written(image),
-        "users": users::written(shard),
-        "mirrors": mirrors::written(image),
-        "pushes": pushes::written(shard),
+        "acls": acls::to_json(image),
+        "users": users::to_json(shard),
+        "mirrors": mirrors::to_json(image),
+        "pushes": pushes::to_json(shard),
     })
 }
 
-/// Restores all settings, quotas, users and ACLs. Logs those that this version of Klamm does not accept.
-pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
+/// Restores everything that [`to_json`] saves, except for push subscriptions, which have to wait for their
+/// groups. Entries that this version of Klamm refuses are logged and skipped.
+pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), ErrorCode> {
+    restore_configs(recovery, saved).await?;
+    restore_quotas(recovery, &saved["quotas"]).await?;
+    mirrors::restore(recovery, &saved["mirrors"]).await?;
+    users::restore(recovery, &saved["users"]).await?;
+    acls::restore(recovery, &saved["acls"]).await
+}
+
+/// Restores the cluster-wide broker settings and the settings of groups.
+async fn restore_configs(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), ErrorCode> {
     let resource = |kind: ResourceKind, name: &str, configs: &Value| {
         let configs = configs.as_object().into_iter().flatten();
         let configs = configs.map(|(key, value)| (key.clone(), value.as_str().map(str::to_owned)));
@@ -53,8 +63,8 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<
             changes: configs.collect(),
         }
     };
-    let groups = written["groups"].as_object().into_iter().flatten();
-    let mut resources = vec![resource(ResourceKind::Broker, "", &written["brokers"])];
+    let groups = saved["groups"].as_object().into_iter().flatten();
+    let mut resources = vec![resource(ResourceKind::Broker, "", &saved["brokers"])];
     resources.extend(groups.map(|(id, configs)| resource(ResourceKind::Group, id, configs)));
     let altered = controller::change(&recovery.controller, |decider| {
         decider.alter_configs(&resources, false)
@@ -66,8 +76,12 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<
     {
         tracing::warn!(%refusal, "a setting could not be restored");
     }
-    let quotas = written["quotas"].as_array().into_iter().flatten();
-    let quotas: Vec<_> = quotas.map(quota).collect();
+    Ok(())
+}
+
+async fn restore_quotas(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), ErrorCode> {
+    let quotas = saved.as_array().into_iter().flatten();
+    let quotas: Vec<_> = quotas.map(parse_quota).collect();
     let altered = controller::change(&recovery.controller, |decider| {
         decider.alter_client_quotas(&quotas, false)
     });
@@ -78,15 +92,13 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<
     {
         tracing::warn!(%refusal, "a quota could not be restored");
     }
-    mirrors::restore(recovery, &written["mirrors"]).await?;
-    users::restore(recovery, &written["users"]).await?;
-    acls::restore(recovery, &written["acls"]).await
+    Ok(())
 }
 
-fn quota(written: &Value) -> QuotaAlteration {
-    let parts = written[ENTITY].as_object().into_iter().flatten();
+fn parse_quota(saved: &Value) -> QuotaAlteration {
+    let parts = saved[ENTITY].as_object().into_iter().flatten();
     let entity = parts.map(|(kind, name)| (kind.clone(), name.as_str().map(str::to_owned)));
-    let limits = written[LIMITS].as_object().into_iter().flatten();
+    let limits = saved[LIMITS].as_object().into_iter().flatten();
     let ops = limits.map(|(key, value)| QuotaOp {
         key: key.clone(),
         value: value.as_f64(),

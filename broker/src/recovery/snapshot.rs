@@ -25,6 +25,7 @@ use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
 
 use super::history::History;
+use super::offsets::SHARE_GROUP_TAG;
 use super::{Recovery, RecoveryError};
 use super::{claim, deleted, mirrors, settings};
 use crate::coordinator::{offsets_partition, topic_ids};
@@ -36,7 +37,7 @@ pub(super) const VERSION: u64 = 1;
 pub(super) const TOPICS_BYTES_MAX: u64 = 256 << 20;
 
 /// Maximum number of attempts to replace an object while other brokers replace it, too.
-const TRIES: usize = 3;
+const ATTEMPTS_MAX: usize = 3;
 
 /// How often to check for changed topics. Groups change constantly, so they are written less often.
 const TOPICS_INTERVAL: Duration = Duration::from_secs(10);
@@ -45,38 +46,40 @@ const TOPICS_INTERVAL: Duration = Duration::from_secs(10);
 /// than this interval.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
-/// The content that was written last, and when.
+/// The state of the snapshot writer on this broker.
 #[derive(Default)]
 pub(super) struct Snapshots {
     is_writing: Cell<bool>,
     /// The last image that was searched for archived topics.
-    checked: Cell<Weak<MetadataImage>>,
-    topics_at: Cell<Option<Instant>>,
-    groups_at: Cell<Option<Instant>>,
+    last_checked_image: Cell<Weak<MetadataImage>>,
+    topics_checked_at: Cell<Option<Instant>>,
+    groups_checked_at: Cell<Option<Instant>>,
     swept_at: Cell<Option<Instant>>,
+    /// The topic list as this broker last wrote it. Null forces the next write.
     topics: RefCell<Value>,
+    /// The object with this broker's groups as it was last written; null before the first write.
     groups: RefCell<Value>,
     /// `None` until it has been read from the archive.
     history: RefCell<Option<History>>,
     /// Topics that were deleted since the list of topics was last written.
     deleted: RefCell<Vec<Value>>,
-    /// Held while deleted topics are noted, removed or restored.
-    pub(super) deleted_turn: Mutex<()>,
+    /// Held while deletion markers are written, and while deleted topics are removed or restored.
+    pub(super) deletion_lock: Mutex<()>,
 }
 
 /// How often to check whether anything has to be written.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Writes what has changed, if it is due.
-pub(crate) fn tend(recovery: &Rc<Recovery>) {
-    if super::awaits_order(recovery) {
+/// Starts to write the snapshots if they are due, or opens the archive if this broker needs it.
+pub(crate) fn tick(recovery: &Rc<Recovery>) {
+    if super::has_unrecovered_cluster(recovery) {
         return;
     }
     if let Some(archive) = recovery.archiver.opened() {
         write_when_due(recovery, &archive);
         return;
     }
-    // The archive may be a new one when it is open again.
+    // The archive may be a new one when it is open again, so forget what was written to the old one.
     recovery.snapshots.topics.take();
     recovery.snapshots.groups.take();
     if recovery.archiver.place.is_some() && needs_archive(recovery) {
@@ -86,10 +89,15 @@ pub(crate) fn tend(recovery: &Rc<Recovery>) {
 
 /// Whether the cluster has archived topics. Then this broker needs the archive even without a replica of
 /// them: it may be the controller, or coordinate groups.
+///
+/// Each metadata image is searched only once. Further calls with the same image return `false`.
 fn needs_archive(recovery: &Recovery) -> bool {
     let image = recovery.shard.image();
-    let checked = recovery.snapshots.checked.replace(Arc::downgrade(&image));
-    !checked.ptr_eq(&Arc::downgrade(&image))
+    let last_checked_image = recovery
+        .snapshots
+        .last_checked_image
+        .replace(Arc::downgrade(&image));
+    !last_checked_image.ptr_eq(&Arc::downgrade(&image))
         && image
             .topics()
             .any(|topic| is_archived(recovery, &image, topic))
@@ -109,13 +117,15 @@ fn write_when_due(recovery: &Rc<Recovery>, archive: &Rc<OpenArchive>) {
         .archive
         .interval
         .min(TOPICS_INTERVAL);
-    if is_due(&snapshots.topics_at, now, interval) && !snapshots.is_writing.replace(true) {
+    if start_if_due(&snapshots.topics_checked_at, now, interval)
+        && !snapshots.is_writing.replace(true)
+    {
         tasks::spawn(write(recovery.clone(), archive.clone()));
     }
 }
 
-/// Whether `interval` has passed since `last`, which becomes `now` if so.
-fn is_due(last: &Cell<Option<Instant>>, now: Instant, interval: Duration) -> bool {
+/// Returns whether `interval` has passed since `last`. If so, the next interval starts at `now`.
+fn start_if_due(last: &Cell<Option<Instant>>, now: Instant, interval: Duration) -> bool {
     let is_due = last.get().is_none_or(|last| now.since(last) >= interval);
     if is_due {
         last.set(Some(now));
@@ -126,27 +136,34 @@ fn is_due(last: &Cell<Option<Instant>>, now: Instant, interval: Duration) -> boo
 async fn write(recovery: Rc<Recovery>, archive: Rc<OpenArchive>) {
     let snapshots = &recovery.snapshots;
     claim::renew(&recovery, &archive).await;
-    let turn = snapshots.deleted_turn.lock().await;
-    let mut written = write_topics(&recovery, &archive).await;
-    drop(turn);
+    let deletion_lock = snapshots.deletion_lock.lock().await;
+    let mut result = write_topics(&recovery, &archive).await;
+    drop(deletion_lock);
     let interval = recovery.shard.config().archive.interval;
-    if is_due(&snapshots.groups_at, recovery.shard.clock.now(), interval) {
-        // Progress that is noted after the offsets were read shows when these are safe.
-        let groups = groups(&recovery);
-        let at = recovery.shard.checked_wall();
-        let mut noted = write_progress(&recovery, &archive).await;
+    if start_if_due(
+        &snapshots.groups_checked_at,
+        recovery.shard.clock.now(),
+        interval,
+    ) {
+        // Read the offsets before the progress. A recovery uses offsets only if all partitions are known to
+        // be archived up to the time of the read, and only progress from after the read can show that.
+        let groups = coordinated_groups(&recovery);
+        let read_at = recovery.shard.checked_wall();
+        let mut groups_result = write_progress(&recovery, &archive).await;
         if let Some(groups) = groups {
-            noted = noted.and(write_groups(&recovery, &archive, groups, at).await);
+            groups_result =
+                groups_result.and(write_groups(&recovery, &archive, groups, read_at).await);
         }
-        written = written.and(noted.map_err(RecoveryError::from));
+        result = result.and(groups_result.map_err(RecoveryError::from));
     }
-    if let Err(error) = written {
+    if let Err(error) = result {
         tracing::warn!(%error, "the list of topics and consumer groups cannot be written to the archive at the moment: a recovery would restore an older state");
     }
     snapshots.is_writing.set(false);
 }
 
-/// Writes the current topics, and the deleted ones. The caller holds the lock for deleted topics.
+/// Waits until the metadata image is up to date, and writes the topic list and the deletion markers. The
+/// caller holds [`Snapshots::deletion_lock`].
 pub(super) async fn write_topics_now(
     recovery: &Rc<Recovery>,
     archive: &Rc<OpenArchive>,
@@ -170,11 +187,13 @@ async fn write_topics(
         recovery.archiver.is_list_newer.set(false);
         return Ok(());
     }
+    // An outdated image may lack topics, which would then be marked as deleted.
     if recovery.controller.lag() > 0 {
         return Ok(());
     }
     let now = recovery.shard.checked_wall();
-    if *snapshots.topics.borrow() != list(recovery) || !snapshots.deleted.borrow().is_empty() {
+    if *snapshots.topics.borrow() != topic_list(recovery) || !snapshots.deleted.borrow().is_empty()
+    {
         replace_list(recovery, archive, now).await?;
     }
     let interval = recovery
@@ -183,22 +202,22 @@ async fn write_topics(
         .archive
         .deleted_retention
         .min(SWEEP_INTERVAL);
-    match is_due(&snapshots.swept_at, recovery.shard.clock.now(), interval) {
+    match start_if_due(&snapshots.swept_at, recovery.shard.clock.now(), interval) {
         true => Ok(deleted::sweep(recovery, archive, now).await?),
         false => Ok(()),
     }
 }
 
 /// The content of the list of topics.
-fn list(recovery: &Recovery) -> Value {
+fn topic_list(recovery: &Recovery) -> Value {
     json!({
-        "topics": topics(recovery),
-        "settings": settings::written(&recovery.shard),
+        "topics": topic_entries(recovery),
+        "settings": settings::to_json(&recovery.shard),
         "next_producer_id": recovery.shard.image().next_producer_id().0,
     })
 }
 
-/// Replaces the list of topics, and marks those as deleted that it no longer has.
+/// Replaces the topic list in the archive, and writes a deletion marker for each topic that leaves it.
 async fn replace_list(
     recovery: &Rc<Recovery>,
     archive: &OpenArchive,
@@ -206,23 +225,35 @@ async fn replace_list(
 ) -> Result<(), RecoveryError> {
     let snapshots = &recovery.snapshots;
     let key = layout::topics_key();
-    let before = written_before(&recovery.archiver, &archive.store, key.clone()).await?;
-    let content = list(recovery);
+    let old_list = read_object(&recovery.archiver, &archive.store, key.clone()).await?;
+    let content = topic_list(recovery);
     let is_changed = ["topics", "settings"]
         .iter()
-        .any(|part| before[part] != content[part]);
-    let generation = claim::succeed_list(recovery, archive, &before, is_changed).await?;
-    let count = snapshots.deleted.borrow().len();
-    let mut known = snapshots.deleted.borrow().clone();
-    known.extend(before["topics"].as_array().into_iter().flatten().cloned());
-    deleted::note(recovery, archive, known, now).await?;
-    snapshots.deleted.borrow_mut().drain(..count);
+        .any(|part| old_list[part] != content[part]);
+
+    // 1. Check the generation before anything is written. Topics that only a newer list has were not
+    //    deleted: this cluster is a backup or a copy that never had them.
+    claim::check_list_not_newer(recovery, &old_list).await?;
+    if is_changed {
+        claim::raise_for_changed_list(recovery, archive).await?;
+    }
+    let generation = recovery.shard.image().archive_generation();
+
+    // 2. Save the deleted topics and earlier table prefixes, for which the old list may be the only record.
+    //    Topics that are deleted during the write stay queued for the next round.
+    let deleted_count = snapshots.deleted.borrow().len();
+    let mut candidates = snapshots.deleted.borrow().clone();
+    candidates.extend(old_list["topics"].as_array().into_iter().flatten().cloned());
+    deleted::write_markers(recovery, archive, candidates, now).await?;
+    snapshots.deleted.borrow_mut().drain(..deleted_count);
     let listed = content["topics"].as_array().map_or(&[][..], Vec::as_slice);
-    record_earlier_prefixes(archive, &before["topics"], listed).await?;
-    let mut whole = content.clone();
-    whole["cluster_id"] = recovery.shard.cluster_id().into();
-    whole["generation"] = generation.into();
-    replace(archive, key, whole, &RefCell::default(), now).await?;
+    record_earlier_prefixes(archive, &old_list["topics"], listed).await?;
+
+    // 3. Replace the list.
+    let mut new_list = content.clone();
+    new_list["cluster_id"] = recovery.shard.cluster_id().into();
+    new_list["generation"] = generation.into();
+    write_object(archive, key, new_list, now).await?;
     snapshots.topics.replace(content);
     Ok(())
 }
@@ -231,22 +262,26 @@ async fn replace_list(
 /// brokers record new ones themselves, but earlier versions did not.
 async fn record_earlier_prefixes(
     archive: &OpenArchive,
-    before: &Value,
-    now: &[Value],
+    old_topics: &Value,
+    current_topics: &[Value],
 ) -> Result<(), StoreError> {
-    let now = now.iter().map(|topic| (topic["id"].as_str(), topic));
-    let now: BTreeMap<_, _> = now.collect();
-    for topic in before.as_array().into_iter().flatten() {
+    let current_topics = current_topics
+        .iter()
+        .map(|topic| (topic["id"].as_str(), topic));
+    let current_topics: BTreeMap<_, _> = current_topics.collect();
+    for topic in old_topics.as_array().into_iter().flatten() {
         let id = topic["id"].as_str();
-        let (Some(topic_id), Some(now)) = (id.and_then(TopicId::parse), now.get(&id)) else {
+        let (Some(topic_id), Some(current)) =
+            (id.and_then(TopicId::parse), current_topics.get(&id))
+        else {
             continue;
         };
         let prefixes = ["klamm.table.prefix", "klamm.table.error.prefix"];
-        let of = |topic: &Value| {
+        let prefixes_of = |topic: &Value| {
             prefixes.map(|name| topic["configs"][name].as_str().unwrap_or("").to_owned())
         };
-        let earlier = of(topic);
-        if earlier != of(now) {
+        let earlier = prefixes_of(topic);
+        if earlier != prefixes_of(current) {
             let store = archive.store.clone();
             let recording =
                 archive.run(async move { record_prefixes(&*store, topic_id, &earlier).await });
@@ -256,8 +291,8 @@ async fn record_earlier_prefixes(
     Ok(())
 }
 
-/// Reads an object that an earlier process wrote; null if there is none.
-pub(super) async fn written_before(
+/// Reads a snapshot object. Returns null if it does not exist, or is not valid JSON.
+pub(super) async fn read_object(
     archiver: &Archiver,
     store: &Arc<dyn ObjectStore>,
     key: ObjectKey,
@@ -278,29 +313,33 @@ async fn write_groups(
     at: Timestamp,
 ) -> Result<(), StoreError> {
     let snapshots = &recovery.snapshots;
-    // After a recovery, the offsets of the lost cluster may still be needed.
+    // Do not start with an empty object: it would replace offsets of a lost cluster that may still be needed.
     if groups.offsets.is_empty() && snapshots.groups.borrow().is_null() {
         return Ok(());
     }
     let key = layout::groups_key(recovery.shard.node_id);
     let mut history = match snapshots.history.take() {
         Some(history) => history,
-        None => {
-            History::read(&written_before(&recovery.archiver, &archive.store, key.clone()).await?)
-        }
+        None => History::read(&read_object(&recovery.archiver, &archive.store, key.clone()).await?),
     };
     let is_coordinated = |group: &str| {
         let partition = offsets_partition(&recovery.shard, group);
         partition.is_some_and(|partition| groups.partitions.contains(&partition))
     };
-    history.note(&groups.offsets, is_coordinated, at.millis());
+    history.record(&groups.offsets, is_coordinated, at.millis());
     let content = history.object_with(&groups.offsets);
     snapshots.history.replace(Some(history));
-    replace(archive, key, content, &snapshots.groups, at).await
+    if *snapshots.groups.borrow() != content {
+        write_object(archive, key, content.clone(), at).await?;
+        snapshots.groups.replace(content);
+    }
+    Ok(())
 }
 
 /// Writes the time up to which each partition led here is archived. Writes even if nothing has
 /// changed, because the object also shows that the broker is alive.
+///
+/// Each partition is written as `[topic id, partition, [[time, log end offset], ...]]`.
 async fn write_progress(
     recovery: &Rc<Recovery>,
     archive: &Rc<OpenArchive>,
@@ -328,20 +367,19 @@ async fn write_progress(
     }
     let key = layout::progress_key(recovery.shard.node_id);
     let progress = json!({ "partitions": progress });
-    let last = RefCell::default();
-    replace(archive, key, progress, &last, recovery.shard.checked_wall()).await
+    write_object(archive, key, progress, recovery.shard.checked_wall()).await
 }
 
-/// Each topic with its settings, except those that brokers create for themselves.
-fn topics(recovery: &Recovery) -> Vec<Value> {
+/// The entries of the topic list: all topics except the internal ones.
+fn topic_entries(recovery: &Recovery) -> Vec<Value> {
     let image = recovery.shard.image();
     let all = image.topics().filter(|topic| !topic.name.is_internal());
-    all.map(|topic| written(&image, topic)).collect()
+    all.map(|topic| topic_entry(&image, topic)).collect()
 }
 
-fn written(image: &MetadataImage, topic: &TopicImage) -> Value {
+fn topic_entry(image: &MetadataImage, topic: &TopicImage) -> Value {
     let first = topic.partitions.first();
-    let mut written = json!({
+    let mut entry = json!({
         "name": topic.name.as_str(),
         "id": topic.id.to_string(),
         "partitions": topic.partitions.len(),
@@ -350,28 +388,25 @@ fn written(image: &MetadataImage, topic: &TopicImage) -> Value {
     });
     if let Some(link) = image
         .link(topic.id)
-        .and_then(|link| mirrors::written_link(link))
+        .and_then(|link| mirrors::link_to_json(link))
     {
-        written["mirror"] = link;
+        entry["mirror"] = link;
     }
-    written
+    entry
 }
 
 /// Remembers a deleted topic, because the list of topics may not contain it yet. `before` is the
 /// last image with the topic.
 pub(crate) fn topic_deleted(recovery: &Recovery, before: &MetadataImage, topic: &TopicImage) {
-    let archive = &recovery.archiver;
-    let is_known = archive.opened().is_some()
-        || archive.place.is_some() && is_archived(recovery, before, topic);
-    if recovery.shard.is_controller() && is_known {
-        let mut written = written(before, topic);
-        written["deleted"] = recovery.shard.checked_wall().millis().into();
-        recovery.snapshots.deleted.borrow_mut().push(written);
+    let archiver = &recovery.archiver;
+    let needs_marker = archiver.opened().is_some()
+        || archiver.place.is_some() && is_archived(recovery, before, topic);
+    if recovery.shard.is_controller() && needs_marker {
+        let mut entry = topic_entry(before, topic);
+        entry["deleted"] = recovery.shard.checked_wall().millis().into();
+        recovery.snapshots.deleted.borrow_mut().push(entry);
     }
 }
-
-/// Marks the offsets of a share group, as their fourth element.
-pub(super) const SHARE: &str = "share";
 
 /// The groups of this broker at one moment.
 struct CoordinatedGroups {
@@ -381,8 +416,8 @@ struct CoordinatedGroups {
     partitions: BTreeSet<TopicPartition>,
 }
 
-/// `None` while some coordinator is loading.
-fn groups(recovery: &Recovery) -> Option<CoordinatedGroups> {
+/// Reads the offsets of the groups that this broker coordinates; `None` while a coordinator is loading.
+fn coordinated_groups(recovery: &Recovery) -> Option<CoordinatedGroups> {
     let id_of = topic_ids(&recovery.shard);
     let read = recovery.coordinators.read_all(|coordinator| {
         let groups = coordinator.list_groups(&[], &[]).into_iter();
@@ -400,19 +435,19 @@ fn groups(recovery: &Recovery) -> Option<CoordinatedGroups> {
             coordinator.share_offsets(|state| state.start),
         )
     });
-    let (committed, shared): (Vec<_>, Vec<_>) = read.ok()?.into_iter().unzip();
-    let mut written = Map::new();
+    let (committed, share_offsets): (Vec<_>, Vec<_>) = read.ok()?.into_iter().unzip();
+    let mut by_group = Map::new();
     for GroupOffsets {
         group,
         topic,
         offsets,
-    } in shared.into_iter().flatten()
+    } in share_offsets.into_iter().flatten()
     {
         let offsets = offsets
             .into_iter()
-            .map(|(partition, start)| json!([topic, partition, start, SHARE]));
-        if let Value::Array(all) = written.entry(group).or_insert(json!([])) {
-            all.extend(offsets);
+            .map(|(partition, start)| json!([topic, partition, start, SHARE_GROUP_TAG]));
+        if let Value::Array(entries) = by_group.entry(group).or_insert(json!([])) {
+            entries.extend(offsets);
         }
     }
     for (group, topics) in committed.into_iter().flatten() {
@@ -428,53 +463,48 @@ fn groups(recovery: &Recovery) -> Option<CoordinatedGroups> {
         });
         let offsets: Vec<_> = offsets.collect();
         if !offsets.is_empty() {
-            written.insert(group, offsets.into());
+            by_group.insert(group, offsets.into());
         }
     }
     Some(CoordinatedGroups {
-        offsets: written,
+        offsets: by_group,
         partitions: recovery.coordinators.active_partitions(),
     })
 }
 
-/// Replaces an object, unless its content is the same as last time.
-async fn replace(
+/// Writes a snapshot object, with the format version and the time added to its content.
+async fn write_object(
     archive: &OpenArchive,
     key: ObjectKey,
-    content: Value,
-    last: &RefCell<Value>,
+    mut content: Value,
     now: Timestamp,
 ) -> Result<(), StoreError> {
-    if *last.borrow() == content {
-        return Ok(());
-    }
-    let mut whole = content.clone();
-    whole["version"] = VERSION.into();
-    whole["written"] = now.millis().into();
-    let (store, body) = (archive.store.clone(), Bytes::from(format!("{whole}\n")));
+    content["version"] = VERSION.into();
+    content["written"] = now.millis().into();
+    let store = archive.store.clone();
+    let body = Bytes::from(format!("{content}\n"));
     archive
         .run(async move { put(&*store, &key, body).await })
-        .await?;
-    last.replace(content);
-    Ok(())
+        .await
 }
 
-/// Replaces an object, whatever its content is.
+/// Creates or overwrites an object. [`ObjectStore`] only offers conditional writes, so this retries if
+/// another broker writes between the lookup and the write.
 pub(super) async fn put(
     store: &dyn ObjectStore,
     key: &ObjectKey,
     body: Bytes,
 ) -> Result<(), StoreError> {
-    let mut tries = 0;
+    let mut attempts = 0;
     loop {
         let written = match store.head(key).await {
-            Ok(there) => store.put_if_match(key, &there.tag, body.clone()).await,
+            Ok(existing) => store.put_if_match(key, &existing.tag, body.clone()).await,
             Err(StoreError::NotFound(_)) => store.put_if_absent(key, Arc::new(body.clone())).await,
             Err(error) => Err(error),
         };
-        tries += 1;
+        attempts += 1;
         match written {
-            Err(StoreError::ConditionFailed(_)) if tries < TRIES => {}
+            Err(StoreError::ConditionFailed(_)) if attempts < ATTEMPTS_MAX => {}
             written => return written.map(drop),
         }
     }

@@ -21,12 +21,12 @@ use tokio::task::JoinSet;
 
 use super::history::{History, Position};
 use super::rows::{UnfinishedFiles, find_rows};
-use super::snapshot::{SHARE, VERSION};
+use super::snapshot::VERSION;
 use super::{DeletedTopicSelector, RecoveryError};
-use super::{deleted, pushes};
+use super::{deleted, offsets, pushes};
 
 /// Maximum number of partitions to look up in the store at the same time.
-pub(super) const AT_ONCE: usize = 32;
+pub(super) const CONCURRENT_LOOKUPS_MAX: usize = 32;
 
 /// Maximum number of bytes to read from an object.
 const BYTES_MAX: u64 = 1 << 30;
@@ -35,81 +35,81 @@ const BYTES_MAX: u64 = 1 << 30;
 pub(super) struct Survey {
     /// When the topics were listed, in ms since 1970.
     pub(super) written: i64,
-    pub(super) topics: Vec<FoundTopic>,
-    /// Settings of the cluster, and client quotas.
+    pub(super) topics: Vec<SurveyedTopic>,
+    /// The cluster-wide settings, as [`settings::to_json`](super::settings::to_json) saved them.
     pub(super) settings: Value,
     /// The offsets with which the groups continue.
     pub(super) groups: Map<String, Value>,
-    /// Those of them that are share groups.
+    /// The names in `groups` that belong to share groups.
     pub(super) share_groups: BTreeSet<String>,
-    /// How these offsets were chosen.
+    /// How the offsets in `groups` were chosen, for the report.
     pub(super) positions: BTreeMap<String, Position>,
     /// The time up to which all archived topics are complete; `None` if there are none.
     pub(super) safe_until: Option<i64>,
     /// The next free producer id when the topics were listed, or 0 if unknown.
     pub(super) next_producer_id: i64,
-    /// What cannot be restored as it was, for the operator.
+    /// Warnings for the operator about state that cannot be restored as it was.
     pub(super) warnings: Vec<String>,
 }
 
 /// A topic as it was when it was listed.
-pub(super) struct FoundTopic {
+pub(super) struct SurveyedTopic {
     pub(super) name: TopicName,
     pub(super) id: TopicId,
     pub(super) replicas: usize,
     pub(super) configs: Configs,
     pub(super) is_archived: bool,
-    pub(super) partitions: Vec<FoundPartition>,
+    pub(super) partitions: Vec<SurveyedPartition>,
     /// The link of a topic that follows a source.
     pub(super) link: Option<MirrorLink>,
     /// When the topic was deleted; `None` if it was not.
     pub(super) deleted: Option<Timestamp>,
     /// The new `retention.ms`, if it was [raised](super::retention).
-    pub(super) prolonged_to: Option<i64>,
+    pub(super) extended_retention_ms: Option<i64>,
     /// Plans of the topic's table that were being written when the cluster was lost.
     pub(super) unfinished: UnfinishedFiles,
 }
 
 /// The recoverable state of a partition.
 #[derive(Clone, Debug)]
-pub(super) struct FoundPartition {
+pub(super) struct SurveyedPartition {
     /// The archived records; `None` if there never were any.
     pub(super) records: Option<Survivor>,
     /// The rows of the partition's table, if it has one.
-    pub(super) rows: Option<FoundRows>,
-    /// The offset at which the log continues. Lost records may have had offsets up to here, as the
-    /// table, consumer groups, or notes on the log show.
-    pub(super) next: Offset,
+    pub(super) rows: Option<TableProgress>,
+    /// The offset at which the log continues. It lies beyond the archive's end if the table, a group or the
+    /// saved progress shows that lost records had those offsets.
+    pub(super) next_offset: Offset,
     /// Everything that was written before this time is archived, if that is known.
     pub(super) complete_until: Option<Timestamp>,
 }
 
 /// Progress of the partition's table.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct FoundRows {
+pub(super) struct TableProgress {
     pub(super) end: Offset,
     pub(super) plans: u64,
     pub(super) epoch: LeaderEpoch,
 }
 
-impl FoundPartition {
-    const NOTHING: Self = Self {
+impl SurveyedPartition {
+    const EMPTY: Self = Self {
         records: None,
         rows: None,
-        next: Offset::ZERO,
+        next_offset: Offset::ZERO,
         complete_until: None,
     };
 
     /// The first offset that can be read.
     pub(super) fn start(&self) -> Offset {
         let records = self.records.as_ref();
-        records.map_or(self.next, |records| records.range.start)
+        records.map_or(self.next_offset, |records| records.range.start)
     }
 
     /// End of the archived records.
     pub(super) fn end(&self) -> Offset {
         let records = self.records.as_ref();
-        records.map_or(self.next, |records| records.range.end)
+        records.map_or(self.next_offset, |records| records.range.end)
     }
 
     /// End of the archived records; 0 if there never were any.
@@ -126,14 +126,14 @@ impl FoundPartition {
 
     /// Makes the log continue at `offset`, if that is later.
     pub(super) fn skip_to(&mut self, offset: Offset) {
-        // An offset further away cannot be that of a record.
+        // One placeholder has to cover the skipped offsets. A larger jump cannot be a real record's offset.
         if offset.since(self.archived_end()) <= PLACEHOLDER_OFFSETS_MAX {
-            self.next = self.next.max(offset);
+            self.next_offset = self.next_offset.max(offset);
         }
     }
 }
 
-impl FoundTopic {
+impl SurveyedTopic {
     /// A mirror topic skips no offsets for lost records, because its source still has them.
     fn continue_mirror(&mut self) {
         for (partition, linked) in self
@@ -141,7 +141,7 @@ impl FoundTopic {
             .iter_mut()
             .zip(self.link.iter().flat_map(|link| &link.partitions))
         {
-            partition.next = partition
+            partition.next_offset = partition
                 .records
                 .as_ref()
                 .map_or(linked.start, |records| records.range.end);
@@ -153,8 +153,8 @@ impl FoundTopic {
         partitions.any(|partition| partition.has_records_from(Offset::ZERO))
     }
 
-    /// Describes a deleted topic. `kept` is how long archives of deleted topics are kept.
-    pub(super) fn report(&self, kept: Duration) -> DeletedTopic {
+    /// Describes a deleted topic. `retention` is how long archives of deleted topics are kept.
+    pub(super) fn report(&self, retention: Duration) -> DeletedTopic {
         let found = self
             .partitions
             .iter()
@@ -163,13 +163,13 @@ impl FoundTopic {
             .clone()
             .map(|records| records.range.end.since(records.range.start));
         let newest = found.map(|records| records.newest.millis()).max();
-        let kept = i64::try_from(kept.as_millis()).unwrap_or(i64::MAX);
+        let retention = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
         let deleted = self.deleted.map(Timestamp::millis);
         DeletedTopic {
             topic: self.name.to_string(),
             id: self.id.to_string(),
             deleted,
-            kept_until: deleted.map(|deleted| deleted.saturating_add(kept)),
+            kept_until: deleted.map(|deleted| deleted.saturating_add(retention)),
             partitions: self.partitions.len(),
             records: records.sum(),
             newest: newest.filter(|newest| *newest >= 0),
@@ -183,13 +183,16 @@ pub(super) async fn survey(
     store: Arc<dyn ObjectStore>,
     defaults: Arc<TopicConfig>,
 ) -> Result<Survey, RecoveryError> {
+    // 1. Read the topic list, and find the end of each partition's archive.
     let founder = founder_of_archive(&*store).await?;
     let key = layout::topics_key();
-    let mut value = read(&*store, &key).await?;
-    let listed = value["topics"].as_array().into_iter().flatten();
-    let topics: Option<Vec<_>> = listed.map(|value| topic(value, &defaults)).collect();
+    let mut topic_list = read(&*store, &key).await?;
+    let entries = topic_list["topics"].as_array().into_iter().flatten();
+    let topics: Option<Vec<_>> = entries.map(|entry| parse_topic(entry, &defaults)).collect();
     let mut topics = topics.ok_or_else(|| RecoveryError::Snapshot(format!("{key} is damaged")))?;
     find_records(&store, &founder, &mut topics).await?;
+
+    // 2. Read the group offsets and the progress that each broker has saved.
     let groups = read_all(&*store, layout::GROUPS_PREFIX).await?;
     let progress = read_all(&*store, layout::PROGRESS_PREFIX).await?;
     let lost_groups = groups.damaged.iter().map(|key| {
@@ -203,31 +206,39 @@ pub(super) async fn survey(
     let warnings = lost_groups.chain(lost_progress).collect();
     let topic_ids = topics.iter().map(|topic| topic.id.to_string()).collect();
     let saved = SavedGroups {
-        beginnings: pushes::beginnings(&value["settings"]["pushes"], &topic_ids),
+        subscription_starts: pushes::subscription_starts(
+            &topic_list["settings"]["pushes"],
+            &topic_ids,
+        ),
         ..SavedGroups::of(groups.objects)
     };
-    // A new record below the beginning of a subscription would never be delivered.
-    note_groups(&saved.beginnings, &mut topics);
-    note_groups(&saved.latest, &mut topics);
-    let safe_until = note_progress(&progress, &mut topics, &defaults);
-    topics.iter_mut().for_each(FoundTopic::continue_mirror);
+
+    // 3. Skip the offsets that lost records are known to have had. A new record below a committed offset,
+    //    or below the start of a subscription, would never be delivered.
+    skip_committed_offsets(&saved.subscription_starts, &mut topics);
+    skip_committed_offsets(&saved.latest, &mut topics);
+    let safe_until = apply_progress(&progress, &mut topics, &defaults);
+    topics.iter_mut().for_each(SurveyedTopic::continue_mirror);
     find_rows(&store, &mut topics, &defaults).await?;
+
+    // 4. Choose the groups' offsets. This comes last, because a partition without archived records starts
+    //    at the offset that step 3 has found.
     let positions = saved.positions(&topics, safe_until);
     let groups = positions
         .iter()
-        .map(|(group, one)| (group.clone(), one.offsets.clone()));
+        .map(|(group, position)| (group.clone(), position.offsets.clone()));
     Ok(Survey {
-        written: value["written"].as_i64().unwrap_or(0),
+        written: topic_list["written"].as_i64().unwrap_or(0),
         topics,
-        settings: value["settings"].take(),
+        settings: topic_list["settings"].take(),
         groups: groups.collect(),
         share_groups: (saved.latest.iter())
-            .filter(|(_, offsets)| offsets[0][3] == SHARE)
+            .filter(|(_, saved)| offsets::is_share_group(saved))
             .map(|(group, _)| group.clone())
             .collect(),
         positions,
         safe_until,
-        next_producer_id: value["next_producer_id"].as_i64().unwrap_or(0).max(0),
+        next_producer_id: topic_list["next_producer_id"].as_i64().unwrap_or(0).max(0),
         warnings,
     })
 }
@@ -236,8 +247,8 @@ pub(super) async fn survey(
 pub(super) async fn listed_topics(
     store: &dyn ObjectStore,
 ) -> Result<BTreeMap<TopicId, TopicName>, RecoveryError> {
-    let value = read(store, &layout::topics_key()).await?;
-    let listed = value["topics"].as_array().into_iter().flatten();
+    let topic_list = read(store, &layout::topics_key()).await?;
+    let listed = topic_list["topics"].as_array().into_iter().flatten();
     let topics = listed.filter_map(|topic| {
         let name = TopicName::new(topic["name"].as_str()?).ok()?;
         Some((TopicId::parse(topic["id"].as_str()?)?, name))
@@ -252,7 +263,7 @@ pub(super) async fn deleted_topics(
     founder: &str,
     name: Option<String>,
     defaults: &TopicConfig,
-) -> Result<Vec<FoundTopic>, RecoveryError> {
+) -> Result<Vec<SurveyedTopic>, RecoveryError> {
     let markers = deleted::markers(&**store).await?.into_iter();
     let markers = markers.map(|(_, marker)| marker);
     let named = markers.filter(|marker| {
@@ -260,33 +271,33 @@ pub(super) async fn deleted_topics(
             .is_none_or(|name| marker["name"] == name.as_str())
     });
     let mut topics: Vec<_> = named
-        .filter_map(|marker| topic(&marker, defaults))
+        .filter_map(|marker| parse_topic(&marker, defaults))
         .collect();
     topics.sort_by_key(|topic| Reverse(topic.deleted));
     find_records(store, founder, &mut topics).await?;
     Ok(topics)
 }
 
-/// Finds the deleted topic that `wanted` selects. If it contains only a name, this is the last
+/// Finds the deleted topic that `selector` selects. If it contains only a name, this is the last
 /// deleted topic that has records.
 pub(super) async fn survey_deleted(
     store: &Arc<dyn ObjectStore>,
     founder: &str,
-    wanted: &DeletedTopicSelector,
+    selector: &DeletedTopicSelector,
     defaults: &TopicConfig,
 ) -> Result<Survey, RecoveryError> {
-    let mut topics = deleted_topics(store, founder, Some(wanted.topic.clone()), defaults).await?;
-    let chosen = match (wanted.id, wanted.at) {
+    let mut topics = deleted_topics(store, founder, Some(selector.topic.clone()), defaults).await?;
+    let chosen = match (selector.id, selector.at) {
         (Some(id), _) => topics.iter().position(|topic| topic.id == id),
         // The first topic that was deleted after that time.
         (None, Some(at)) => topics.iter().rposition(|topic| topic.deleted >= Some(at)),
         (None, None) => {
-            let with_records = topics.iter().position(FoundTopic::has_records);
+            let with_records = topics.iter().position(SurveyedTopic::has_records);
             with_records.or((!topics.is_empty()).then_some(0))
         }
     };
-    let chosen = chosen.ok_or_else(|| RecoveryError::NotDeleted(wanted.topic.clone()))?;
-    let mut topic = FoundTopic {
+    let chosen = chosen.ok_or_else(|| RecoveryError::NotDeleted(selector.topic.clone()))?;
+    let mut topic = SurveyedTopic {
         link: None,
         ..topics.swap_remove(chosen)
     };
@@ -318,7 +329,8 @@ struct BrokerObjects {
     damaged: Vec<ObjectKey>,
 }
 
-/// Reads the objects with a prefix. A damaged one is no error: the records are worth more than what it had.
+/// Reads the objects with a prefix. Damaged ones are only listed, because they must not prevent the
+/// recovery of intact records.
 async fn read_all(store: &dyn ObjectStore, prefix: &str) -> Result<BrokerObjects, RecoveryError> {
     let mut read = BrokerObjects::default();
     for key in list_keys(store, prefix, |_| true).await? {
@@ -344,22 +356,23 @@ fn check_version(key: &ObjectKey, value: Value) -> Result<Value, RecoveryError> 
     }
 }
 
-fn topic(value: &Value, defaults: &TopicConfig) -> Option<FoundTopic> {
+/// Parses an entry of the topic list, or a deletion marker. The partitions are filled in later.
+fn parse_topic(value: &Value, defaults: &TopicConfig) -> Option<SurveyedTopic> {
     let configs = value["configs"].as_object()?.iter();
     let configs = configs.map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())));
     let configs: Configs = configs.collect::<Option<_>>()?;
     let count = usize::try_from(value["partitions"].as_u64()?).ok()?;
-    Some(FoundTopic {
+    Some(SurveyedTopic {
         name: TopicName::new(value["name"].as_str()?).ok()?,
         id: TopicId::parse(value["id"].as_str()?)?,
         replicas: usize::try_from(value["replicas"].as_u64()?).ok()?,
         is_archived: defaults.with(&configs).remote.is_enabled,
         configs,
-        partitions: vec![FoundPartition::NOTHING; count],
-        link: super::mirrors::read_link(&value["mirror"])
+        partitions: vec![SurveyedPartition::EMPTY; count],
+        link: super::mirrors::parse_link(&value["mirror"])
             .filter(|link| link.partitions.len() == count),
         deleted: value["deleted"].as_i64().map(Timestamp),
-        prolonged_to: None,
+        extended_retention_ms: None,
         unfinished: UnfinishedFiles::default(),
     })
 }
@@ -368,10 +381,10 @@ fn topic(value: &Value, defaults: &TopicConfig) -> Option<FoundTopic> {
 async fn find_records(
     store: &Arc<dyn ObjectStore>,
     founder: &str,
-    topics: &mut [FoundTopic],
+    topics: &mut [SurveyedTopic],
 ) -> Result<(), RecoveryError> {
-    let turns = Arc::new(Semaphore::new(AT_ONCE));
-    let mut looking = JoinSet::new();
+    let permits = Arc::new(Semaphore::new(CONCURRENT_LOOKUPS_MAX));
+    let mut lookups = JoinSet::new();
     for (number, topic) in topics.iter().enumerate() {
         for index in 0..topic.partitions.len() {
             let owner = ArchiveOwner {
@@ -382,19 +395,19 @@ async fn find_records(
                     partition: PartitionIndex(i32::try_from(index).unwrap_or(i32::MAX)),
                 },
             };
-            let (store, turns) = (store.clone(), turns.clone());
-            looking.spawn(async move {
-                let _turn = turns.acquire().await;
+            let (store, permits) = (store.clone(), permits.clone());
+            lookups.spawn(async move {
+                let _permit = permits.acquire().await;
                 let found = PartitionArchive::survivor(&*store, &owner).await;
                 (number, index, found)
             });
         }
     }
-    while let Some(looked) = looking.join_next().await {
-        let (number, index, found) = looked.expect("nothing there panics");
+    while let Some(joined) = lookups.join_next().await {
+        let (number, index, found) = joined.expect("nothing there panics");
         let partition = &mut topics[number].partitions[index];
         partition.records = found?;
-        partition.next = partition.end();
+        partition.next_offset = partition.end();
     }
     Ok(())
 }
@@ -405,7 +418,7 @@ struct SavedGroups {
     /// The last offsets of each group.
     latest: Map<String, Value>,
     /// The offsets at which the groups of push subscriptions have begun, in the order of the partitions.
-    beginnings: Map<String, Value>,
+    subscription_starts: Map<String, Value>,
     history: History,
     /// The time of the last offsets, for groups whose broker was of a version that kept no history.
     without_history: BTreeMap<String, i64>,
@@ -446,29 +459,28 @@ impl SavedGroups {
         saved
     }
 
+    /// Chooses the offsets at which each group continues.
     fn positions(
         &self,
-        topics: &[FoundTopic],
+        topics: &[SurveyedTopic],
         safe_until: Option<i64>,
     ) -> BTreeMap<String, Position> {
-        let topics: BTreeMap<_, _> = topics.iter().map(|one| (one.name.as_str(), one)).collect();
-        let start = |topic: &str, index: u64| {
+        let topics: BTreeMap<_, _> = topics
+            .iter()
+            .map(|topic| (topic.name.as_str(), topic))
+            .collect();
+        let log_start = |topic: &str, index: u64| {
             let partition = topics
                 .get(topic)
-                .and_then(|one| one.partitions.get(index as usize));
+                .and_then(|topic| topic.partitions.get(index as usize));
             partition.map_or(i64::MAX, |partition| partition.start().get())
         };
         let positions = self.latest.iter().map(|(group, latest)| {
+            // A group without a history has only its last offsets, so it gets these even if they are too new.
             let until = self.without_history.get(group).copied().or(safe_until);
             let start = |topic: &str, index: u64| {
-                let beginning = self
-                    .beginnings
-                    .get(group)
-                    .map(|offsets| &offsets[index as usize]);
-                let beginning = beginning
-                    .filter(|entry| entry[0] == topic)
-                    .and_then(|entry| entry[2].as_i64());
-                start(topic, index).max(beginning.unwrap_or(0))
+                let subscription_start = self.subscription_start(group, topic, index);
+                log_start(topic, index).max(subscription_start.unwrap_or(0))
             };
             let position = self
                 .history
@@ -477,52 +489,66 @@ impl SavedGroups {
         });
         positions.collect()
     }
+
+    /// The offset at which the push subscription with this group started in a partition. Going back further
+    /// would deliver records from before the subscription.
+    fn subscription_start(&self, group: &str, topic: &str, index: u64) -> Option<i64> {
+        let entry =
+            offsets::SavedOffset::parse(&self.subscription_starts.get(group)?[index as usize])?;
+        (entry.topic == topic).then_some(entry.offset)
+    }
 }
 
 /// Moves logs beyond the offsets that consumers committed: the lost records there were read, so no
 /// other records may get their offsets.
-fn note_groups(groups: &Map<String, Value>, topics: &mut [FoundTopic]) {
+fn skip_committed_offsets(groups: &Map<String, Value>, topics: &mut [SurveyedTopic]) {
     let by_name = topics.iter_mut();
-    let mut by_name: BTreeMap<String, &mut FoundTopic> = by_name
+    let mut by_name: BTreeMap<String, &mut SurveyedTopic> = by_name
         .map(|topic| (topic.name.as_str().to_owned(), topic))
         .collect();
-    for committed in groups.values().filter_map(Value::as_array).flatten() {
-        let topic = committed[0].as_str().and_then(|name| by_name.get_mut(name));
-        let index = committed[1].as_u64().map(|index| index as usize);
-        let offset = committed[2].as_i64().and_then(Offset::checked);
-        if let (Some(topic), Some(index), Some(offset)) = (topic, index, offset)
-            && let Some(partition) = topic.partitions.get_mut(index)
+    for committed in groups.values().flat_map(offsets::parse) {
+        if let Some(topic) = by_name.get_mut(committed.topic)
+            && let Some(partition) = topic.partitions.get_mut(committed.partition as usize)
+            && let Some(offset) = Offset::checked(committed.offset)
         {
             partition.skip_to(offset);
         }
     }
 }
 
-/// Finds the time up to which each partition is completely archived, and the last known end of its
-/// log. Archives of earlier versions do not contain them. Returns the earliest of these times.
-fn note_progress(
-    progress: &BrokerObjects,
-    topics: &mut [FoundTopic],
-    defaults: &TopicConfig,
-) -> Option<i64> {
-    let mut times = Vec::new();
+/// Collects the log ends that all brokers have saved, by topic id and partition.
+fn parse_progress(progress: &BrokerObjects) -> BTreeMap<(String, u64), Vec<Moment>> {
     let mut moments: BTreeMap<(String, u64), Vec<Moment>> = BTreeMap::new();
     for value in &progress.objects {
         for partition in value["partitions"].as_array().into_iter().flatten() {
             let (Some(topic), Some(index)) = (partition[0].as_str(), partition[1].as_u64()) else {
                 continue;
             };
-            let noted = partition[2].as_array().into_iter().flatten();
-            let noted = noted.filter_map(|moment| {
+            let saved = partition[2].as_array().into_iter().flatten();
+            let saved = saved.filter_map(|moment| {
                 Some(Moment {
                     at: Timestamp(moment[0].as_i64()?),
                     end: Offset::checked(moment[1].as_i64()?)?,
                 })
             });
             let known = moments.entry((topic.to_owned(), index)).or_default();
-            known.extend(noted);
+            known.extend(saved);
         }
     }
+    moments
+}
+
+/// Moves each archived partition beyond the last known end of its log, and sets the time up to which it
+/// is completely archived. Returns the earliest of these times, which is [`Survey::safe_until`].
+///
+/// Archives of earlier versions contain no progress.
+fn apply_progress(
+    progress: &BrokerObjects,
+    topics: &mut [SurveyedTopic],
+    defaults: &TopicConfig,
+) -> Option<i64> {
+    let mut moments = parse_progress(progress);
+    let mut times = Vec::new();
     for topic in topics.iter_mut().filter(|topic| topic.is_archived) {
         let id = topic.id.to_string();
         for (index, partition) in (0..).zip(&mut topic.partitions) {
@@ -532,8 +558,9 @@ fn note_progress(
                 partition.skip_to(end);
             }
             partition.complete_until = complete_until(&known, partition.archived_end());
-            // A partition without notes was created after all others were noted, unless its notes
-            // are lost. Ignoring it then could let groups skip work.
+            // A partition without progress is newer than the saved progress, and can be ignored. But if an
+            // object is damaged, its progress may have been there, and ignoring it could let groups skip
+            // work.
             let has_existed = !known.is_empty() || !progress.damaged.is_empty();
             if has_existed && !defaults.with(&topic.configs).remote.copy_disabled {
                 let newest = partition.records.as_ref().map(|records| records.newest);
@@ -572,7 +599,7 @@ mod tests {
                 groups.insert("app".to_owned(), json!([["in", 0, offset]]));
             }
             let mut history = History::read(&objects[*broker]);
-            history.note(&groups, |_| !matches!(group, Group::Elsewhere), now);
+            history.record(&groups, |_| !matches!(group, Group::Elsewhere), now);
             objects[*broker] = history.object_with(&groups);
             objects[*broker]["written"] = now.into();
         }

@@ -20,37 +20,32 @@ use super::snapshot::TOPICS_BYTES_MAX;
 use crate::controller;
 
 /// How long the founding of a cluster waits for the archive.
-const READING_TIME: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The encrypted credentials; null if there are no users or no secret.
-pub(super) fn written(shard: &Shard) -> Value {
+pub(super) fn to_json(shard: &Shard) -> Value {
     let records: Vec<_> = shard.image().users().records().collect();
     match &shard.config().identity.secrets {
         Some(secrets) if !records.is_empty() => {
-            let (part, parts) = (0, 1);
-            secrets
-                .seal(
-                    &MetadataRecord::Snapshot {
-                        part,
-                        parts,
-                        records,
-                    }
-                    .encode(),
-                )
-                .into()
+            let snapshot = MetadataRecord::Snapshot {
+                part: 0,
+                parts: 1,
+                records,
+            };
+            secrets.seal(&snapshot.encode()).into()
         }
         _ => Value::Null,
     }
 }
 
-/// The records that create the users in `written`; `None` if this broker lacks their secret.
-fn read(shard: &Shard, written: &Value) -> Option<Vec<MetadataRecord>> {
+/// The records that create the users in `saved`; `None` if this broker lacks their secret.
+fn read(shard: &Shard, saved: &Value) -> Option<Vec<MetadataRecord>> {
     let bytes = shard
         .config()
         .identity
         .secrets
         .as_ref()?
-        .unseal(written.as_str()?)?;
+        .unseal(saved.as_str()?)?;
     match MetadataRecord::decode(&bytes) {
         Ok(MetadataRecord::Snapshot { records, .. }) => Some(records),
         _ => None,
@@ -66,15 +61,16 @@ pub(super) fn state(shard: &Shard, settings: &Value) -> UsersState {
     }
 }
 
-/// Restores the users that do not exist yet. The others are those with which the operator has logged in.
-pub(super) async fn restore(recovery: &Rc<Recovery>, written: &Value) -> Result<(), ErrorCode> {
-    let mut records = read(&recovery.shard, written).unwrap_or_default();
+/// Restores the users that do not exist yet. Existing users keep their passwords, because the operator has
+/// logged in as one of them.
+pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), ErrorCode> {
+    let mut records = read(&recovery.shard, saved).unwrap_or_default();
     let restoring = controller::change(&recovery.controller, |decider| {
         let users = decider.image.users();
         let is_new = |user: &str| {
             ScramMechanism::ALL
                 .iter()
-                .all(|one| users.credential(user, *one).is_none())
+                .all(|mechanism| users.credential(user, *mechanism).is_none())
         };
         records.retain(
             |record| matches!(record, MetadataRecord::ScramCredential { user, .. } if is_new(user)),
@@ -101,9 +97,9 @@ pub(crate) async fn of_lost_cluster(recovery: &Recovery) -> Option<Vec<MetadataR
         };
         archiver.run(read).await.ok()
     };
-    let bytes = tokio::time::timeout(READING_TIME, reading).await.ok()??;
-    let listed: Value = serde_json::from_slice(&bytes).ok()?;
-    let users = read(&recovery.shard, &listed["settings"]["users"])?;
+    let bytes = tokio::time::timeout(READ_TIMEOUT, reading).await.ok()??;
+    let topic_list: Value = serde_json::from_slice(&bytes).ok()?;
+    let users = read(&recovery.shard, &topic_list["settings"]["users"])?;
     tracing::info!("the first users of this new cluster are those in the archive");
     Some(users)
 }

@@ -238,7 +238,7 @@ impl StartedBroker {
         open_partitions(&broker.shard).await;
         broker.handle_events(&mut Vec::new());
         broker.mover.resume();
-        lost_cluster::seek(&broker.recovery).await;
+        lost_cluster::check(&broker.recovery).await;
         old_disks::check(&broker.recovery).await;
         Ok(())
     }

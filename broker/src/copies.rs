@@ -35,19 +35,36 @@ const COPIES_MAX: usize = 2;
 const SMALL_BYTES: u64 = 16 << 20;
 /// Pause after a failed copy before the partition can be copied again.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// Timeout for reporting damage to the source. The copy still holds its slot at that point, so a source
+/// that hangs must not keep it waiting.
+const DAMAGE_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The copies of logs that this broker receives.
 pub(crate) struct Copies {
     shard: Rc<Shard>,
-    /// Partitions whose copies are in progress, with the bytes that have arrived.
-    in_progress: RefCell<BTreeMap<TopicPartition, (Group, Arc<AtomicU64>)>>,
+    in_progress: RefCell<BTreeMap<TopicPartition, CopyProgress>>,
     small_slots: Semaphore,
     large_slots: Semaphore,
 }
 
+/// The progress of one copy.
+struct CopyProgress {
+    group: Group,
+    /// Updated by the thread that receives the copy.
+    copied_bytes: Arc<AtomicU64>,
+}
+
+/// The outcome of a copy that was received completely.
+pub(crate) enum CopyOutcome {
+    /// The copy has replaced the log.
+    Installed,
+    /// The copy was no longer needed, or no longer safe to install. The log is unchanged.
+    Discarded,
+}
+
 /// Why a log is copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Need {
+enum CopyReason {
     /// The leader no longer has the entries that the replica lacks.
     CatchUp,
     /// The replica's log is damaged.
@@ -68,7 +85,7 @@ pub(crate) enum CopyingError {
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
     #[error("the copy cannot replace the log: {0}")]
-    Place(#[from] CopyError),
+    Install(#[from] CopyError),
 }
 
 impl Copies {
@@ -90,16 +107,16 @@ impl Copies {
     }
 
     /// Replaces a damaged log with a copy of the leader's, unless `leader` no longer leads when the copy
-    /// is complete. Returns whether the log was replaced.
+    /// is complete.
     pub(crate) async fn repair(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
         leader: ReplicaId,
-    ) -> Result<bool, CopyingError> {
+    ) -> Result<CopyOutcome, CopyingError> {
         if !self.reserve(partition) {
             return Err(CopyingError::InProgress);
         }
-        let copied = self.copy(partition, leader, Need::Repair).await;
+        let copied = self.copy(partition, leader, CopyReason::Repair).await;
         self.in_progress.borrow_mut().remove(partition.id());
         copied
     }
@@ -109,19 +126,23 @@ impl Copies {
         let mut in_progress = self.in_progress.borrow_mut();
         let is_free = !in_progress.contains_key(partition.id());
         if is_free {
-            in_progress.insert(partition.id().clone(), (partition.group(), Arc::default()));
+            let progress = CopyProgress {
+                group: partition.group(),
+                copied_bytes: Arc::default(),
+            };
+            in_progress.insert(partition.id().clone(), progress);
         }
         is_free
     }
 
-    /// The bytes that have arrived of each copy in progress.
+    /// The number of bytes received so far, for each copy in progress.
     pub(crate) fn progress(&self) -> BTreeMap<Group, u64> {
         let in_progress = self.in_progress.borrow();
-        let copies = in_progress
+        in_progress
             .values()
-            .filter(|(group, _)| *group != METADATA_GROUP);
-        let copies = copies.map(|(group, bytes)| (*group, bytes.load(Ordering::Relaxed)));
-        copies.collect()
+            .filter(|copy| copy.group != METADATA_GROUP)
+            .map(|copy| (copy.group, copy.copied_bytes.load(Ordering::Relaxed)))
+            .collect()
     }
 
     async fn catch_up(self: Rc<Self>, partition: Rc<Partition>, from: ReplicaId) {
@@ -132,8 +153,8 @@ impl Copies {
             self.in_progress.borrow_mut().remove(partition.id());
             return;
         }
-        let copied = self.copy(&partition, from, Need::CatchUp).await;
-        // A cancelled reassignment is no failure.
+        let copied = self.copy(&partition, from, CopyReason::CatchUp).await;
+        // A cancelled reassignment deletes the partition. That does not count as a failure.
         if let Err(error) = copied
             && !partition.is_deleted()
         {
@@ -143,14 +164,14 @@ impl Copies {
         self.in_progress.borrow_mut().remove(partition.id());
     }
 
-    /// Returns whether the copy has replaced the log.
+    /// Receives a copy and installs it. The caller has [reserved](Self::reserve) the partition.
     async fn copy(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
         from: ReplicaId,
-        need: Need,
-    ) -> Result<bool, CopyingError> {
-        // Only the source knows the size.
+        reason: CopyReason,
+    ) -> Result<CopyOutcome, CopyingError> {
+        // Only the source knows the size of the log, so every copy first tries a slot for small logs.
         let mut _slot = self.small_slots.acquire().await;
         let mut received = self.receive(partition, from, SMALL_BYTES).await;
         if matches!(received, Err(CopyingError::Pull(PullError::TooLarge))) {
@@ -163,14 +184,12 @@ impl Copies {
             && let Some(source) = partition.broker_of(from)
         {
             let suspicion = Request::SuspectLog(partition.group());
-            // This copy still has its slot, so a source that hangs must not keep it waiting.
-            const TIMEOUT: Duration = Duration::from_secs(5);
             self.shard
                 .peers
-                .ask_each([source], &suspicion, TIMEOUT)
+                .ask_each([source], &suspicion, DAMAGE_REPORT_TIMEOUT)
                 .await;
         }
-        self.replace_log(partition, received?, from, need).await
+        self.replace_log(partition, received?, from, reason).await
     }
 
     async fn receive(
@@ -187,22 +206,22 @@ impl Copies {
         let connected = socket::connect(&address, &greeting, encryption).await;
         let source = connected.and_then(|(channel, _)| Source::new(channel, partition.group()));
         let source = source.map_err(PullError::from)?;
-        let wanted = self.pull_from(address, partition, size_bytes_max);
+        let request = self.prepare_pull(address, partition, size_bytes_max);
         let (sender, receiver) = oneshot::channel();
         let thread = std::thread::Builder::new().name("klamm-copy-in".to_owned());
-        let can_give_way = self.shard.is_planned_move(partition);
+        let has_low_priority = self.shard.is_planned_move(partition);
         let work = move || {
-            if can_give_way {
+            if has_low_priority {
                 background::lower_priority();
             }
             // If the process is stopping, nobody may be waiting for the result.
-            sender.send(pull(&wanted, source)).ok();
+            sender.send(pull(&request, source)).ok();
         };
         thread.spawn(work).map_err(CopyingError::Thread)?;
         Ok(receiver.await.unwrap_or(Err(PullError::Cancelled))?)
     }
 
-    fn pull_from(&self, source: Address, partition: &Partition, size_bytes_max: u64) -> Pull {
+    fn prepare_pull(&self, source: Address, partition: &Partition, size_bytes_max: u64) -> Pull {
         Pull {
             source,
             dir: self.shard.log_dirs.shared_dir_of(partition.id()),
@@ -211,55 +230,67 @@ impl Copies {
             size_bytes_max,
             throttle: self.shard.follower_throttle(partition),
             move_throttle: self.shard.move_throttle(partition),
-            copied_bytes: self.in_progress.borrow()[partition.id()].1.clone(),
+            copied_bytes: self.in_progress.borrow()[partition.id()]
+                .copied_bytes
+                .clone(),
             counters: self.shard.counters().clone(),
             cancelled: partition.gone(),
         }
     }
 
-    /// Replaces the log with the copy, if that is still right. Returns whether it has.
+    /// Replaces the log with the copy, unless the situation has changed while the copy was received.
     async fn replace_log(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
         mut copy: LogCopy,
         from: ReplicaId,
-        need: Need,
-    ) -> Result<bool, CopyingError> {
-        let is_wanted = || match need {
-            Need::CatchUp => partition.driver().wants_copy(copy.manifest().end().index),
-            // The copy lacks the last entries. Only a present leader is sure to have them.
-            Need::Repair => leader_of(&self.shard, partition) == Some(from),
+        reason: CopyReason,
+    ) -> Result<CopyOutcome, CopyingError> {
+        // 1. Check again, and take the partition out of service. The replica has kept voting, so the leader
+        //    may have changed. A log that may hold acknowledged records is not replaced for a catch-up if
+        //    the current leader can continue it.
+        let is_wanted = || match reason {
+            CopyReason::CatchUp => partition.driver().wants_copy(copy.manifest().end().index),
+            // The copy lacks the last entries. Only the current leader is sure to have them.
+            CopyReason::Repair => leader_of(&self.shard, partition) == Some(from),
         };
         if !self.retire_if(partition, is_wanted).await {
             tracing::info!(partition = %partition.id(), "a copy of the log is no longer needed");
             self.shard.background.run(move || bulk::discard(copy)).await;
-            return Ok(false);
+            return Ok(CopyOutcome::Discarded);
         }
+
+        // 2. Wait for the writes and the background work that still use the old files.
         partition.at_rest().await;
         partition.driver_mut().retire();
+
+        // 3. Swap the files, while no checkpoints are written. One journal record makes the swap atomic.
         let dir = self.shard.log_dirs.shared_dir_of(partition.id());
         let group = partition.group();
-        let checkpointing = self.shard.log_dirs.checkpointing().await;
+        let checkpoint_lock = self.shard.log_dirs.checkpointing().await;
         let install = move || {
             // The replica gives up entries that it has acknowledged, so it must not vote until it has
             // them again, even if the process ends meanwhile.
-            if need == Need::Repair {
+            if reason == CopyReason::Repair {
                 dir.mark_incomplete(&[group]).map_err(CopyingError::Mark)?;
             }
             Ok::<_, CopyingError>(dir.install_copy(&mut copy)?)
         };
         let installed = self.shard.background.run(install).await;
-        drop(checkpointing);
-        let placed = installed.map(|old| self.shard.remove_files(Duration::ZERO, vec![old]));
+        drop(checkpoint_lock);
+        let installed =
+            installed.map(|old_files| self.shard.remove_files(Duration::ZERO, vec![old_files]));
+
+        // 4. Reopen the partition even if the swap has failed: step 1 reserved it, so no other task would.
         hosting::reopen(&self.shard, partition.id(), partition.topic_id()).await;
-        placed?;
+        installed?;
         tracing::info!(partition = %partition.id(), "a copy has replaced the log");
-        Ok(true)
+        Ok(CopyOutcome::Installed)
     }
 
     /// Closes the partition so that the copy can replace its log, if that is still wanted.
     async fn retire_if(&self, partition: &Rc<Partition>, is_wanted: impl Fn() -> bool) -> bool {
-        let _unchanged = self.shard.hosting.lock().await;
+        let _hosting_lock = self.shard.hosting.lock().await;
         if partition.is_deleted() || !is_wanted() {
             return false;
         }

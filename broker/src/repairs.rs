@@ -6,11 +6,12 @@
 //! | intact copy | repair |
 //! |---|---|
 //! | fills the damaged bytes exactly | they are overwritten |
-//! | on another replica, but does not | the leader's whole log is copied |
-//! | only in the archive, but does not | the local segments up to the damage are deleted; consumers read the archive |
-//! | none, or only in logs that are damaged elsewhere and do not fit | readers get an error or skip the damage, and the status names it |
+//! | on another replica, but does not fit | the leader's whole log is copied |
+//! | only in the archive, but does not fit | local segments up to the damage are deleted; readers use the archive |
+//! | none, or it does not fit and its log is damaged, too | readers fail or skip the damage; the status names it |
 //!
-//! While a possible source is unreachable, the repair waits for it.
+//! Damage is *open* while an intact copy may exist, and readers retry instead of skipping it. It becomes
+//! *final* only after every source has answered, so a repair waits for a source that is unreachable.
 
 pub(crate) mod checking;
 pub(crate) mod sources;
@@ -31,18 +32,18 @@ use klamm_data_plane::tasks;
 use klamm_model::{Instant, Offset};
 use klamm_storage::{AppendError, Damage, PatchError};
 
-use self::sources::{Finding, Source};
+use self::sources::{SearchResult, Source};
 use crate::copies::bulk::PullError;
-use crate::copies::{self, Copies, CopyingError};
+use crate::copies::{self, Copies, CopyOutcome, CopyingError};
 
 /// How often to look for new damage, and to repeat a repair that has to wait.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a repair has failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 /// How often to look again for damaged records that no source had. An operator may have restored one.
-const WITHOUT_COPY_PAUSE: Duration = Duration::from_secs(60);
-/// How long a repair may be [blocked](Attempt::Blocked) before the damage counts as final. Coordinators
-/// wait meanwhile.
+const FINAL_DAMAGE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a repair may be [blocked](RepairOutcome::Blocked) before the damage counts as final. A limit is
+/// needed because coordinators cannot load a log with open damage.
 const BLOCKED_MAX: Duration = Duration::from_secs(30);
 
 /// The repairs and checks of this broker's logs.
@@ -50,14 +51,14 @@ pub(crate) struct Repairs {
     shard: Rc<Shard>,
     archiver: Rc<Archiver>,
     copies: Rc<Copies>,
-    /// The partitions for which a repair, or the check of a suspicion, is running.
+    /// The partitions that are being repaired, or checked after a failed read.
     busy: RefCell<BTreeSet<Group>>,
-    /// The number of logs that the check on an operator's order has not finished; `None` without one.
+    /// The number of logs that [`Self::check_all`] has not finished; `None` if it is not running.
     unchecked: Cell<Option<usize>>,
 }
 
 /// The result of one attempt.
-enum Attempt {
+enum RepairOutcome {
     Repaired,
     /// Something else has to happen first: an election, a commit, or the return of a broker.
     Postponed,
@@ -91,7 +92,7 @@ impl Repairs {
     }
 
     /// Starts a task for each partition that has damage, or may have.
-    pub(crate) fn tend(self: &Rc<Self>) {
+    pub(crate) fn start_pending(self: &Rc<Self>) {
         for partition in self.shard.all_partitions() {
             if self.busy.borrow().contains(&partition.group())
                 || partition.driver().offline().is_some()
@@ -99,7 +100,7 @@ impl Repairs {
                 continue;
             }
             let is_damaged = !partition.driver().log().damages().is_empty();
-            let suspected = checking::take_suspicion(&partition);
+            let suspected = checking::take_suspected_offsets(&partition);
             if !is_damaged && suspected.is_none() {
                 continue;
             }
@@ -118,8 +119,8 @@ impl Repairs {
 
     /// Repairs a partition until its log has no damage, or is no longer in use.
     async fn repair(&self, partition: &Rc<Partition>) {
-        let failures = LogLimit::once_per(Duration::from_secs(60));
-        let mut next_search = self.shard.clock.now();
+        let log_limit = LogLimit::once_per(Duration::from_secs(60));
+        let mut next_full_search = self.shard.clock.now();
         let mut blocked_since = BTreeMap::new();
         while !partition.is_deleted() && partition.driver().offline().is_none() {
             let mut damages = partition.driver().log().damages();
@@ -127,9 +128,11 @@ impl Repairs {
                 break;
             }
             let now = self.shard.clock.now();
-            match now < next_search {
-                true => damages.retain(|damage| partition.is_open_damage(damage)),
-                false => next_search = now + WITHOUT_COPY_PAUSE,
+            // Open damage is retried in every round, and final damage only once in a while.
+            if now < next_full_search {
+                damages.retain(|damage| partition.is_open_damage(damage));
+            } else {
+                next_full_search = now + FINAL_DAMAGE_RETRY_INTERVAL;
             }
             let mut pause = INTERVAL;
             for damage in damages {
@@ -138,7 +141,7 @@ impl Repairs {
                     .await
                 {
                     pause = FAILURE_PAUSE;
-                    if failures.count(now).is_some() && !partition.is_deleted() {
+                    if log_limit.count(now).is_some() && !partition.is_deleted() {
                         tracing::warn!(partition = %partition.id(), %error, "damaged records could not be repaired");
                     }
                     break;
@@ -146,27 +149,29 @@ impl Repairs {
             }
             partition.linger(pause).await;
         }
-        // The damaged records may have been deleted by retention.
+        // The damage may have gone without a repair, through retention. The replica must not keep waiting
+        // for a copy then.
         partition.driver_mut().continue_without_copy();
     }
 
-    /// `blocked_since` tells since when the repairs at these offsets have been blocked.
+    /// Makes one attempt to repair one damaged range. `blocked_since` has the time at which each blocked
+    /// repair was first blocked, by its first offset.
     async fn repair_damage(
         &self,
         partition: &Rc<Partition>,
         damage: &Damage,
         blocked_since: &mut BTreeMap<Offset, Instant>,
     ) -> Result<(), RepairError> {
-        // A copy of the log has repaired everything.
+        // An earlier repair may have replaced the whole log, which takes this `Partition` out of service.
         if partition.is_deleted() {
             return Ok(());
         }
         let was_open = partition.is_open_damage(damage);
         let found = sources::find(&self.archiver, partition, damage).await;
-        let mut attempt = match found {
-            Finding::Unknown => Attempt::Postponed,
-            Finding::Nothing => Attempt::NoIntactCopy,
-            Finding::Intact { source, batches } => {
+        let mut outcome = match found {
+            SearchResult::SourceUnreachable => RepairOutcome::Postponed,
+            SearchResult::NoIntactCopy => RepairOutcome::NoIntactCopy,
+            SearchResult::Intact { source, batches } => {
                 partition.set_without_copy(damage, false);
                 self.repair_from(partition, damage, source, batches).await?
             }
@@ -176,25 +181,25 @@ impl Repairs {
             next_offset,
             ..
         } = damage;
-        if matches!(attempt, Attempt::Blocked) {
+        if matches!(outcome, RepairOutcome::Blocked) {
             let now = self.shard.clock.now();
             let since = *blocked_since.entry(*first_offset).or_insert(now);
             if now.since(since) >= BLOCKED_MAX {
-                attempt = Attempt::NoIntactCopy;
+                outcome = RepairOutcome::NoIntactCopy;
             }
         }
-        if !matches!(attempt, Attempt::Blocked) {
+        if !matches!(outcome, RepairOutcome::Blocked) {
             blocked_since.remove(first_offset);
         }
-        match attempt {
-            Attempt::Postponed => {}
-            // Each attempt copies the leader's log up to its damage.
-            Attempt::Blocked => partition.linger(FAILURE_PAUSE).await,
-            Attempt::Repaired => {
+        match outcome {
+            RepairOutcome::Postponed => {}
+            // Pause for longer, because each attempt copies the leader's log up to its damage.
+            RepairOutcome::Blocked => partition.linger(FAILURE_PAUSE).await,
+            RepairOutcome::Repaired => {
                 self.shard.counters().repairs.add(1);
                 tracing::info!(partition = %partition.id(), %first_offset, %next_offset, "damaged records were repaired");
             }
-            Attempt::NoIntactCopy => {
+            RepairOutcome::NoIntactCopy => {
                 partition.set_without_copy(damage, true);
                 if !partition.has_open_damage(partition.driver().log()) {
                     partition.driver_mut().continue_without_copy();
@@ -208,28 +213,31 @@ impl Repairs {
         Ok(())
     }
 
+    /// Uses the cheapest repair that `source` allows: a patch if possible, and otherwise a replacement of
+    /// the whole log or of whole segments.
     async fn repair_from(
         &self,
         partition: &Rc<Partition>,
         damage: &Damage,
         source: Source,
         batches: Option<Bytes>,
-    ) -> Result<Attempt, RepairError> {
+    ) -> Result<RepairOutcome, RepairError> {
         let is_metadata = partition.group() == METADATA_GROUP;
         let can_copy = source == Source::Replica && !is_metadata;
         if !can_copy {
             partition.driver_mut().continue_without_copy();
         }
         if !partition.driver().needs_copy() {
-            // A truncation could put other batches where the patch is about to write.
+            // Only committed records are patched. Others may be truncated, and the patch would then
+            // overwrite the batches that have taken their place.
             let is_committed = damage.next_offset <= partition.driver().committed_offset();
             if !is_committed {
-                return Ok(Attempt::Postponed);
+                return Ok(RepairOutcome::Postponed);
             }
             if let Some(batches) = batches
                 && self.patch(partition, damage, batches).await?
             {
-                return Ok(Attempt::Repaired);
+                return Ok(RepairOutcome::Repaired);
             }
         }
         match source {
@@ -240,6 +248,8 @@ impl Repairs {
     }
 
     /// Overwrites the damage. Returns `false` if the batches do not fit.
+    ///
+    /// A patch needs no journal: a crash in the middle leaves damage, which is found again.
     async fn patch(
         &self,
         partition: &Rc<Partition>,
@@ -271,21 +281,26 @@ impl Repairs {
         patched.map(|()| true)
     }
 
-    async fn copy_from_leader(&self, partition: &Rc<Partition>) -> Result<Attempt, RepairError> {
+    async fn copy_from_leader(
+        &self,
+        partition: &Rc<Partition>,
+    ) -> Result<RepairOutcome, RepairError> {
         // This replica hands over as soon as another one is fit to lead.
         if partition.driver().is_leader() {
-            return Ok(Attempt::Blocked);
+            return Ok(RepairOutcome::Blocked);
         }
         let Some(leader) = copies::leader_of(&self.shard, partition) else {
-            return Ok(Attempt::Postponed);
+            return Ok(RepairOutcome::Postponed);
         };
         match self.copies.repair(partition, leader).await {
-            Ok(true) => Ok(Attempt::Repaired),
-            Ok(false) | Err(CopyingError::InProgress) => Ok(Attempt::Postponed),
+            Ok(CopyOutcome::Installed) => Ok(RepairOutcome::Repaired),
+            Ok(CopyOutcome::Discarded) | Err(CopyingError::InProgress) => {
+                Ok(RepairOutcome::Postponed)
+            }
             Err(CopyingError::Pull(PullError::Refused(_))) => {
                 // The leader's log is damaged, too. The partition must not stop because of that.
                 partition.driver_mut().continue_without_copy();
-                Ok(Attempt::Blocked)
+                Ok(RepairOutcome::Blocked)
             }
             Err(error) => Err(error.into()),
         }
@@ -296,7 +311,7 @@ impl Repairs {
         &self,
         partition: &Rc<Partition>,
         damage: &Damage,
-    ) -> Result<Attempt, RepairError> {
+    ) -> Result<RepairOutcome, RepairError> {
         let may_delete = self.archiver.may_delete_locally(partition) && !partition.keeps_records();
         if !may_delete || partition.is_deleted() {
             return Err(RepairError::OnlyInArchive);
@@ -307,6 +322,6 @@ impl Repairs {
             .leave_to_archive_through(damage.first_offset, wall)?;
         let ticket = dropped.ok_or(RepairError::OnlyInArchive)?;
         self.shard.drop_segments(partition, ticket).await?;
-        Ok(Attempt::Repaired)
+        Ok(RepairOutcome::Repaired)
     }
 }

@@ -70,7 +70,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         apply_retention,
     ));
     tasks::spawn(open_missing(shard.clone()));
-    every(repairs::INTERVAL, &broker.repairs, Repairs::tend);
+    every(repairs::INTERVAL, &broker.repairs, Repairs::start_pending);
     tasks::spawn(checking::in_background(shard.clone()));
     every(disks::TICK, shard, disks::tick_calls);
     tasks::spawn(withdrawal::watch(shard.clone()));

@@ -13,7 +13,7 @@ use klamm_storage::LogCheck;
 
 use super::Repairs;
 
-/// A broker that has just started needs its disks to catch up.
+/// The delay before the first round. A broker that has just started needs its disks to catch up.
 const FIRST_ROUND_AFTER: Duration = Duration::from_secs(600);
 /// The shortest time from the beginning of one round to that of the next.
 const ROUND_INTERVAL: Duration = Duration::from_secs(24 * 3600);
@@ -35,13 +35,13 @@ pub(crate) async fn in_background(shard: Rc<Shard>) {
     tokio::time::sleep(FIRST_ROUND_AFTER).await;
     loop {
         let next_round = tokio::time::Instant::now() + ROUND_INTERVAL;
-        // Only the names: a round can take weeks, and must not keep deleted logs open.
+        // Hold ids instead of partitions: a round can take weeks, and must not keep deleted logs open.
         let mut groups: Vec<_> = shard
             .all_partitions()
             .iter()
             .map(|partition| partition.group())
             .collect();
-        // A broker that restarts often would otherwise never get to its last logs.
+        // Start at a random log. A broker that restarts often would otherwise never reach its last logs.
         let first = entropy::seed() as usize % groups.len();
         groups.rotate_left(first);
         for partition in groups.into_iter().filter_map(|group| shard.hosted(group)) {
@@ -84,13 +84,13 @@ impl Repairs {
 }
 
 /// The offsets of a partition that have to be checked because a read has failed, if there are any.
-pub(super) fn take_suspicion(partition: &Partition) -> Option<Range<Offset>> {
+pub(super) fn take_suspected_offsets(partition: &Partition) -> Option<Range<Offset>> {
     let has_failed_read = partition.driver_mut().log_mut().take_failed_read();
     let suspected = partition.take_suspected_damage();
     has_failed_read.then_some(WHOLE_LOG).or(suspected)
 }
 
-/// Checks those of `offsets` that can no longer be truncated. The log remembers the damage.
+/// Checks the committed part of `offsets`, which can no longer be truncated. The log records any damage.
 pub(super) async fn check(
     shard: &Shard,
     partition: &Rc<Partition>,

@@ -19,9 +19,9 @@ use klamm_storage::{Damage, ReadError};
 
 /// The size of one request. It shares the link with the messages of all partitions.
 const PIECE_BYTES: usize = 256 << 10;
-/// More damage than this is not collected in memory.
+/// The maximum size of the batches that are collected in memory for a patch.
 const BATCHES_BYTES_MAX: usize = 8 << 20;
-/// The other broker's disk may hang.
+/// The timeout for one request, since the other broker's disk may hang.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where an intact copy is.
@@ -32,25 +32,26 @@ pub(super) enum Source {
 }
 
 /// The result of a search.
-pub(super) enum Finding {
+pub(super) enum SearchResult {
     Intact {
         /// `Replica` if any piece came from one.
         source: Source,
-        /// `None` if they are too large, or only a copy of a log can supply them.
+        /// The batches for a patch; `None` if they are too large, or the source can only send its whole log.
         batches: Option<Bytes>,
     },
-    /// Some records are intact nowhere.
-    Nothing,
-    /// A source that may have them does not answer.
-    Unknown,
+    /// Every source has answered, and some of the records are intact in none of them.
+    NoIntactCopy,
+    /// A source that may have the records does not answer.
+    SourceUnreachable,
 }
 
-/// Why a source has not supplied a piece. Among several sources, the last variant counts.
+/// Why a source has not supplied a piece. If several sources fail, the greatest variant counts, so that the
+/// result is `NoIntactCopy` only if all of them say so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Miss {
-    Lacks,
-    /// It runs an older version, which can only supply its whole log.
-    CannotBeAsked,
+enum SourceError {
+    NoIntactCopy,
+    /// The source runs an older version, which can only supply its whole log.
+    UnsupportedVersion,
     NoAnswer,
 }
 
@@ -65,39 +66,42 @@ pub(super) async fn find(
     archiver: &Rc<Archiver>,
     partition: &Rc<Partition>,
     damage: &Damage,
-) -> Finding {
+) -> SearchResult {
     let mut batches = BytesMut::new();
     let mut source = Source::Archive;
-    let mut left = damage.first_offset..damage.next_offset;
-    while !left.is_empty() {
+    let mut remaining = damage.first_offset..damage.next_offset;
+    while !remaining.is_empty() {
         if batches.len() > BATCHES_BYTES_MAX {
-            return Finding::Intact {
+            return SearchResult::Intact {
                 source,
                 batches: None,
             };
         }
-        let piece = match from_replicas(&archiver.shard, partition, &left).await {
+        let piece = match from_replicas(&archiver.shard, partition, &remaining).await {
             Ok(piece) => {
                 source = Source::Replica;
                 piece
             }
-            Err(of_replicas) => match from_archive(archiver, partition, &left).await {
+            Err(replica_error) => match from_archive(archiver, partition, &remaining).await {
                 Ok(piece) => piece,
-                Err(Miss::Lacks) if of_replicas == Miss::Lacks => return Finding::Nothing,
-                // The copy is verified, and given up if that log is damaged, too.
-                Err(_) if of_replicas == Miss::CannotBeAsked => {
-                    return Finding::Intact {
+                Err(SourceError::NoIntactCopy) if replica_error == SourceError::NoIntactCopy => {
+                    return SearchResult::NoIntactCopy;
+                }
+                // Try a copy of that replica's whole log. It is verified, and discarded if it is damaged,
+                // too.
+                Err(_) if replica_error == SourceError::UnsupportedVersion => {
+                    return SearchResult::Intact {
                         source: Source::Replica,
                         batches: None,
                     };
                 }
-                Err(_) => return Finding::Unknown,
+                Err(_) => return SearchResult::SourceUnreachable,
             },
         };
         batches.extend_from_slice(&piece.batches);
-        left.start = piece.next_offset;
+        remaining.start = piece.next_offset;
     }
-    Finding::Intact {
+    SearchResult::Intact {
         source,
         batches: Some(batches.freeze()),
     }
@@ -107,27 +111,27 @@ async fn from_replicas(
     shard: &Shard,
     partition: &Partition,
     offsets: &Range<Offset>,
-) -> Result<Piece, Miss> {
-    let mut miss = Miss::Lacks;
+) -> Result<Piece, SourceError> {
+    let mut error = SourceError::NoIntactCopy;
     for broker in other_holders(shard, partition) {
         let request = Request::ReadBatches {
             group: partition.group(),
             offsets: offsets.clone(),
         };
-        let asked = tokio::time::timeout(TIMEOUT, shard.peers.ask(broker, &request));
-        match asked.await.ok().flatten() {
+        let response = tokio::time::timeout(TIMEOUT, shard.peers.ask(broker, &request));
+        match response.await.ok().flatten() {
             Some(Answer::Document(bytes)) => {
-                if let Some(piece) = Piece::of(bytes, offsets) {
+                if let Some(piece) = Piece::parse(bytes, offsets) {
                     return Ok(piece);
                 }
             }
             Some(Answer::Refused { code, .. }) if code == ErrorCode::UnsupportedVersion.code() => {
-                miss = miss.max(Miss::CannotBeAsked);
+                error = error.max(SourceError::UnsupportedVersion);
             }
-            _ => miss = Miss::NoAnswer,
+            _ => error = SourceError::NoAnswer,
         }
     }
-    Err(miss)
+    Err(error)
 }
 
 /// The brokers of the other replicas.
@@ -143,10 +147,10 @@ async fn from_archive(
     archiver: &Rc<Archiver>,
     partition: &Rc<Partition>,
     offsets: &Range<Offset>,
-) -> Result<Piece, Miss> {
+) -> Result<Piece, SourceError> {
     let archive = partition.driver().archive();
     if !archive.is_some_and(|archive| archive.contains(offsets.start)) {
-        return Err(Miss::Lacks);
+        return Err(SourceError::NoIntactCopy);
     }
     let wanted = ArchiveFetch {
         from: offsets.start,
@@ -155,16 +159,18 @@ async fn from_archive(
         wants_records: false,
     };
     match reading::read(archiver, partition, wanted).await {
-        Ok(Some(archived)) => Piece::of(archived.records.records, offsets).ok_or(Miss::Lacks),
-        Err(ErrorCode::CorruptMessage) => Err(Miss::Lacks),
-        Ok(None) | Err(_) => Err(Miss::NoAnswer),
+        Ok(Some(archived)) => {
+            Piece::parse(archived.records.records, offsets).ok_or(SourceError::NoIntactCopy)
+        }
+        Err(ErrorCode::CorruptMessage) => Err(SourceError::NoIntactCopy),
+        Ok(None) | Err(_) => Err(SourceError::NoAnswer),
     }
 }
 
 impl Piece {
     /// The valid batches at the beginning of `bytes`, up to the end of `offsets`; `None` if there are none.
-    /// The source may have verified them before they were damaged.
-    fn of(bytes: Bytes, offsets: &Range<Offset>) -> Option<Self> {
+    /// The batches are verified here, because they may have been damaged after the source verified them.
+    fn parse(bytes: Bytes, offsets: &Range<Offset>) -> Option<Self> {
         let mut rest = bytes.clone();
         let mut size_bytes = 0;
         let mut next_offset = offsets.start;
@@ -185,12 +191,12 @@ impl Piece {
 
 /// The answer to [`Request::ReadBatches`]. It is empty if this replica does not have the records intact.
 pub(crate) async fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> Answer {
-    let not_now = || Answer::Refused {
+    let unavailable = || Answer::Refused {
         code: ErrorCode::KafkaStorageError.code(),
         reason: "the replica cannot be read at the moment".to_owned(),
     };
     let Some(partition) = shard.hosted(group) else {
-        return not_now();
+        return unavailable();
     };
     // In a compacted log, the next batch may begin beyond the range.
     let from_here = offsets.start..Offset::new(i64::MAX);
@@ -199,6 +205,6 @@ pub(crate) async fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) 
         Err(
             ReadError::Corrupt(_) | ReadError::Unreadable(_) | ReadError::OffsetOutOfRange { .. },
         ) => Answer::Document(Bytes::new()),
-        Ok(None) | Err(ReadError::Offline(_)) => not_now(),
+        Ok(None) | Err(ReadError::Offline(_)) => unavailable(),
     }
 }

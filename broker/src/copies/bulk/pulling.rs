@@ -22,9 +22,9 @@ use super::serving::read_frame;
 use super::wire::{CopyRequest, PART_BYTES, REPLY_BYTES_MAX, Reply};
 
 /// Timeout for a reply. The source may have to read its disk first, and may be throttled.
-const ANSWER_TIME: Duration = Duration::from_secs(60);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The copy is finished if the source has added no more than this since the last manifest.
-const REST_BYTES: u64 = 16 << 20;
+const REMAINING_BYTES_MAX: u64 = 16 << 20;
 /// Limit for the manifests of one copy, in case the source grows faster than it can be copied. The
 /// leader then sends the rest as single entries.
 const MANIFESTS_MAX: usize = 64;
@@ -51,13 +51,15 @@ pub(crate) struct Pull {
 impl Pull {
     /// Counts bytes that have arrived. Returns how long to wait for the stricter of the limits.
     fn count(&self, bytes: usize) -> Duration {
-        for sum in [&*self.copied_bytes, &self.counters.moved_bytes] {
-            sum.fetch_add(bytes as u64, Ordering::Relaxed);
+        for counter in [&*self.copied_bytes, &self.counters.moved_bytes] {
+            counter.fetch_add(bytes as u64, Ordering::Relaxed);
         }
-        let of_kafka = self.throttle.as_ref().map(|throttle| throttle.count(bytes));
-        let of_moves = self.move_throttle.as_ref();
-        let of_moves = of_moves.map(|(throttle, factor)| throttle.count(bytes / factor));
-        of_kafka.max(of_moves).unwrap_or_default()
+        let quota_pause = self.throttle.as_ref().map(|throttle| throttle.count(bytes));
+        let move_pause = self
+            .move_throttle
+            .as_ref()
+            .map(|(throttle, factor)| throttle.count(bytes / factor));
+        quota_pause.max(move_pause).unwrap_or_default()
     }
 
     /// The size of the next request. Receiving and writing a megabyte takes a processor for a
@@ -66,14 +68,14 @@ impl Pull {
     fn part_bytes(&self) -> u32 {
         const PARTS_PER_SECOND: u64 = 256;
         const PART_BYTES_MIN: u32 = 128 << 10;
-        let of_kafka = self
+        let quota_rate = self
             .throttle
             .as_ref()
-            .and_then(|one| one.bytes_per_second());
-        let of_moves = self.move_throttle.as_ref();
-        let of_moves = of_moves
-            .and_then(|(one, factor)| Some(one.bytes_per_second()?.saturating_mul(*factor as u64)));
-        let rate = of_kafka.into_iter().chain(of_moves).min();
+            .and_then(|throttle| throttle.bytes_per_second());
+        let move_rate = self.move_throttle.as_ref().and_then(|(throttle, factor)| {
+            Some(throttle.bytes_per_second()?.saturating_mul(*factor as u64))
+        });
+        let rate = quota_rate.into_iter().chain(move_rate).min();
         let bytes = rate.and_then(|rate| u32::try_from(rate / PARTS_PER_SECOND).ok());
         bytes.map_or(PART_BYTES, |bytes| bytes.clamp(PART_BYTES_MIN, PART_BYTES))
     }
@@ -112,10 +114,9 @@ pub(crate) fn pull(pull: &Pull, mut source: Source) -> Result<LogCopy, PullError
     }
     tracing::debug!(partition = %pull.partition, source = %pull.source,
         size_bytes = manifest.size_bytes(), "copying the log from another broker");
-    let begun = pull
+    let mut copy = pull
         .dir
-        .begin_copy(&pull.partition, pull.topic_id, &manifest);
-    let mut copy = begun?;
+        .begin_copy(&pull.partition, pull.topic_id, &manifest)?;
     match copy_all(pull, &mut source, &mut copy) {
         Ok(()) => Ok(copy),
         Err(error) => {
@@ -133,20 +134,21 @@ pub(crate) fn discard(copy: LogCopy) {
     }
 }
 
+/// Copies in rounds until little is missing, and then verifies the whole copy.
 fn copy_all(pull: &Pull, source: &mut Source, copy: &mut LogCopy) -> Result<(), PullError> {
-    let mut manifests = 1;
+    let mut manifest_count = 1;
     loop {
         copy_parts(pull, source, copy)?;
-        // The source's log has grown in the meantime.
+        // The source's log may have grown during this round.
         let manifest = source.manifest()?;
         let added = manifest
             .size_bytes()
             .saturating_sub(copy.manifest().size_bytes());
-        if added <= REST_BYTES || manifests == MANIFESTS_MAX {
+        if added <= REMAINING_BYTES_MAX || manifest_count == MANIFESTS_MAX {
             break;
         }
         copy.renew(&manifest)?;
-        manifests += 1;
+        manifest_count += 1;
     }
     Ok(copy.finish()?)
 }
@@ -183,13 +185,13 @@ impl Source {
     /// Requests the log of this group over a bulk connection.
     pub(crate) fn new(channel: Channel, group: Group) -> Result<Self, LinkError> {
         Ok(Self {
-            channel: channel.into_blocking(ANSWER_TIME)?,
+            channel: channel.into_blocking(REPLY_TIMEOUT)?,
             group,
         })
     }
 
-    fn ask(&mut self, wanted: &CopyRequest) -> Result<Reply, LinkError> {
-        self.channel.write_all(&wanted.encode(self.group))?;
+    fn ask(&mut self, request: &CopyRequest) -> Result<Reply, LinkError> {
+        self.channel.write_all(&request.encode(self.group))?;
         let reply = read_frame(&mut self.channel, REPLY_BYTES_MAX)?;
         Ok(Reply::decode(reply)?)
     }
@@ -204,7 +206,7 @@ impl Source {
                 Reply::Manifest(bytes) => return Ok(LogManifest::decode(&bytes)?),
                 Reply::Gone => super::wait(PAUSE),
                 Reply::Refused(reason) => return Err(PullError::Refused(reason)),
-                Reply::Part(_) => return Err(not_asked_for()),
+                Reply::Part(_) => return Err(unexpected_reply()),
             }
         }
         Err(PullError::Refused("its log keeps changing".to_owned()))
@@ -216,11 +218,11 @@ impl Source {
             Reply::Part(bytes) if !bytes.is_empty() => Ok(Some(bytes)),
             Reply::Gone => Ok(None),
             Reply::Refused(reason) => Err(PullError::Refused(reason)),
-            Reply::Part(_) | Reply::Manifest(_) => Err(not_asked_for()),
+            Reply::Part(_) | Reply::Manifest(_) => Err(unexpected_reply()),
         }
     }
 }
 
-fn not_asked_for() -> PullError {
+fn unexpected_reply() -> PullError {
     LinkError::ClosedHere("it sent a reply without a request").into()
 }

@@ -39,7 +39,7 @@ enum ExportStart {
     Manifest {
         ticket: ManifestTicket,
         /// Whether the thread lowers its priority. A connection serves one log only.
-        can_give_way: bool,
+        has_low_priority: bool,
     },
     Part(PartTicket, Option<Arc<Throttle>>),
     Reply(Reply),
@@ -51,78 +51,84 @@ pub(crate) async fn serve(shard: &Rc<Shard>, channel: Channel) -> LinkError {
         Ok(channel) => channel,
         Err(error) => return error.into(),
     };
-    let (asks, asked) = unbounded_channel();
-    let (ended, end) = tokio::sync::oneshot::channel();
+    let (data_plane, requests) = unbounded_channel();
+    let (result_sender, result) = tokio::sync::oneshot::channel();
     let thread = std::thread::Builder::new().name("klamm-copy-out".to_owned());
     let work = move || {
         // The receiver is dropped if the process is stopping.
-        ended.send(serve_requests(channel, &asks)).ok();
+        result_sender
+            .send(serve_requests(channel, &data_plane))
+            .ok();
     };
     if let Err(error) = thread.spawn(work) {
         return error.into();
     }
-    answer(shard, asked).await;
-    end.await.unwrap_or(LinkError::Closed)
+    answer_thread(shard, requests).await;
+    result.await.unwrap_or(LinkError::Closed)
 }
 
 // ---- The data plane ----
 
-async fn answer(shard: &Rc<Shard>, mut asked: UnboundedReceiver<ThreadRequest>) {
-    while let Some(ask) = asked.recv().await {
+async fn answer_thread(shard: &Rc<Shard>, mut requests: UnboundedReceiver<ThreadRequest>) {
+    while let Some(request) = requests.recv().await {
         // Sending fails if the thread has ended in the meantime.
-        match ask {
-            ThreadRequest::Begin(group, wanted, to) => to.send(begin(shard, group, wanted)).is_ok(),
-            ThreadRequest::End(group, read, to) => to.send(end(shard, group, read)).is_ok(),
+        match request {
+            ThreadRequest::Begin(group, wanted, reply_sender) => {
+                reply_sender.send(begin_read(shard, group, wanted)).is_ok()
+            }
+            ThreadRequest::End(group, read, reply_sender) => {
+                reply_sender.send(finish_read(shard, group, read)).is_ok()
+            }
         };
     }
 }
 
-fn begin(shard: &Shard, group: Group, wanted: CopyRequest) -> ExportStart {
+fn begin_read(shard: &Shard, group: Group, wanted: CopyRequest) -> ExportStart {
     let Some(partition) = shard.hosted(group) else {
-        return ExportStart::Reply(not_here());
+        return ExportStart::Reply(no_replica_reply());
     };
     let driver = partition.driver();
     match wanted {
         CopyRequest::Manifest => match driver.log().begin_manifest(driver.copy_end()) {
             Ok(ticket) => ExportStart::Manifest {
                 ticket,
-                can_give_way: shard.is_planned_move(&partition),
+                has_low_priority: shard.is_planned_move(&partition),
             },
-            Err(error) => ExportStart::Reply(of_manifest(&error)),
+            Err(error) => ExportStart::Reply(manifest_error_reply(&error)),
         },
         CopyRequest::Part(wanted) => match driver.log().begin_read_part(&wanted) {
             Ok(ticket) => {
                 let throttle = shard.leader_throttle(&partition);
                 ExportStart::Part(ticket, throttle)
             }
-            Err(error) => ExportStart::Reply(of_part(&error)),
+            Err(error) => ExportStart::Reply(part_error_reply(&error)),
         },
     }
 }
 
-fn end(shard: &Shard, group: Group, read: PartRead) -> Reply {
+fn finish_read(shard: &Shard, group: Group, read: PartRead) -> Reply {
     let Some(partition) = shard.hosted(group) else {
-        return not_here();
+        return no_replica_reply();
     };
     let driver = partition.driver();
     match driver.log().part_read(read) {
         Ok(bytes) => Reply::Part(bytes),
-        Err(error) => of_part(&error),
+        Err(error) => part_error_reply(&error),
     }
 }
 
-fn not_here() -> Reply {
+fn no_replica_reply() -> Reply {
     Reply::Refused("this broker has no replica of the partition".to_owned())
 }
 
-fn of_manifest(error: &ManifestError) -> Reply {
+fn manifest_error_reply(error: &ManifestError) -> Reply {
     match error {
         ManifestError::Gone => Reply::Gone,
         error => Reply::Refused(error.to_string()),
     }
 }
 
-fn of_part(error: &PartError) -> Reply {
+fn part_error_reply(error: &PartError) -> Reply {
     match error {
         PartError::Gone { .. } => Reply::Gone,
         error => Reply::Refused(error.to_string()),
@@ -133,63 +139,65 @@ fn of_part(error: &PartError) -> Reply {
 
 fn serve_requests(
     mut channel: BlockingChannel,
-    asks: &UnboundedSender<ThreadRequest>,
+    data_plane: &UnboundedSender<ThreadRequest>,
 ) -> LinkError {
     loop {
-        match serve_one(&mut channel, asks) {
-            Ok(true) => {}
-            // The data plane no longer responds because the process is stopping.
-            Ok(false) => return LinkError::Closed,
-            Err(error) => return error,
+        if let Err(error) = serve_request(&mut channel, data_plane) {
+            return error;
         }
     }
 }
 
-/// Serves one request. Returns `false` if the data plane no longer responds.
-fn serve_one(
+/// Reads one request from the connection, and writes its reply.
+fn serve_request(
     channel: &mut BlockingChannel,
-    asks: &UnboundedSender<ThreadRequest>,
-) -> Result<bool, LinkError> {
-    let (group, wanted) = CopyRequest::decode(read_frame(channel, REQUEST_BYTES_MAX)?)?;
-    let (sender, receiver) = mpsc::channel();
-    if asks
-        .send(ThreadRequest::Begin(group, wanted, sender))
-        .is_err()
-    {
-        return Ok(false);
-    }
-    let reply = match receiver.recv() {
-        Ok(ExportStart::Reply(reply)) => reply,
-        Ok(ExportStart::Manifest {
+    data_plane: &UnboundedSender<ThreadRequest>,
+) -> Result<(), LinkError> {
+    let (group, request) = CopyRequest::decode(read_frame(channel, REQUEST_BYTES_MAX)?)?;
+    let start = call(data_plane, |sender| {
+        ThreadRequest::Begin(group, request, sender)
+    })?;
+    let reply = match start {
+        ExportStart::Reply(reply) => reply,
+        ExportStart::Manifest {
             ticket,
-            can_give_way,
-        }) => {
-            if can_give_way {
+            has_low_priority,
+        } => {
+            if has_low_priority {
                 background::lower_priority();
             }
             match ticket.run() {
                 Ok(manifest) => Reply::Manifest(manifest.encode().into()),
-                Err(error) => of_manifest(&error),
+                Err(error) => manifest_error_reply(&error),
             }
         }
-        Ok(ExportStart::Part(ticket, throttle)) => {
-            let size = ticket.size_bytes();
-            let (sender, receiver) = mpsc::channel();
-            let end = ThreadRequest::End(group, ticket.run(), sender);
-            let Some(reply) = asks.send(end).ok().and_then(|()| receiver.recv().ok()) else {
-                return Ok(false);
-            };
+        ExportStart::Part(ticket, throttle) => {
+            let size_bytes = ticket.size_bytes();
+            let read = ticket.run();
+            // Retention or compaction may have changed the segment during the read.
+            let reply = call(data_plane, |sender| ThreadRequest::End(group, read, sender))?;
             if let Some(throttle) = throttle {
-                super::wait(throttle.count(size));
+                super::wait(throttle.count(size_bytes));
             }
             reply
         }
-        Err(_) => return Ok(false),
     };
     let (head, body) = reply.encode();
     channel.write_all(&head)?;
     channel.write_all(&body)?;
-    Ok(true)
+    Ok(())
+}
+
+/// Sends a request to the data plane, and blocks until it replies. Fails if the process is stopping.
+fn call<T>(
+    data_plane: &UnboundedSender<ThreadRequest>,
+    request: impl FnOnce(mpsc::Sender<T>) -> ThreadRequest,
+) -> Result<T, LinkError> {
+    let (sender, receiver) = mpsc::channel();
+    data_plane
+        .send(request(sender))
+        .map_err(|_| LinkError::Closed)?;
+    receiver.recv().map_err(|_| LinkError::Closed)
 }
 
 /// Reads the next frame, without its length.
@@ -197,10 +205,10 @@ pub(super) fn read_frame(
     channel: &mut BlockingChannel,
     bytes_max: usize,
 ) -> Result<Bytes, LinkError> {
-    let mut begins = [0; LENGTH_BYTES];
-    read_exact(channel, &mut begins)?;
+    let mut length_prefix = [0; LENGTH_BYTES];
+    read_exact(channel, &mut length_prefix)?;
     let too_large = LinkError::ClosedHere("a frame exceeds the size limit");
-    let length = frame_length(begins, bytes_max).ok_or(too_large)?;
+    let length = frame_length(length_prefix, bytes_max).ok_or(too_large)?;
     let mut payload = vec![0; length];
     read_exact(channel, &mut payload)?;
     Ok(payload.into())

@@ -55,7 +55,7 @@ pub(super) enum Reply {
     Part(Bytes),
     /// The log has changed: a new manifest is needed.
     Gone,
-    /// The reason of a refusal.
+    /// The source cannot provide a copy, for this reason.
     Refused(String),
 }
 
@@ -80,12 +80,12 @@ impl CopyRequest {
         let bytes = &mut bytes;
         let kind = bytes.try_get_u8()?;
         let group = take_group(bytes)?;
-        let wanted = match kind {
+        let request = match kind {
             MANIFEST => Self::Manifest,
             PART => Self::Part(take_part(bytes)?),
             other => return Err(WireError::Kind(other)),
         };
-        end(bytes).map(|()| (group, wanted))
+        end(bytes).map(|()| (group, request))
     }
 }
 

@@ -62,13 +62,13 @@ pub(crate) struct Replays {
     program: ReplayProgram,
     /// Runtime that starts the processes, which inherit the priority of its threads.
     runtime: Handle,
-    running: RefCell<BTreeMap<String, Run>>,
+    running: RefCell<BTreeMap<String, RunningReplay>>,
     /// When this broker became the controller.
-    leads_since: Cell<Option<Instant>>,
+    controller_since: Cell<Option<Instant>>,
 }
 
 /// A replay that runs here. Dropping this ends it.
-struct Run {
+struct RunningReplay {
     request: String,
     heartbeats: watch::Sender<()>,
     progress: watch::Receiver<Option<ReplayProgress>>,
@@ -101,7 +101,7 @@ impl Replays {
             program,
             runtime,
             running: RefCell::default(),
-            leads_since: Cell::default(),
+            controller_since: Cell::default(),
         }
     }
 }
@@ -109,24 +109,25 @@ impl Replays {
 /// Starts missing replays, and ends those that should not run. Only the controller runs replays.
 pub(crate) fn reconcile(replays: &Rc<Replays>) {
     if !replays.shard.is_controller() {
-        replays.leads_since.take();
+        replays.controller_since.take();
         drop(replays.running.take());
         return;
     }
     let now = replays.shard.clock.now();
-    let since = replays.leads_since.get().unwrap_or(now);
-    replays.leads_since.set(Some(since));
+    let since = replays.controller_since.get().unwrap_or(now);
+    replays.controller_since.set(Some(since));
+    // The previous controller's processes may still be copying. A single broker has no such predecessor.
     if !replays.shard.peers.is_alone() && now.since(since) < TAKEOVER_DELAY {
         return;
     }
     let image = replays.shard.image();
     let mut running = replays.running.borrow_mut();
     running.retain(|name, run| {
-        let Some(known) = image.replay(name) else {
+        let Some(replay) = image.replay(name) else {
             return false;
         };
         // If the task has finished, the replay was resumed since then, and needs a new one.
-        should_run(known) && known.request == run.request && !run.task.0.is_finished()
+        should_run(replay) && replay.request == run.request && !run.task.0.is_finished()
     });
     running.values().for_each(|run| {
         run.heartbeats.send_replace(());
@@ -142,7 +143,7 @@ fn should_run(replay: &ReplayImage) -> bool {
     replay.state == ReplayState::Running
 }
 
-fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> Run {
+fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> RunningReplay {
     let (heartbeats, heartbeat) = watch::channel(());
     let (reported, progress) = watch::channel(None);
     let process = Process {
@@ -150,7 +151,7 @@ fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> Run {
         reported,
     };
     let running = run(replays.clone(), name.to_owned(), replay.clone(), process);
-    Run {
+    RunningReplay {
         request: replay.request.clone(),
         heartbeats,
         progress,
@@ -159,7 +160,7 @@ fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> Run {
 }
 
 /// Returns how to start the process of a replay, or why its request is invalid.
-fn launch(replays: &Replays, replay: &ReplayImage) -> Result<Launch, String> {
+fn prepare_launch(replays: &Replays, replay: &ReplayImage) -> Result<Launch, String> {
     Ok(Launch {
         arguments: arguments(replays, &replay.request)?,
         properties: jobs::properties(&replays.shard, &replay.user),
@@ -173,22 +174,50 @@ fn arguments(replays: &Replays, request: &str) -> Result<Vec<String>, String> {
 
 /// Runs a replay's process until the replay is done or has failed, and saves the result in the
 /// metadata.
+///
+/// The process is restarted after an interruption, and up to [`REFUSALS_MAX`] times after a refusal.
 async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: Process) {
-    let (mut refusals, mut furthest) = (0, 0);
-    let (state, reason) = loop {
-        let launch = launch(&replays, &replay);
-        let copying = tasks::run_on(&replays.runtime, process.run(launch));
-        let ended = copying.await;
-        if process.position() > furthest {
-            (refusals, furthest) = (0, process.position());
+    let (state, reason) = run_to_end(&replays, &name, &replay, &process).await;
+    tracing::info!(
+        replay = name,
+        reason,
+        "a replay has ended: {}",
+        api_state(state)
+    );
+    // Retry until the result is saved. If another broker becomes the controller, this task is aborted.
+    while let Err(ReplayError::NoController | ReplayError::Metadata(_)) =
+        change(&replays, |decider| {
+            decider.move_replay(&name, state, reason.clone())
+        })
+        .await
+    {
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+}
+
+/// Returns the replay's final state, and the text that is stored with it.
+async fn run_to_end(
+    replays: &Replays,
+    name: &str,
+    replay: &ReplayImage,
+    process: &Process,
+) -> (ReplayState, String) {
+    let mut refusals = 0;
+    let mut furthest_position = 0;
+    loop {
+        let launch = prepare_launch(replays, replay);
+        let outcome = tasks::run_on(&replays.runtime, process.run(launch)).await;
+        if process.position() > furthest_position {
+            furthest_position = process.position();
+            refusals = 0;
         }
-        match ended {
+        match outcome {
             ProcessResult::Done => {
                 let sentence = process.reported.borrow().as_ref().and_then(result::write);
-                break (ReplayState::Done, sentence.unwrap_or_default());
+                return (ReplayState::Done, sentence.unwrap_or_default());
             }
             ProcessResult::Refused(reason) if refusals == REFUSALS_MAX => {
-                break (ReplayState::Failed, reason);
+                return (ReplayState::Failed, reason);
             }
             ProcessResult::Refused(reason) => {
                 refusals += 1;
@@ -205,30 +234,14 @@ async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: P
             }
         }
         tokio::time::sleep(RETRY_AFTER).await;
-    };
-    tracing::info!(
-        replay = name,
-        reason,
-        "a replay has ended: {}",
-        name_of(state)
-    );
-    // Retry until the result is saved. If another broker becomes the controller, this task is
-    // ended.
-    while let Err(ReplayError::NoController | ReplayError::Metadata(_)) =
-        change(&replays, |decider| {
-            decider.move_replay(&name, state, reason.clone())
-        })
-        .await
-    {
-        tokio::time::sleep(RETRY_AFTER).await;
     }
 }
 
 /// Lists all replays, with the progress of those that run here.
 pub(crate) fn list(replays: &Replays) -> Value {
     let image = replays.shard.image();
-    let known = image.replays();
-    known
+    image
+        .replays()
         .map(|(name, replay)| to_json(&describe(replays, name, replay)))
         .collect()
 }
@@ -252,8 +265,10 @@ pub(crate) async fn create(
     // Only the controller knows for sure that a topic is missing.
     let image = replays.shard.image();
     if replays.shard.is_controller() && image.replay(&name).is_none() {
-        let width = |topic: &str| Some(image.topic(topic)?.partitions.len());
-        topics.check(width).map_err(ReplayError::Request)?;
+        let partition_count = |topic: &str| Some(image.topic(topic)?.partitions.len());
+        topics
+            .check(partition_count)
+            .map_err(ReplayError::Request)?;
     }
     let created = change(replays, |decider| {
         decider.create_replay(&name, &request, user)
@@ -300,7 +315,7 @@ async fn change(
     }
 }
 
-fn name_of(state: ReplayState) -> api::ReplayState {
+fn api_state(state: ReplayState) -> api::ReplayState {
     match state {
         ReplayState::Running => api::ReplayState::Running,
         ReplayState::Paused => api::ReplayState::Paused,
@@ -321,7 +336,7 @@ fn describe(replays: &Replays, name: &str, replay: &ReplayImage) -> Replay {
     Replay {
         name: name.to_owned(),
         user: replay.user.to_string(),
-        state: name_of(replay.state),
+        state: api_state(replay.state),
         reason: (!reason.is_empty()).then(|| reason.to_owned()),
         request: serde_json::from_str(&replay.request).unwrap_or_default(),
         progress,

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::jobs::Job;
 
 /// Exit codes of the command line for refused and for invalid requests.
-const REFUSED: [i32; 2] = [1, 2];
+const REFUSAL_EXIT_CODES: [i32; 2] = [1, 2];
 
 /// One replay's child process, and its last reported progress.
 pub(super) struct Process {
@@ -25,7 +25,7 @@ pub(super) struct Process {
 /// How to start the process.
 pub(super) struct Launch {
     pub(super) arguments: Vec<String>,
-    /// With which the process connects to the brokers.
+    /// The client properties with which the process connects to the brokers.
     pub(super) properties: BTreeMap<String, String>,
 }
 
@@ -57,8 +57,8 @@ impl Process {
         async move {
             match launch {
                 Ok(launch) => {
-                    let ended = run(&launch, heartbeat, &reported).await;
-                    ended.unwrap_or_else(|error| ProcessResult::Interrupted(error.to_string()))
+                    let result = run(&launch, heartbeat, &reported).await;
+                    result.unwrap_or_else(|error| ProcessResult::Interrupted(error.to_string()))
                 }
                 Err(reason) => ProcessResult::Refused(reason),
             }
@@ -80,22 +80,20 @@ async fn run(
     input
         .write_all(format!("{}\n", json!(launch.properties)).as_bytes())
         .await?;
-    let (reason, ()) = tokio::try_join!(
-        last_line(errors),
-        follow(input, output, heartbeat, reported)
-    )?;
+    let (reason, ()) =
+        tokio::try_join!(last_line(errors), relay(input, output, heartbeat, reported))?;
     let reason = reason.trim_start_matches("klamm: ").to_owned();
     let status = child.wait().await?;
     Ok(match status.code() {
         Some(0) => ProcessResult::Done,
-        Some(code) if REFUSED.contains(&code) => ProcessResult::Refused(reason),
+        Some(code) if REFUSAL_EXIT_CODES.contains(&code) => ProcessResult::Refused(reason),
         _ => ProcessResult::Interrupted(format!("{status} {reason}")),
     })
 }
 
 /// Forwards progress reports from the process and heartbeats to it, until the process closes its
 /// output.
-async fn follow(
+async fn relay(
     mut input: ChildStdin,
     mut lines: Lines<BufReader<ChildStdout>>,
     mut heartbeat: watch::Receiver<()>,

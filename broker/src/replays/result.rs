@@ -1,23 +1,24 @@
 //! The result of a replay that is done, as it is kept in the metadata.
 //!
-//! It takes the place of a failure's reason, as a sentence: earlier versions show that as it is.
+//! The result is stored in the field that holds a failed replay's reason. It is a sentence, because earlier
+//! versions show that field unchanged.
 
 use klamm_admin_api::replay::ReplayProgress;
 
 const LOWER_BOUND: &str = "at least ";
 const COPIED: &str = " records copied";
 
-/// The sentence for the last line that a replay's process has printed.
+/// Formats the last progress that a replay's process has reported.
 pub(super) fn write(last: &ReplayProgress) -> Option<String> {
     let copied = last.copied?;
-    let doubt = if last.is_lower_bound { LOWER_BOUND } else { "" };
+    let prefix = if last.is_lower_bound { LOWER_BOUND } else { "" };
     Some(match &last.trouble {
-        Some(Some(trouble)) => format!("{doubt}{copied}{COPIED}; {trouble}"),
-        _ => format!("{doubt}{copied}{COPIED}"),
+        Some(Some(trouble)) => format!("{prefix}{copied}{COPIED}; {trouble}"),
+        _ => format!("{prefix}{copied}{COPIED}"),
     })
 }
 
-/// The final progress in such a sentence, and the trouble that follows it.
+/// Parses the output of [`write()`] into the final progress and the problem, which may be empty.
 pub(super) fn read(sentence: &str) -> Option<(ReplayProgress, &str)> {
     let (count, trouble) = sentence.split_once(COPIED)?;
     let progress = ReplayProgress {

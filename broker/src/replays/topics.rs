@@ -8,7 +8,7 @@ pub(crate) struct ReplayTopics {
     pub(crate) target: Option<String>,
     /// Whether to create the target if it does not exist.
     pub(crate) creates_target: bool,
-    /// The partitions of the source that options name.
+    /// The source partitions that are named in the options.
     partitions: Vec<i32>,
 }
 
@@ -18,14 +18,16 @@ impl ReplayTopics {
         let values = |option| {
             arguments
                 .iter()
-                .filter_map(move |one| one.strip_prefix(option))
+                .filter_map(move |argument| argument.strip_prefix(option))
         };
-        let is_elsewhere = values("--target-bootstrap=").next().is_some();
+        let targets_other_cluster = values("--target-bootstrap=").next().is_some();
         let lists = ["--partition=", "--from-offset=", "--until-offset="].into_iter();
         let items = lists.flat_map(values).flat_map(|list| list.split(','));
         Self {
             source: arguments.last().cloned().unwrap_or_default(),
-            target: values("--to=").find(|_| !is_elsewhere).map(str::to_owned),
+            target: values("--to=")
+                .find(|_| !targets_other_cluster)
+                .map(str::to_owned),
             creates_target: values("--create-target").next().is_some(),
             partitions: items
                 .filter_map(|item| item.split(':').next()?.parse().ok())
@@ -33,23 +35,32 @@ impl ReplayTopics {
         }
     }
 
-    /// Checks the topics. `width` returns the number of partitions of a topic that exists.
-    pub(super) fn check(&self, width: impl Fn(&str) -> Option<usize>) -> Result<(), String> {
+    /// Checks the topics. `partition_count` returns the number of partitions of a topic that exists.
+    pub(super) fn check(
+        &self,
+        partition_count: impl Fn(&str) -> Option<usize>,
+    ) -> Result<(), String> {
         let source = &self.source;
-        let needed = width(source).ok_or_else(|| format!("there is no topic {source}"))?;
-        let exists = |partition: i32| usize::try_from(partition).is_ok_and(|at| at < needed);
-        if let Some(unknown) = self.partitions.iter().find(|one| !exists(**one)) {
+        let source_count =
+            partition_count(source).ok_or_else(|| format!("there is no topic {source}"))?;
+        let exists =
+            |partition: i32| usize::try_from(partition).is_ok_and(|index| index < source_count);
+        if let Some(unknown) = self
+            .partitions
+            .iter()
+            .find(|partition| !exists(**partition))
+        {
             return Err(format!("topic {source} has no partition {unknown}"));
         }
         let Some(target) = &self.target else {
             return Ok(());
         };
-        match width(target) {
+        match partition_count(target) {
             None if !self.creates_target => Err(format!(
                 "there is no topic {target}: create it, or add --create-target"
             )),
-            Some(there) if there < needed => Err(format!(
-                "topic {target} has {there} partitions, and needs the {needed} of {source}"
+            Some(target_count) if target_count < source_count => Err(format!(
+                "topic {target} has {target_count} partitions, and needs the {source_count} of {source}"
             )),
             _ => Ok(()),
         }

@@ -18,7 +18,7 @@ use klamm_storage::{Disk, DiskError, LogDir, LogDirError};
      log.dirs{}; if it is gone for good, move the other directories away and start with empty ones, \
      in which `klamm recover` restores archived topics; nothing was changed \
      partitions={partitions} path={}",
-    last_known(missing), path.display()
+    last_used_hint(missing), path.display()
 )]
 pub struct LostMetadata {
     /// The number of partitions that are left.
@@ -29,7 +29,7 @@ pub struct LostMetadata {
     missing: Vec<PathBuf>,
 }
 
-fn last_known(missing: &[PathBuf]) -> String {
+fn last_used_hint(missing: &[PathBuf]) -> String {
     let missing: Vec<_> = missing
         .iter()
         .map(|path| path.display().to_string())
@@ -42,32 +42,32 @@ fn last_known(missing: &[PathBuf]) -> String {
 
 /// Fails if the log directories contain partitions but no metadata. Reads only.
 pub(super) fn check(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), super::ServeError> {
-    let mut left: Vec<(&PathBuf, usize)> = Vec::new();
+    let mut with_partitions: Vec<(&PathBuf, usize)> = Vec::new();
     for path in log_dirs {
-        let found = partitions_in(disk, path).map_err(LogDirError::from)?;
-        if found
+        let partitions = partitions_in(disk, path).map_err(LogDirError::from)?;
+        if partitions
             .iter()
-            .any(|found| found.topic.as_str() == METADATA_TOPIC)
+            .any(|partition| partition.topic.as_str() == METADATA_TOPIC)
         {
             return Ok(());
         }
-        if !found.is_empty() {
-            left.push((path, found.len()));
+        if !partitions.is_empty() {
+            with_partitions.push((path, partitions.len()));
         }
     }
-    let Some((path, _)) = left.first() else {
+    let Some((path, _)) = with_partitions.first() else {
         return Ok(());
     };
     Err(LostMetadata {
-        partitions: left.iter().map(|(_, count)| count).sum(),
+        partitions: with_partitions.iter().map(|(_, count)| count).sum(),
         path: path.to_path_buf(),
-        missing: missing(disk, log_dirs)?,
+        missing: missing_log_dirs(disk, log_dirs)?,
     }
     .into())
 }
 
-/// The log directories that were used together with these and are not among them.
-fn missing(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<Vec<PathBuf>, LogDirError> {
+/// The log directories that were last used together with `log_dirs`, but are not among them.
+fn missing_log_dirs(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<Vec<PathBuf>, LogDirError> {
     let (mut present, mut known) = (Vec::new(), Vec::new());
     for path in log_dirs {
         present.extend(LogDir::identity_of(disk, path)?.map(|identity| identity.directory_id));
@@ -93,8 +93,8 @@ fn partitions_in(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<TopicPartition>,
     Ok(named.collect())
 }
 
-/// Whether a directory with the name of a partition is one. Others, such as a desktop's trash
-/// folder, may be unreadable.
+/// Whether a directory that is named like a partition contains a log. Unrelated directories, such as a
+/// desktop's trash folder, may be unreadable.
 fn has_log(disk: &dyn Disk, directory: &Path) -> bool {
     let entries = disk.list(directory).unwrap_or_default();
     entries.iter().any(|entry| entry.name.ends_with(".log"))

@@ -17,22 +17,26 @@ use super::{BinaryHooks, ServeError, run};
 pub fn run_or_rejoin(
     config: BrokerConfig,
     log: LogControl,
-    outside: BinaryHooks,
+    hooks: BinaryHooks,
 ) -> Result<(), ServeError> {
     let (disk, paths) = (FileDisk::new(), config.identity.log_dirs.clone());
     let metadata = metadata_partition().to_string();
-    let spare = [&[metadata.as_str()][..], &TEMPORARY_DIRECTORIES].concat();
-    if clearing::clear_marked(&disk, &paths, &spare)? {
+    let disposable = [&[metadata.as_str()][..], &TEMPORARY_DIRECTORIES].concat();
+    // Clearing takes two runs: a run that learns of its removal marks the directories below, and the next
+    // run clears them here, before it opens them.
+    if clearing::clear_marked(&disk, &paths, &disposable)? {
         tracing::info!("cleared the log directories of a removed broker");
     }
-    match run(config, log, outside) {
-        Err(ServeError::Removed(reason)) => Err(match clearing::mark(&disk, &paths, &spare)? {
-            Some(needed) => ServeError::Removed(format!(
-                "{reason}; --rejoin clears nothing while {} exists",
-                needed.display()
-            )),
-            None => ServeError::Vacated,
-        }),
+    match run(config, log, hooks) {
+        Err(ServeError::Removed(reason)) => {
+            Err(match clearing::mark(&disk, &paths, &disposable)? {
+                Some(obstacle) => ServeError::Removed(format!(
+                    "{reason}; --rejoin clears nothing while {} exists",
+                    obstacle.display()
+                )),
+                None => ServeError::Vacated,
+            })
+        }
         result => result,
     }
 }

@@ -1,7 +1,7 @@
 //! The way out of a lockout: the file `reset-users` in a log directory sets passwords, and is then deleted.
 //!
-//! Whoever can write there can change all data anyway. A setting would need a restart, and would set the
-//! passwords again at each start.
+//! The file grants no new rights: anyone who can write to a log directory can change all data. A setting
+//! would need a restart, and would set the passwords again at each start.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,14 @@ const FILE: &str = "reset-users";
 /// How often to look for the file.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Looks for the file again and again, if clients log in.
+/// A password from the file, with the metadata record that sets it.
+struct NewPassword {
+    user: String,
+    mechanism: ScramMechanism,
+    record: MetadataRecord,
+}
+
+/// Polls the log directories for the file. Returns at once if no listener uses SASL.
 pub(super) async fn watch(broker: Rc<Broker>) {
     let config = broker.shard.config();
     if config
@@ -39,7 +46,7 @@ pub(super) async fn watch(broker: Rc<Broker>) {
         .iter()
         .map(|dir| dir.join(FILE))
         .collect();
-    let mut reported = None;
+    let mut last_error = None;
     loop {
         let files = files.clone();
         let found = broker
@@ -50,23 +57,31 @@ pub(super) async fn watch(broker: Rc<Broker>) {
             Some(file) => apply(&broker, &file).await.err().map(|error| (file, error)),
             None => None,
         };
-        if let Some((file, error)) = error.as_ref().filter(|_| error != reported) {
+        if let Some((file, error)) = error.as_ref().filter(|_| error != last_error) {
             tracing::error!(file = %file.display(), error, "cannot reset the users in the file");
         }
-        reported = error;
+        last_error = error;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
+/// Sets the passwords, and then deletes the file. After an error the file stays, and the next poll retries.
 async fn apply(broker: &Broker, file: &Path) -> Result<(), String> {
     let (background, path) = (&broker.shard.background, file.to_owned());
     let passwords = background.run(move || read(&path)).await?;
-    for (user, mechanism, record) in &passwords {
-        let asked = requests::ask(&broker.controller, Request::Register(record.clone())).await;
-        asked.map_err(|refused| refused.reason)?;
+    for NewPassword {
+        user,
+        mechanism,
+        record,
+    } in &passwords
+    {
+        let result = requests::ask(&broker.controller, Request::Register(record.clone())).await;
+        result.map_err(|refusal| refusal.reason)?;
         tracing::warn!(user, mechanism = mechanism.name(), file = %file.display(), "a password was reset");
         for other in ScramMechanism::ALL {
-            let is_reset = passwords.iter().any(|one| one.0 == *user && one.1 == other);
+            let is_reset = passwords
+                .iter()
+                .any(|password| password.user == *user && password.mechanism == other);
             if !is_reset
                 && broker
                     .shard
@@ -89,8 +104,7 @@ async fn apply(broker: &Broker, file: &Path) -> Result<(), String> {
         .map_err(|error| format!("the passwords are set, but the file cannot be deleted: {error}"))
 }
 
-/// Returns the records for the lines of the file, each with its user and mechanism.
-fn read(file: &Path) -> Result<Vec<(String, ScramMechanism, MetadataRecord)>, String> {
+fn read(file: &Path) -> Result<Vec<NewPassword>, String> {
     let text = klamm_settings::read_text(file).map_err(|error| error.to_string())?;
     let users =
         initial_users::parse(Secret::new(text).expose()).map_err(|error| error.to_string())?;
@@ -100,15 +114,19 @@ fn read(file: &Path) -> Result<Vec<(String, ScramMechanism, MetadataRecord)>, St
     if users.iter().any(|user| user.name.starts_with("User:")) {
         return Err("write the names without `User:`".to_owned());
     }
-    let records = users.into_iter().map(|user| {
+    let passwords = users.into_iter().map(|user| {
         let record = MetadataRecord::ScramCredential {
             credential: Some(user.credential(credential::salt(entropy::random_bytes()))),
             user: user.name.clone(),
             mechanism: user.mechanism,
         };
-        (user.name, user.mechanism, record)
+        NewPassword {
+            user: user.name,
+            mechanism: user.mechanism,
+            record,
+        }
     });
-    Ok(records.collect())
+    Ok(passwords.collect())
 }
 
 #[expect(

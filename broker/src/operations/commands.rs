@@ -90,7 +90,7 @@ async fn carry_out(operations: &Rc<Operations>, command: Command) -> Result<Resp
         Err(rejection) => return Ok(rejection.into()),
     };
     supervisor.hold(shard.clock.now(), decided.held);
-    if command == Command::Balance(true) {
+    if command == Command::StartBalancing {
         supervisor.release();
     }
     if let Some(removal) = decided.removal

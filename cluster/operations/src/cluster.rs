@@ -12,14 +12,15 @@ use crate::reason::Code;
 use crate::report::{Alarm, Condition, ReplicaReport, Report};
 use crate::snapshot::{PartitionKey, Presence, Rules, Snapshot};
 
-/// See the [module](self).
+/// A [`Snapshot`], indexed by broker and by partition.
 #[derive(Debug)]
 pub(crate) struct Cluster<'a> {
     pub(crate) snapshot: &'a Snapshot,
     pub(crate) brokers: BTreeMap<BrokerId, Broker<'a>>,
     /// Sorted by topic name and number.
     pub(crate) partitions: Vec<Partition<'a>>,
-    /// Whether so many brokers are away that the network or a zone has failed, and not their disks.
+    /// Whether so many brokers are away that the likely cause is the network or a zone. Their disks will be
+    /// back, so their replicas are not rebuilt.
     pub(crate) has_outage: bool,
 }
 
@@ -30,7 +31,7 @@ pub(crate) struct Broker<'a> {
     pub(crate) image: &'a BrokerImage,
     pub(crate) duty: Duty,
     pub(crate) presence: &'a Presence,
-    /// Whether it is away, and its replicas are rebuilt on other brokers.
+    /// Whether the broker is given up, so that its replicas are rebuilt on other brokers.
     pub(crate) is_lost: bool,
 }
 
@@ -50,7 +51,7 @@ pub(crate) struct Partition<'a> {
     reports: Vec<(BrokerId, &'a ReplicaReport)>,
 }
 
-static JUST_LOST: Presence = Presence::Away(Duration::ZERO);
+static JUST_DISCONNECTED: Presence = Presence::Away(Duration::ZERO);
 
 impl<'a> Cluster<'a> {
     pub(crate) fn of(snapshot: &'a Snapshot) -> Self {
@@ -59,14 +60,17 @@ impl<'a> Cluster<'a> {
             id: broker.id,
             image: broker,
             duty: image.duty(broker.id),
-            presence: snapshot.brokers.get(&broker.id).unwrap_or(&JUST_LOST),
+            presence: snapshot
+                .brokers
+                .get(&broker.id)
+                .unwrap_or(&JUST_DISCONNECTED),
             is_lost: false,
         });
         let mut brokers: BTreeMap<_, _> = brokers.map(|broker| (broker.id, broker)).collect();
         let has_outage = has_outage(&brokers);
         for broker in brokers.values_mut() {
             // The operator has given up a draining broker already: there is nothing to wait for.
-            broker.is_lost = (broker.duty.drains() && !broker.is_reached())
+            broker.is_lost = (broker.duty.drains() && !broker.is_reachable())
                 || (!has_outage && broker.is_dead(&snapshot.rules));
             broker.is_lost &= !snapshot.cut_off.contains(&broker.id);
         }
@@ -82,17 +86,19 @@ impl<'a> Cluster<'a> {
         &self.snapshot.rules
     }
 
-    pub(crate) fn is_reached(&self, broker: BrokerId) -> bool {
-        self.brokers.get(&broker).is_some_and(Broker::is_reached)
+    pub(crate) fn is_reachable(&self, broker: BrokerId) -> bool {
+        self.brokers.get(&broker).is_some_and(Broker::is_reachable)
     }
 
     /// Whether a broker is lost, or has been removed.
     pub(crate) fn is_lost(&self, broker: BrokerId) -> bool {
-        self.brokers.get(&broker).is_none_or(|known| known.is_lost)
+        self.brokers
+            .get(&broker)
+            .is_none_or(|broker| broker.is_lost)
     }
 
     /// Whether all replicas have to leave a broker.
-    pub(crate) fn is_vacated(&self, broker: BrokerId) -> bool {
+    pub(crate) fn must_be_emptied(&self, broker: BrokerId) -> bool {
         self.is_lost(broker) || self.is_draining(broker)
     }
 
@@ -105,10 +111,10 @@ impl<'a> Cluster<'a> {
         self.brokers.get(&broker)?.rack()
     }
 
-    /// Where a broker runs; nowhere if it has been removed.
+    /// The rack and machine of a broker; neither is set if it has been removed.
     pub(crate) fn site(&self, broker: BrokerId) -> Site<'a> {
-        let known = self.brokers.get(&broker);
-        known.map_or_else(Site::default, |known| known.image.site())
+        let broker = self.brokers.get(&broker);
+        broker.map_or_else(Site::default, |broker| broker.image.site())
     }
 
     /// The number of machines that these brokers are on.
@@ -125,19 +131,19 @@ impl<'a> Cluster<'a> {
     }
 
     /// The ids of the brokers for which a condition holds.
-    pub(crate) fn ids(&self, wanted: impl Fn(&Broker<'a>) -> bool) -> Vec<BrokerId> {
-        let brokers = self.brokers.values().filter(|broker| wanted(broker));
+    pub(crate) fn ids(&self, predicate: impl Fn(&Broker<'a>) -> bool) -> Vec<BrokerId> {
+        let brokers = self.brokers.values().filter(|broker| predicate(broker));
         brokers.map(|broker| broker.id).collect()
     }
 
     /// Reachable brokers whose replicas and disks are unknown. Nothing is planned without them.
     pub(crate) fn unreported(&self) -> Vec<BrokerId> {
-        self.ids(|broker| broker.is_reached() && broker.inventory().is_none())
+        self.ids(|broker| broker.is_reachable() && broker.inventory().is_none())
     }
 
     /// Brokers that should hold a share but cannot take replicas now. Balancing waits for them:
     /// shares mean little while their partitions are served by the others.
-    pub(crate) fn absent(&self) -> Vec<BrokerId> {
+    pub(crate) fn unavailable_receivers(&self) -> Vec<BrokerId> {
         self.ids(|broker| broker.has_share() && !broker.can_receive())
     }
 
@@ -158,7 +164,7 @@ impl<'a> Broker<'a> {
         self.image.rack.as_deref()
     }
 
-    pub(crate) fn is_reached(&self) -> bool {
+    pub(crate) fn is_reachable(&self) -> bool {
         self.away_for().is_none()
     }
 
@@ -176,7 +182,7 @@ impl<'a> Broker<'a> {
         }
     }
 
-    /// What the broker has reported to be wrong with itself.
+    /// The faults that the broker has reported about itself.
     pub(crate) fn alarms(&self) -> impl Iterator<Item = &'a Alarm> + use<'a> {
         self.report().into_iter().flat_map(|report| &report.alarms)
     }
@@ -254,17 +260,26 @@ impl Partition<'_> {
     }
 }
 
-/// More than a third of the brokers are away, or all brokers of a rack that has several.
+/// Whether more than a third of the brokers are away, or all brokers of a rack that has several.
 fn has_outage(brokers: &BTreeMap<BrokerId, Broker<'_>>) -> bool {
-    let mut racks: BTreeMap<_, (usize, usize)> = BTreeMap::new();
-    for broker in brokers.values().filter(|broker| !broker.duty.drains()) {
-        let (all, away) = racks.entry(broker.rack()).or_default();
-        *all += 1;
-        *away += usize::from(!broker.is_reached());
+    #[derive(Default)]
+    struct BrokerCounts {
+        total: usize,
+        away: usize,
     }
-    let all: usize = racks.values().map(|(all, _)| all).sum();
-    let away: usize = racks.values().map(|(_, away)| away).sum();
-    3 * away > all || racks.values().any(|(all, away)| *all > 1 && away == all)
+
+    let mut racks: BTreeMap<_, BrokerCounts> = BTreeMap::new();
+    for broker in brokers.values().filter(|broker| !broker.duty.drains()) {
+        let rack = racks.entry(broker.rack()).or_default();
+        rack.total += 1;
+        rack.away += usize::from(!broker.is_reachable());
+    }
+    let total: usize = racks.values().map(|rack| rack.total).sum();
+    let away: usize = racks.values().map(|rack| rack.away).sum();
+    3 * away > total
+        || racks
+            .values()
+            .any(|rack| rack.total > 1 && rack.away == rack.total)
 }
 
 fn partitions<'a>(
@@ -284,16 +299,18 @@ fn partitions<'a>(
             let reports = reported.remove(&(topic.id, index)).unwrap_or_default();
             let all = || reports.iter().map(|(_, report)| *report);
             let leadership = snapshot.leaders.get(&(topic.id, index));
-            let leadership = leadership.filter(|known| {
-                let own = reports.iter().find(|(holder, _)| *holder == known.leader);
-                still_leads(image, brokers, own.map(|(_, report)| *report))
+            let leadership = leadership.filter(|leadership| {
+                let leader_report = reports
+                    .iter()
+                    .find(|(holder, _)| *holder == leadership.leader);
+                still_leads(image, brokers, leader_report.map(|(_, report)| *report))
             });
             partitions.push(Partition {
                 topic,
                 index,
                 image,
-                leader: leadership.map(|known| known.leader),
-                in_sync: leadership.map_or(&[], |known| &known.in_sync),
+                leader: leadership.map(|leadership| leadership.leader),
+                in_sync: leadership.map_or(&[], |leadership| &leadership.in_sync),
                 size_bytes: all().map(|report| report.size_bytes).max().unwrap_or(0),
                 // After a change of leader, the old one's average falls as the new one's rises.
                 in_rate: all().map(|report| report.in_rate).sum(),
@@ -314,8 +331,8 @@ fn still_leads(
     report: Option<&ReplicaReport>,
 ) -> bool {
     let has_majority = |replicas: &mut dyn Iterator<Item = ReplicaImage>| {
-        let is_reached = |id| brokers.get(&id).is_some_and(Broker::is_reached);
-        let votes = replicas.map(|replica| if is_reached(replica.broker) { 1 } else { -1 });
+        let is_reachable = |id| brokers.get(&id).is_some_and(Broker::is_reachable);
+        let votes = replicas.map(|replica| if is_reachable(replica.broker) { 1 } else { -1 });
         votes.sum::<i32>() > 0
     };
     let may_be_smaller = partition.unclean_election.is_some();

@@ -43,8 +43,10 @@ pub enum Command {
         /// Whether partitions that have lost their majority continue with the replicas left.
         accepts_loss: bool,
     },
-    /// Starts to even out the brokers' shares, or stops that.
-    Balance(bool),
+    /// Starts to even out the brokers' shares.
+    StartBalancing,
+    /// Stops balancing.
+    StopBalancing,
     /// Raises `klamm.version` to the level of the controller.
     Finalize,
     /// Places a topic on other brokers, or changes its replication factor.
@@ -58,7 +60,7 @@ pub enum Command {
     },
     /// Raises the replication factor of all partitions that have a certain one.
     Resize {
-        /// Their number of replicas.
+        /// The current number of replicas.
         from: usize,
         /// The new number.
         to: usize,
@@ -69,7 +71,7 @@ pub enum Command {
     Cancel(Option<String>),
 }
 
-/// What the controller has to do for a command.
+/// The changes that the controller has to make for a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandDecision {
     /// The records to commit, either all or none.
@@ -101,7 +103,7 @@ impl CommandDecision {
 }
 
 impl Command {
-    /// Decides about the command.
+    /// Decides which changes the command needs.
     ///
     /// # Errors
     /// The reasons why it cannot be carried out.
@@ -119,7 +121,8 @@ impl Command {
                 is_dead,
                 accepts_loss,
             } => brokers::remove(cluster, *broker, *is_dead, *accepts_loss),
-            Self::Balance(is_active) => balance(cluster, *is_active),
+            Self::StartBalancing => start_balancing(cluster),
+            Self::StopBalancing => Ok(stop_balancing(cluster)),
             Self::Finalize => finalize(cluster),
             Self::Place {
                 topic,
@@ -136,7 +139,7 @@ impl Command {
     pub fn result(&self) -> Query {
         match self {
             Self::SetDuty { broker, .. } | Self::Remove { broker, .. } => Query::Broker(*broker),
-            Self::Balance(_) => Query::Balance,
+            Self::StartBalancing | Self::StopBalancing => Query::Balance,
             Self::Finalize => Query::Version,
             Self::Place { .. } | Self::Resize { .. } | Self::Assign(_) | Self::Cancel(_) => {
                 Query::Reassignments
@@ -159,7 +162,7 @@ pub(crate) fn find_broker<'a>(
     Ok(found)
 }
 
-/// Unknown is not zero: without its report, a broker would look empty.
+/// Checks that all reachable brokers have reported. Without its report, a broker would look empty.
 pub(crate) fn check_reports(cluster: &Cluster<'_>) -> Result<(), Rejection> {
     let (outdated, silent): (Vec<_>, Vec<_>) = cluster
         .unreported()
@@ -195,32 +198,35 @@ fn check_level(cluster: &Cluster<'_>, feature: &'static str) -> Result<(), Rejec
     checked.map_err(|refusal| Rejection::new(Code::NotFinalized, refusal.to_string()))
 }
 
-fn balance(cluster: &Cluster<'_>, is_active: bool) -> Result<CommandDecision, Rejection> {
-    if cluster.snapshot.image.is_balancing() == is_active {
+fn start_balancing(cluster: &Cluster<'_>) -> Result<CommandDecision, Rejection> {
+    if cluster.snapshot.image.is_balancing() {
         return Ok(CommandDecision::default());
     }
-    if is_active {
-        check_reports(cluster)?;
-        check_level(cluster, "Balancing")?;
-        let absent = cluster.absent();
-        if !absent.is_empty() {
-            let text = format!(
-                "balancing needs all brokers: wait for {}, or see `klamm cluster status`",
-                words::brokers(&absent)
-            );
-            return Err(Rejection::new(Code::BrokerNotReady, text));
-        }
-        let is_even = plan(cluster, Scope::All, &BTreeSet::new()).moves.is_empty();
-        if is_even && !cluster.has_reassignments() {
-            return Ok(CommandDecision::default());
-        }
+    check_reports(cluster)?;
+    check_level(cluster, "Balancing")?;
+    let absent = cluster.unavailable_receivers();
+    if !absent.is_empty() {
+        let text = format!(
+            "balancing needs all brokers: wait for {}, or see `klamm cluster status`",
+            words::brokers(&absent)
+        );
+        return Err(Rejection::new(Code::BrokerNotReady, text));
     }
-    Ok(CommandDecision::of([MetadataRecord::Balancing {
-        is_active,
-    }]))
+    let is_even = plan(cluster, Scope::All, &BTreeSet::new()).moves.is_empty();
+    if is_even && !cluster.has_reassignments() {
+        return Ok(CommandDecision::default());
+    }
+    let record = MetadataRecord::Balancing { is_active: true };
+    Ok(CommandDecision::of([record]))
 }
 
-/// Every registered broker has to support the level, reachable or not: it could not return.
+fn stop_balancing(cluster: &Cluster<'_>) -> CommandDecision {
+    let is_balancing = cluster.snapshot.image.is_balancing();
+    CommandDecision::of(is_balancing.then_some(MetadataRecord::Balancing { is_active: false }))
+}
+
+/// Raises the level if every registered broker supports it. Unreachable brokers count too, because one
+/// with an older version could not return afterwards.
 fn finalize(cluster: &Cluster<'_>) -> Result<CommandDecision, Rejection> {
     match cluster.snapshot.image.raised_to(KLAMM_VERSION_LEVEL) {
         Ok(record) => Ok(CommandDecision::of(record)),

@@ -16,14 +16,14 @@ use crate::words::{self, by_number, count};
 pub struct MetadataCopy {
     /// The broker.
     pub broker: BrokerId,
-    /// Term and index of the last entry. The log with the highest has all that the others know to be
-    /// committed.
+    /// Term and index of the last entry. The log with the greatest pair contains every entry that the other
+    /// logs know to be committed (Raft, section 5.4.1).
     pub last: (Term, LogIndex),
     /// Whether its latest voters can elect a controller among the reachable brokers, or have done so.
     pub has_majority: bool,
 }
 
-/// What a forced election has to do.
+/// The decision about a forced election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForcedElection {
     /// The broker whose metadata counts from now on; `None` if the metadata needs no election.
@@ -42,7 +42,7 @@ impl ForcedElection {
     ) -> Result<Self, Rejection> {
         let cluster = &Cluster::of(snapshot);
         let has_answered = |id| copies.iter().any(|copy| copy.broker == id);
-        let silent = cluster.ids(|broker| broker.is_reached() && !has_answered(broker.id));
+        let silent = cluster.ids(|broker| broker.is_reachable() && !has_answered(broker.id));
         let best = copies
             .iter()
             .max_by_key(|copy| (copy.last, Reverse(copy.broker)));
@@ -55,9 +55,9 @@ impl ForcedElection {
         };
         let survivor = (!best.has_majority).then_some(best.broker);
         let lost = cluster.ids(|broker| survivor.is_some() && !has_answered(broker.id));
-        let (gone, partitions) = stopped(cluster, &lost);
-        if !accepts_loss && (survivor.is_some() || !partitions.is_empty()) {
-            return Err(losses(survivor, &lost, &partitions, &gone));
+        let stopped = stopped_partitions(cluster, &lost);
+        if !accepts_loss && (survivor.is_some() || !stopped.electable.is_empty()) {
+            return Err(describe_losses(survivor, &lost, &stopped));
         }
         Ok(Self { survivor })
     }
@@ -65,33 +65,44 @@ impl ForcedElection {
     /// The partitions that need an unclean election, once the lost brokers are removed.
     pub fn partitions(snapshot: &Snapshot) -> Vec<PartitionKey> {
         let cluster = &Cluster::of(snapshot);
-        let (_, partitions) = stopped(cluster, &[]);
-        partitions.into_iter().map(Partition::key).collect()
+        let stopped = stopped_partitions(cluster, &[]);
+        stopped.electable.into_iter().map(Partition::key).collect()
     }
 }
 
-/// The partitions that have no leader, and may never get one without the `lost` brokers: those with no
-/// replica left, and the others.
-fn stopped<'a, 'b>(
-    cluster: &'a Cluster<'b>,
-    lost: &[BrokerId],
-) -> (Vec<&'a Partition<'b>>, Vec<&'a Partition<'b>>) {
+/// The partitions that have no leader, and may never get one without the lost brokers.
+struct StoppedPartitions<'a> {
+    /// At least one replica is left, which an unclean election can make the leader.
+    electable: Vec<&'a Partition<'a>>,
+    without_replicas: Vec<&'a Partition<'a>>,
+}
+
+fn stopped_partitions<'a>(cluster: &'a Cluster<'a>, lost: &[BrokerId]) -> StoppedPartitions<'a> {
     let is_left = |id: &BrokerId| cluster.brokers.contains_key(id) && !lost.contains(id);
-    let left = |partition: &Partition<'_>| partition.original().into_iter().filter(is_left).count();
+    let replicas_left =
+        |partition: &Partition<'_>| partition.original().into_iter().filter(is_left).count();
     let stopped = cluster.partitions.iter();
     // Even a majority may not be enough: a replica that has lost entries votes only if all are present.
     let stopped = stopped.filter(|partition| {
-        partition.leader.is_none() && left(partition) < partition.original().len()
+        partition.leader.is_none() && replicas_left(partition) < partition.original().len()
     });
-    stopped.partition(|one| left(one) == 0)
+    let (without_replicas, electable) =
+        stopped.partition(|partition| replicas_left(partition) == 0);
+    StoppedPartitions {
+        electable,
+        without_replicas,
+    }
 }
 
-fn losses(
+fn describe_losses(
     survivor: Option<BrokerId>,
     lost: &[BrokerId],
-    partitions: &[&Partition<'_>],
-    gone: &[&Partition<'_>],
+    stopped: &StoppedPartitions<'_>,
 ) -> Rejection {
+    let StoppedPartitions {
+        electable,
+        without_replicas,
+    } = stopped;
     let mut texts = Vec::new();
     if let Some(survivor) = survivor {
         texts.push(format!(
@@ -105,18 +116,18 @@ fn losses(
             by_number(lost.len(), "it is", "they are"),
         ));
     }
-    if !partitions.is_empty() {
+    if !electable.is_empty() {
         texts.push(format!(
             "{} would continue with a minority of the replicas, and may lose the last acknowledged records ({})",
-            count(partitions.len(), "partition"),
-            names(partitions)
+            count(electable.len(), "partition"),
+            names(electable)
         ));
     }
-    if !gone.is_empty() {
+    if !without_replicas.is_empty() {
         texts.push(format!(
             "{} would have no replica left ({})",
-            count(gone.len(), "partition"),
-            names(gone)
+            count(without_replicas.len(), "partition"),
+            names(without_replicas)
         ));
     }
     texts.push("nothing was changed: add --accept-loss to continue".to_owned());

@@ -13,13 +13,21 @@ use crate::report::{Alarm, Condition};
 use crate::snapshot::{Presence, Snapshot};
 use crate::words::{self, by_number, count, list};
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Severity {
+    /// Makes the cluster unhealthy.
+    Problem,
+    /// Appears in the status, but needs no immediate action.
+    Note,
+}
+
 /// Everything that is wrong with the cluster, the worst first.
 pub(crate) fn problems(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<Reason> {
     let brokers = || cluster.brokers.values();
     let mut reasons = outages_of(cluster);
     reasons.extend(brokers().filter_map(|broker| away(cluster, broker)));
-    reasons.extend(alarms(cluster, true));
-    reasons.extend(shared_addresses(cluster, true));
+    reasons.extend(alarms(cluster, Severity::Problem));
+    reasons.extend(shared_addresses(cluster, Severity::Problem));
     let unexplained = brokers().filter(|broker| !broker.has_alarm(Code::Recovery));
     reasons.extend(unexplained.filter_map(not_ready));
     reasons.extend(brokers().filter_map(|broker| bad_disk(cluster, broker)));
@@ -45,7 +53,7 @@ fn outages_of(cluster: &Cluster<'_>) -> Vec<Reason> {
 /// Facts that need attention some day, but no action now.
 pub(crate) fn notes(cluster: &Cluster<'_>) -> Vec<Reason> {
     let snapshot = cluster.snapshot;
-    let newest = snapshot.image.brokers().map(|one| one.version).max();
+    let newest = snapshot.image.brokers().map(|broker| broker.version).max();
     let outdated = cluster.ids(|broker| Some(broker.image.version) < newest);
     let outdated = (!outdated.is_empty()).then(|| {
         let verb = by_number(outdated.len(), "runs", "run");
@@ -58,7 +66,7 @@ pub(crate) fn notes(cluster: &Cluster<'_>) -> Vec<Reason> {
             "all brokers have been upgraded for {}: `klamm cluster version --finalize` enables the new features, and rules out a downgrade",
             words::time(time)
         );
-        began(cluster, Reason::new(Code::NotFinalized, text), time)
+        with_age(cluster, Reason::new(Code::NotFinalized, text), time)
     });
     let is_kept = |id: &&BrokerId| cluster.is_draining(**id);
     let votes = snapshot.voters.iter().filter(is_kept).map(|id| {
@@ -71,17 +79,18 @@ pub(crate) fn notes(cluster: &Cluster<'_>) -> Vec<Reason> {
     let notes = outdated.into_iter().chain(pending).chain(votes);
     let notes = notes.chain(two_replicas(cluster));
     let notes = notes.chain(shared_machines(cluster));
-    let notes = notes.chain(shared_addresses(cluster, false));
-    notes.chain(alarms(cluster, false)).collect()
+    let notes = notes.chain(shared_addresses(cluster, Severity::Note));
+    notes.chain(alarms(cluster, Severity::Note)).collect()
 }
 
 /// The problems or the notes that brokers report about themselves.
-fn alarms(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
+fn alarms(cluster: &Cluster<'_>, severity: Severity) -> Vec<Reason> {
+    let wants_problems = severity == Severity::Problem;
     let mut merged: Vec<(&Alarm, Vec<BrokerId>)> = Vec::new();
     for broker in cluster.brokers.values() {
         for alarm in broker
             .alarms()
-            .filter(|alarm| alarm.is_problem == are_problems)
+            .filter(|alarm| alarm.is_problem == wants_problems)
         {
             match merged.iter_mut().find(|(known, _)| *known == alarm) {
                 Some((_, ids)) => ids.push(broker.id),
@@ -99,21 +108,22 @@ fn alarms(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
 /// The addresses that several running brokers give their clients, which then reach only one of them.
 /// That is a problem if one of these brokers has no other address, and else a note: a listener may be
 /// meant for the broker's own machine.
-fn shared_addresses(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
+fn shared_addresses(cluster: &Cluster<'_>, severity: Severity) -> Vec<Reason> {
+    let wants_problems = severity == Severity::Problem;
     let addresses = |id: &BrokerId| {
         let listeners = cluster.brokers[id].image.listeners.iter();
         listeners.map(|listener| (listener.host.as_str(), listener.port))
     };
-    let mut users: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-    for id in cluster.ids(Broker::is_reached) {
+    let mut advertisers: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for id in cluster.ids(Broker::is_reachable) {
         for address in addresses(&id) {
-            users.entry(address).or_default().insert(id);
+            advertisers.entry(address).or_default().insert(id);
         }
     }
-    users.retain(|_, ids| ids.len() > 1);
-    let is_hidden = |id| addresses(id).all(|address| users.contains_key(&address));
-    let shared = users.iter();
-    let shared = shared.filter(|(_, ids)| ids.iter().any(is_hidden) == are_problems);
+    advertisers.retain(|_, ids| ids.len() > 1);
+    let has_no_own_address = |id| addresses(id).all(|address| advertisers.contains_key(&address));
+    let shared = advertisers.iter();
+    let shared = shared.filter(|(_, ids)| ids.iter().any(has_no_own_address) == wants_problems);
     let reasons = shared.map(|((host, port), ids)| {
         let text = format!(
             "{} tell clients to connect to {host}:{port}: give each its own address in advertised.listeners",
@@ -124,15 +134,19 @@ fn shared_addresses(cluster: &Cluster<'_>, are_problems: bool) -> Vec<Reason> {
     reasons.collect()
 }
 
-/// A majority of two is both, so these partitions are down twice as often as those with one replica.
-/// In Kafka they survive the loss of a broker, and MirrorMaker creates them by default.
+/// Reports topics with two replicas. A majority of two needs both, so they are down twice as often as
+/// topics with one replica. Operators may not expect that: in Kafka, such topics survive the loss of a
+/// broker, and MirrorMaker creates them by default.
 fn two_replicas(cluster: &Cluster<'_>) -> Option<Reason> {
     let pairs = cluster.partitions.iter();
     let pairs = pairs.filter(|partition| partition.image.target().count() == 2);
     let mut topics: Vec<_> = pairs.map(|partition| &partition.topic.name).collect();
     topics.dedup();
     topics.sort_by_key(|name| name.is_internal());
-    let first = match cluster.ids(|broker| !cluster.is_vacated(broker.id)).len() {
+    let first = match cluster
+        .ids(|broker| !cluster.must_be_emptied(broker.id))
+        .len()
+    {
         ..3 => "add a third broker, then ",
         _ => "",
     };
@@ -148,12 +162,12 @@ fn two_replicas(cluster: &Cluster<'_>) -> Option<Reason> {
 /// The groups whose majority depends on one machine although they have several members. A cluster
 /// on a single machine is not meant to survive its loss.
 fn shared_machines(cluster: &Cluster<'_>) -> Option<Reason> {
-    let machines = cluster.machine_count(cluster.ids(|broker| !cluster.is_vacated(broker.id)));
+    let machines = cluster.machine_count(cluster.ids(|broker| !cluster.must_be_emptied(broker.id)));
     if machines < 2 {
         return None;
     }
     let mut crowded = BTreeSet::new();
-    let mut is_exposed = |members: &[BrokerId]| {
+    let mut depends_on_one_machine = |members: &[BrokerId]| {
         let sites = || members.iter().map(|id| cluster.site(*id));
         let machine = sites().find_map(|site| {
             let count = site.crowding(sites()).machine;
@@ -164,9 +178,11 @@ fn shared_machines(cluster: &Cluster<'_>) -> Option<Reason> {
         machine.is_some()
     };
     let partitions = cluster.partitions.iter();
-    let partitions: Vec<_> = partitions.filter(|one| is_exposed(&one.target())).collect();
+    let partitions: Vec<_> = partitions
+        .filter(|partition| depends_on_one_machine(&partition.target()))
+        .collect();
     let mut exposed = Vec::new();
-    if is_exposed(&cluster.snapshot.voters) {
+    if depends_on_one_machine(&cluster.snapshot.voters) {
         exposed.push("the metadata".to_owned());
     }
     if !partitions.is_empty() {
@@ -185,18 +201,19 @@ fn shared_machines(cluster: &Cluster<'_>) -> Option<Reason> {
     (!exposed.is_empty()).then(|| Reason::new(Code::SharedMachine, text))
 }
 
-fn began(cluster: &Cluster<'_>, reason: Reason, ago: Duration) -> Reason {
+fn with_age(cluster: &Cluster<'_>, reason: Reason, ago: Duration) -> Reason {
     let millis = i64::try_from(ago.as_millis()).unwrap_or(0);
     let since = Some(cluster.snapshot.now.plus_millis(-millis));
     Reason { since, ..reason }
 }
 
-/// A cluster is founded with one voter. Until others vote too, it does not survive the loss of that one.
+/// Reports a cluster that still has only the voter with which it was founded, and so would not survive the
+/// loss of that broker.
 fn single_voter(cluster: &Cluster<'_>) -> Option<Reason> {
     let [voter] = cluster.snapshot.voters[..] else {
         return None;
     };
-    let eligible = cluster.ids(|broker| cluster.is_reached(broker.id) && !broker.duty.drains());
+    let eligible = cluster.ids(|broker| cluster.is_reachable(broker.id) && !broker.duty.drains());
     (eligible.len().min(cluster.rules().voters_max) >= 3).then(|| {
         let text = format!(
             "only broker {} votes on the metadata: wait until the others have caught up",
@@ -208,25 +225,27 @@ fn single_voter(cluster: &Cluster<'_>) -> Option<Reason> {
 
 fn has_metadata_majority(cluster: &Cluster<'_>) -> bool {
     let voters = &cluster.snapshot.voters;
-    2 * voters.iter().filter(|id| cluster.is_reached(**id)).count() > voters.len()
+    2 * voters
+        .iter()
+        .filter(|id| cluster.is_reachable(**id))
+        .count()
+        > voters.len()
 }
 
 fn no_controller(cluster: &Cluster<'_>) -> Option<Reason> {
     let voters = &cluster.snapshot.voters;
-    let away = voters.iter().filter(|id| !cluster.is_reached(**id));
+    let away = voters.iter().filter(|id| !cluster.is_reachable(**id));
     let away: Vec<_> = away.copied().collect();
-    let text = match !has_metadata_majority(cluster) {
-        true => format!(
+    let text = match has_metadata_majority(cluster) {
+        false => format!(
             "the metadata cannot change, because only {} of {} can be reached: start {}; only if they are lost for good, use `klamm cluster force-election`",
             voters.len() - away.len(),
             count(voters.len(), "voter"),
             words::brokers(&away),
         ),
-        false if cluster.snapshot.controller.is_some() => return None,
-        false if away.is_empty() => {
-            "there is no controller: the voters are electing one".to_owned()
-        }
-        false => format!(
+        true if cluster.snapshot.controller.is_some() => return None,
+        true if away.is_empty() => "there is no controller: the voters are electing one".to_owned(),
+        true => format!(
             "there is no controller: the voters are electing one; if that lasts, one of them has lost power or files, and waits for all others: start {}; only if they are lost for good, use `klamm cluster force-election`",
             words::brokers(&away),
         ),
@@ -236,28 +255,43 @@ fn no_controller(cluster: &Cluster<'_>) -> Option<Reason> {
 
 fn leaderless(cluster: &Cluster<'_>) -> Option<Reason> {
     let partitions = cluster.partitions.iter();
-    // Behind a broken link, a leader is unknown here but serves clients. The link is a reason of its own.
+    // A leader behind a broken link is unknown here, but serves clients. The link is reported separately.
     let cut_off = &cluster.snapshot.cut_off;
     let may_be_led = |partition: &Partition<'_>| {
         let holders = || partition.image.broker_ids();
-        let running = holders().filter(|id| cluster.is_reached(*id) || cut_off.contains(id));
+        let running = holders().filter(|id| cluster.is_reachable(*id) || cut_off.contains(id));
         holders().any(|id| cut_off.contains(&id)) && 2 * running.count() > holders().count()
     };
     let is_leaderless =
         |partition: &&Partition<'_>| partition.leader.is_none() && !may_be_led(partition);
     let partitions: Vec<_> = partitions.filter(is_leaderless).collect();
-    let holders = partitions.iter().flat_map(|one| one.image.broker_ids());
-    let away = holders.filter(|id| !cluster.is_reached(*id) && cluster.brokers.contains_key(id));
+    if partitions.is_empty() {
+        return None;
+    }
+    let advice = leaderless_advice(cluster, &partitions);
+    let text = format!(
+        "{} no leader ({}): {advice}",
+        partitions_have(&partitions),
+        names(&partitions)
+    );
+    Some(Reason::new(Code::NoLeader, text))
+}
+
+fn leaderless_advice(cluster: &Cluster<'_>, partitions: &[&Partition<'_>]) -> String {
+    let holders = partitions
+        .iter()
+        .flat_map(|partition| partition.image.broker_ids());
+    let away = holders.filter(|id| !cluster.is_reachable(*id) && cluster.brokers.contains_key(id));
     let away = Vec::from_iter(away.collect::<BTreeSet<_>>());
     let has_removed = partitions
         .iter()
-        .flat_map(|one| one.image.broker_ids())
+        .flat_map(|partition| partition.image.broker_ids())
         .any(|id| !cluster.brokers.contains_key(&id));
     let has_reached_majority = |partition: &&Partition<'_>| {
         let holders = || partition.image.broker_ids();
-        2 * holders().filter(|id| cluster.is_reached(*id)).count() > holders().count()
+        2 * holders().filter(|id| cluster.is_reachable(*id)).count() > holders().count()
     };
-    let advice = match away.is_empty() {
+    match away.is_empty() {
         true if has_removed => {
             "their replicas were on removed brokers, see `klamm cluster force-election`".to_owned()
         }
@@ -272,17 +306,11 @@ fn leaderless(cluster: &Cluster<'_>) -> Option<Reason> {
             )
         }
         false => format!("start {}", words::brokers(&away)),
-    };
-    let text = format!(
-        "{} no leader ({}): {advice}",
-        have(&partitions),
-        names(&partitions)
-    );
-    (!partitions.is_empty()).then(|| Reason::new(Code::NoLeader, text))
+    }
 }
 
 /// `1 partition has`, or `2 partitions have`.
-fn have(partitions: &[&Partition<'_>]) -> String {
+fn partitions_have(partitions: &[&Partition<'_>]) -> String {
     let verb = by_number(partitions.len(), "has", "have");
     format!("{} {verb}", count(partitions.len(), "partition"))
 }
@@ -298,7 +326,20 @@ fn away(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
     if cluster.snapshot.cut_off.contains(&broker.id) {
         return None;
     }
-    let (time, id, rules) = (broker.away_for()?, broker.id.0, cluster.rules());
+    let time = broker.away_for()?;
+    let id = broker.id.0;
+    let outlook = rebuild_outlook(cluster, broker, time);
+    let text = format!(
+        "broker {id} has been away for {}: {outlook}",
+        words::time(time)
+    );
+    Some(with_age(cluster, Reason::new(Code::BrokerAway, text), time))
+}
+
+/// Says whether and when the replicas of an unreachable broker are rebuilt, and advises the operator.
+fn rebuild_outlook(cluster: &Cluster<'_>, broker: &Broker<'_>, away_for: Duration) -> String {
+    let id = broker.id.0;
+    let rules = cluster.rules();
     let replicas = cluster.held_by(broker.id).count();
     let held = count(replicas, "replica");
     let dead_after = rules.dead_after.filter(|_| rules.mode != BalanceMode::Off);
@@ -318,7 +359,7 @@ fn away(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
         true => format!("{movable} of its {held}"),
         false => format!("its {held}"),
     };
-    let outlook = match dead_after {
+    match dead_after {
         // Both a removal and a rebuild need a controller.
         _ if !has_metadata_majority(cluster) => format!("it holds {held}; start it"),
         _ if replicas == 0 => format!("it holds nothing; start it, or `klamm cluster remove {id}`"),
@@ -326,26 +367,26 @@ fn away(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
         _ if cluster.has_outage => {
             format!("so many brokers are away that its {held} will not be rebuilt; {remove}")
         }
-        _ if movable == 0 && cluster.held_by(broker.id).any(|one| one.leader.is_some()) => {
+        _ if movable == 0
+            && cluster
+                .held_by(broker.id)
+                .any(|partition| partition.leader.is_some()) =>
+        {
             format!("no other broker can take its {held}; start it, or add a broker")
         }
         Some(limit) if movable > 0 => {
-            let left = words::time(limit.saturating_sub(time));
+            let left = words::time(limit.saturating_sub(away_for));
             format!("{rebuilt} will be rebuilt on other brokers in {left}, unless it returns")
         }
         _ => format!("it holds {held}; start it or, {remove}"),
-    };
-    let text = format!(
-        "broker {id} has been away for {}: {outlook}",
-        words::time(time)
-    );
-    Some(began(cluster, Reason::new(Code::BrokerAway, text), time))
+    }
 }
 
-/// A broker that is too old for reports is not a problem: that is normal during an upgrade.
+/// Reports a reachable broker that is not ready. One whose version sends no reports is ignored, because
+/// that is normal during an upgrade.
 fn not_ready(broker: &Broker<'_>) -> Option<Reason> {
     let (code, state) = match broker.report().map(|report| report.condition) {
-        None if !broker.is_reached() || broker.image.version < DUTIES_LEVEL => return None,
+        None if !broker.is_reachable() || broker.image.version < DUTIES_LEVEL => return None,
         None => (Code::NotReported, "is reachable, but does not answer"),
         Some(Condition::Starting) => (Code::NotReported, "is starting"),
         Some(Condition::CatchingUp) => (Code::BrokerNotReady, "is catching up"),
@@ -375,11 +416,16 @@ fn bad_disk(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
     Some(Reason::new(Code::Disk, text))
 }
 
-/// A replica that a reassignment adds does not count: the partition is as safe as before.
+/// Reports replicas that are out of sync. Those that a reassignment adds do not count, because the
+/// partition is as safe as before.
 fn under_replicated(cluster: &Cluster<'_>) -> Option<Reason> {
     let mut lagging = BTreeSet::new();
     let mut partitions = Vec::new();
-    for partition in cluster.partitions.iter().filter(|one| one.leader.is_some()) {
+    for partition in cluster
+        .partitions
+        .iter()
+        .filter(|partition| partition.leader.is_some())
+    {
         let original = partition.original();
         if partition.in_sync.len() < original.len().min(partition.image.target().count()) {
             let behind = original.into_iter();
@@ -389,7 +435,7 @@ fn under_replicated(cluster: &Cluster<'_>) -> Option<Reason> {
     }
     let text = format!(
         "{} replicas that are not in sync, on {} ({})",
-        have(&partitions),
+        partitions_have(&partitions),
         words::brokers(&Vec::from_iter(lagging)),
         names(&partitions),
     );
@@ -398,9 +444,9 @@ fn under_replicated(cluster: &Cluster<'_>) -> Option<Reason> {
 
 fn waiting_moves(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<Reason> {
     let mut by_cause: BTreeMap<&str, Vec<&Partition<'_>>> = BTreeMap::new();
-    for (at, cause) in &progress.waiting {
+    for (position, cause) in &progress.waiting {
         let partitions = by_cause.entry(cause).or_default();
-        partitions.push(&cluster.partitions[*at]);
+        partitions.push(&cluster.partitions[*position]);
     }
     let reason = |(cause, partitions): (&str, Vec<_>)| {
         let text = format!("{} cannot move: {cause}", names(&partitions));
@@ -409,8 +455,10 @@ fn waiting_moves(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<Reason> 
     by_cause.into_iter().map(reason).collect()
 }
 
-/// Why a broker should not stop now. With `accepts_pause`, partitions and metadata that stop
-/// whenever it does, because they have too few replicas, are no reason.
+/// Returns the reasons why a broker should not stop now.
+///
+/// Some partitions, or the metadata, may have so few replicas that they pause whenever this broker stops.
+/// Waiting does not help there, so `accepts_pause` ignores them.
 pub(crate) fn obstacles_to_stop(
     cluster: &Cluster<'_>,
     id: BrokerId,
@@ -423,22 +471,28 @@ pub(crate) fn obstacles_to_stop(
     }
     let voters = &cluster.snapshot.voters;
     let left = voters.iter().filter(|voter| **voter != id);
-    let left = left.filter(|voter| cluster.is_reached(**voter)).count();
+    let left = left.filter(|voter| cluster.is_reachable(**voter)).count();
     let is_vote_needed = voters.contains(&id) && left <= voters.len() / 2;
     if is_vote_needed && voters.len() >= 3 {
         let text = "the metadata would lose its majority: start the other voters first";
         reasons.push(Reason::new(Code::VoteNeeded, text));
     }
-    let (pausing, needed) = needing(cluster, id);
-    if !needed.is_empty() {
+    let DependentPartitions {
+        permanent,
+        until_caught_up,
+    } = dependent_partitions(cluster, id);
+    if !until_caught_up.is_empty() {
         let text = format!(
             "{} would have too few replicas in sync ({}): wait until the others have caught up",
-            count(needed.len(), "partition"),
-            names(&needed),
+            count(until_caught_up.len(), "partition"),
+            names(&until_caught_up),
         );
         reasons.push(Reason::new(Code::ReplicaNeeded, text));
     }
-    let mut paused: Vec<_> = pausing.iter().map(|one| one.name().to_string()).collect();
+    let mut paused: Vec<_> = permanent
+        .iter()
+        .map(|partition| partition.name().to_string())
+        .collect();
     if is_vote_needed && voters.len() < 3 {
         paused.insert(0, "the metadata".to_owned());
     }
@@ -485,43 +539,50 @@ fn just_started(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
     Some(Reason::new(Code::BrokerNotReady, text))
 }
 
-/// The partitions that would stop accepting records without a broker: those that always do, and
-/// those that would now.
-fn needing<'a>(
-    cluster: &'a Cluster<'a>,
-    id: BrokerId,
-) -> (Vec<&'a Partition<'a>>, Vec<&'a Partition<'a>>) {
-    let (mut always, mut now) = (Vec::new(), Vec::new());
+/// The partitions that would stop accepting records without a certain broker.
+#[derive(Default)]
+struct DependentPartitions<'a> {
+    /// These need all their replicas, even when all are in sync.
+    permanent: Vec<&'a Partition<'a>>,
+    /// These need the broker only until their other replicas are in sync.
+    until_caught_up: Vec<&'a Partition<'a>>,
+}
+
+fn dependent_partitions<'a>(cluster: &'a Cluster<'a>, id: BrokerId) -> DependentPartitions<'a> {
+    let mut dependent = DependentPartitions::default();
     let same_topic = |a: &Partition<'_>, b: &Partition<'_>| a.topic.id == b.topic.id;
-    for of_topic in cluster.partitions.chunk_by(same_topic) {
-        let name = of_topic[0].topic.name.as_str();
+    for topic_partitions in cluster.partitions.chunk_by(same_topic) {
+        let name = topic_partitions[0].topic.name.as_str();
         let configs = cluster.snapshot.image.configs(ResourceKind::Topic, name);
         let config = cluster.rules().topic_defaults.with(configs);
-        let setting = usize::try_from(config.min_insync_replicas).unwrap_or(1);
+        let min_insync = usize::try_from(config.min_insync_replicas).unwrap_or(1);
         let needed =
-            |replicas: &[BrokerId]| (replicas.len() / 2 + 1).max(setting.min(replicas.len()));
-        for partition in of_topic.iter().filter(|one| serves(cluster, one, id)) {
+            |replicas: &[BrokerId]| (replicas.len() / 2 + 1).max(min_insync.min(replicas.len()));
+        for partition in topic_partitions
+            .iter()
+            .filter(|partition| may_rely_on(cluster, partition, id))
+        {
             // During a reassignment, the group may consist of the old replicas or of the new ones.
             let mut groups = vec![partition.original(), partition.target()];
             groups.retain(|replicas| replicas.contains(&id));
             let is_left = |other: &&BrokerId| **other != id && partition.in_sync.contains(other);
             let left = |replicas: &[BrokerId]| replicas.iter().filter(is_left).count();
             if groups.iter().any(|group| needed(group) == group.len()) {
-                always.push(partition);
+                dependent.permanent.push(partition);
             } else if groups.iter().any(|group| left(group) < needed(group)) {
-                now.push(partition);
+                dependent.until_caught_up.push(partition);
             }
         }
     }
-    (always, now)
+    dependent
 }
 
-/// Whether a partition may rely on a broker's replica. During an election, nobody knows which
-/// replicas are in sync; a partition that cannot elect a leader has stopped already.
-fn serves(cluster: &Cluster<'_>, partition: &Partition<'_>, id: BrokerId) -> bool {
+/// Whether a partition may rely on a broker's replica. During an election it is unknown which replicas are
+/// in sync, so any reachable one counts. A partition that cannot elect a leader has stopped already.
+fn may_rely_on(cluster: &Cluster<'_>, partition: &Partition<'_>, id: BrokerId) -> bool {
     let original = partition.original();
-    let reached = original.iter().filter(|id| cluster.is_reached(**id));
+    let reached = original.iter().filter(|id| cluster.is_reachable(**id));
     let is_electing = partition.leader.is_none() && reached.count() > original.len() / 2;
     partition.in_sync.contains(&id)
-        || (is_electing && partition.is_on(id) && cluster.is_reached(id))
+        || (is_electing && partition.is_on(id) && cluster.is_reachable(id))
 }

@@ -123,7 +123,7 @@ pub(crate) enum Scope {
     Vacating,
     /// Without [`Goal::Balance`] and [`Goal::Leaders`].
     Necessary,
-    /// With them, if a broker is far enough from its share to start balancing.
+    /// With these two goals, if a broker is far enough from its share to start balancing.
     IfUneven,
     /// All goals.
     All,
@@ -139,9 +139,9 @@ pub(crate) fn plan(cluster: &Cluster<'_>, scope: Scope, held: &BTreeSet<TopicId>
         evacuating::spread_over_machines(&mut layout);
         evacuating::relieve_disks(&mut layout);
     }
-    let is_uneven = cluster.absent().is_empty()
+    let is_uneven = cluster.unavailable_receivers().is_empty()
         && scope >= Scope::IfUneven
-        && balancing::balance(&mut layout, scope == Scope::All);
+        && balancing::balance(&mut layout, scope);
     let mut moves = layout.into_moves();
     moves.sort_by_cached_key(|step| urgency(cluster, step));
     Plan {

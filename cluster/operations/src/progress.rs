@@ -1,4 +1,4 @@
-//! How much is left of the moves that run or have yet to start, and what they wait for.
+//! The remaining work of running and planned moves, and the reasons why some of them wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ const WAITING_MAX: usize = 100;
 /// The unfinished moves of a cluster.
 pub(crate) struct Progress<'a> {
     cluster: &'a Cluster<'a>,
-    /// By position in the cluster's partitions.
+    /// The moves that have not started, by position in the cluster's partitions.
     planned: BTreeMap<usize, Move>,
     /// Why partitions make no progress, by their position.
     pub(crate) waiting: BTreeMap<usize, String>,
@@ -38,13 +38,15 @@ impl<'a> Progress<'a> {
         let unreported = cluster.unreported();
         let partitions = cluster.partitions.iter().enumerate();
         let mut waiting: BTreeMap<_, _> = partitions
-            .filter_map(|(at, partition)| Some((at, holdup(cluster, partition, &unreported)?)))
+            .filter_map(|(position, partition)| {
+                Some((position, wait_reason(cluster, partition, &unreported)?))
+            })
             .collect();
         for blocked in &plan.blocked {
             waiting.insert(blocked.partition, describe(&blocked.obstacle));
         }
-        // A new order of replicas moves nothing. It is chosen anew when the replicas are in place,
-        // so counting it would let the count rise.
+        // A change of the preferred leader copies nothing. Leaders are chosen again once the replicas are
+        // in place, so including these changes could make the remaining count rise.
         let planned = plan.moves.into_iter();
         let planned = planned.filter(|step| step.goal != Goal::Leaders);
         Self {
@@ -54,22 +56,22 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// What is left of all moves.
+    /// The remaining work of all moves.
     pub(crate) fn of_all(&self) -> MovesLeft {
-        self.summary(|at, partition| {
+        self.summary(|position, partition| {
             partition.image.is_reassigning()
-                || self.planned.contains_key(&at)
-                || self.waiting.contains_key(&at)
+                || self.planned.contains_key(&position)
+                || self.waiting.contains_key(&position)
         })
     }
 
-    /// What is left until a broker is empty. Nothing, unless it is lost or being drained.
+    /// The remaining work until a broker is empty; none unless the broker is lost or being drained.
     pub(crate) fn of_broker(&self, broker: BrokerId) -> MovesLeft {
-        let is_vacated = self.cluster.is_vacated(broker);
-        self.summary(|_, partition| is_vacated && partition.is_on(broker))
+        let must_be_emptied = self.cluster.must_be_emptied(broker);
+        self.summary(|_, partition| must_be_emptied && partition.is_on(broker))
     }
 
-    /// What is left of the reassignments in progress.
+    /// The remaining work of the reassignments in progress.
     pub(crate) fn of_running(&self) -> MovesLeft {
         self.summary(|_, partition| partition.image.is_reassigning())
     }
@@ -79,16 +81,21 @@ impl<'a> Progress<'a> {
         let mut by_receiver: BTreeMap<BrokerId, u64> = BTreeMap::new();
         let mut waiting = Vec::new();
         let partitions = self.cluster.partitions.iter().enumerate();
-        for (at, partition) in partitions.filter(|(at, partition)| includes(*at, partition)) {
+        for (position, partition) in
+            partitions.filter(|(position, partition)| includes(*position, partition))
+        {
             replicas += 1;
-            let planned = self.planned.get(&at).map(|step| step.receivers(partition));
+            let planned = self
+                .planned
+                .get(&position)
+                .map(|step| step.receivers(partition));
             if planned.is_none() && !partition.image.is_reassigning() {
                 unplaced_bytes += partition.size_bytes;
             }
             for to in partition.receivers().chain(planned.unwrap_or_default()) {
                 *by_receiver.entry(to).or_default() += partition.bytes_missing_on(to);
             }
-            if let Some(reason) = self.waiting.get(&at) {
+            if let Some(reason) = self.waiting.get(&position) {
                 waiting.push((partition, reason));
             }
         }
@@ -114,14 +121,14 @@ impl<'a> Progress<'a> {
 }
 
 /// Why a reassignment cannot complete, or a necessary one is not planned.
-fn holdup(
+fn wait_reason(
     cluster: &Cluster<'_>,
     partition: &Partition<'_>,
     unreported: &[BrokerId],
 ) -> Option<String> {
     let mut target = partition.image.target().map(|replica| replica.broker);
     if !partition.image.is_reassigning() {
-        let is_unplanned = !unreported.is_empty() && target.any(|id| cluster.is_vacated(id));
+        let is_unplanned = !unreported.is_empty() && target.any(|id| cluster.must_be_emptied(id));
         let brokers = || words::brokers(unreported);
         return is_unplanned
             .then(|| format!("nothing is planned without a report of {}", brokers()));
@@ -130,7 +137,7 @@ fn holdup(
         return Some(describe(&Obstacle::NoLeader));
     }
     // The planner replaces lost brokers, or says why it cannot.
-    let is_away = |id: &BrokerId| !cluster.is_reached(*id) && !cluster.is_lost(*id);
+    let is_away = |id: &BrokerId| !cluster.is_reachable(*id) && !cluster.is_lost(*id);
     let away: Vec<_> = target.filter(is_away).collect();
     let verb = words::by_number(away.len(), "is", "are");
     (!away.is_empty()).then(|| format!("{} {verb} away", words::brokers(&away)))

@@ -13,7 +13,7 @@ use crate::command::{check_reports, find_broker};
 use crate::health;
 use crate::plan::{MARGIN_PERCENT, Scope, plan};
 use crate::progress::Progress;
-use crate::reason::{Rejection, Response, described};
+use crate::reason::{Rejection, Response, to_api_reasons};
 use crate::report::{Alarm, Condition, ReplicaReport, Report};
 use crate::snapshot::Snapshot;
 
@@ -87,12 +87,12 @@ fn status(cluster: &Cluster<'_>, progress: &Progress<'_>) -> api::Status {
     api::Status {
         cluster: snapshot.image.cluster_id().map(str::to_owned),
         well: problems.is_empty(),
-        reasons: described(problems),
-        notes: described(health::notes(cluster)),
+        reasons: to_api_reasons(problems),
+        notes: to_api_reasons(health::notes(cluster)),
         controller: snapshot.controller.map(|id| id.0),
         votes: api::Votes {
             voters: numbers(voters.clone()),
-            reached: numbers(voters.filter(|id| cluster.is_reached(*id))),
+            reached: numbers(voters.filter(|id| cluster.is_reachable(*id))),
         },
         levels: levels(snapshot),
         balance: snapshot.rules.mode.name().to_owned(),
@@ -112,14 +112,15 @@ fn levels(snapshot: &Snapshot) -> api::Levels {
 
 fn brokers(cluster: &Cluster<'_>, progress: &Progress<'_>) -> Vec<api::Broker> {
     let all = cluster.brokers.values();
-    all.map(|one| broker(cluster, progress, one)).collect()
+    all.map(|broker| describe_broker(cluster, progress, broker))
+        .collect()
 }
 
 fn one_broker(cluster: &Cluster<'_>, id: BrokerId) -> Result<Value, Rejection> {
     let found = find_broker(cluster, id)?;
     let progress = Progress::of(cluster);
     Ok(match found {
-        Some(found) => to_json(&broker(cluster, &progress, found)),
+        Some(found) => to_json(&describe_broker(cluster, &progress, found)),
         None => removed(id, progress.of_broker(id)),
     })
 }
@@ -142,32 +143,41 @@ fn removed(id: BrokerId, left: MovesLeft) -> Value {
     })
 }
 
-fn broker(cluster: &Cluster<'_>, progress: &Progress<'_>, broker: &Broker<'_>) -> api::Broker {
+fn describe_broker(
+    cluster: &Cluster<'_>,
+    progress: &Progress<'_>,
+    broker: &Broker<'_>,
+) -> api::Broker {
     let (id, snapshot) = (broker.id, cluster.snapshot);
     let order = snapshot.image.duty_order(id);
     let listener = broker.image.listeners.first();
     let disks = broker.report().filter(|report| report.total_bytes > 0);
-    let sum = |of: fn(&ReplicaReport) -> u64| {
+    let sum = |measure: fn(&ReplicaReport) -> u64| {
         let inventory = broker.inventory();
-        inventory.map(|report| report.replicas.iter().map(of).sum::<u64>())
+        inventory.map(|report| report.replicas.iter().map(measure).sum::<u64>())
     };
-    let led = || cluster.held_by(id).filter(|one| one.leader == Some(id));
-    let is_heir = |other: &BrokerId| snapshot.image.duty(*other).leads();
-    let has_heir = |one: &&Partition<'_>| !broker.duty.leads() && one.in_sync.iter().any(is_heir);
+    let led = || {
+        cluster
+            .held_by(id)
+            .filter(|partition| partition.leader == Some(id))
+    };
+    let may_lead = |other: &BrokerId| snapshot.image.duty(*other).leads();
+    let has_successor =
+        |partition: &&Partition<'_>| !broker.duty.leads() && partition.in_sync.iter().any(may_lead);
     api::Broker {
         broker: id.0,
         state: state(broker),
         duty: Some(duty(broker.duty)),
         duty_reason: order.map(|order| order.reason.clone()),
         duty_since: order.map(|order| order.since.millis()),
-        address: listener.map(|one| format!("{}:{}", one.host, one.port)),
+        address: listener.map(|listener| format!("{}:{}", listener.host, listener.port)),
         rack: broker.rack().map(str::to_owned),
         machine: broker.image.site().machine.map(str::to_owned),
         version: broker.report().map(|report| report.version.clone()),
         level: broker.image.version,
         votes: Some(snapshot.voters.contains(&id)),
         leads: Some(led().count()),
-        leaders_left: Some(led().filter(has_heir).count()),
+        leaders_left: Some(led().filter(has_successor).count()),
         replicas: Some(cluster.held_by(id).count()),
         bytes: sum(|replica| replica.size_bytes),
         total_bytes: disks.map(|report| report.total_bytes),
@@ -190,7 +200,7 @@ fn state(broker: &Broker<'_>) -> BrokerState {
         Some(Condition::DiskFull) => BrokerState::DiskFull,
         Some(Condition::DiskFailed) => BrokerState::DiskFailed,
         None if broker.is_lost => BrokerState::Lost,
-        None if !broker.is_reached() => BrokerState::Away,
+        None if !broker.is_reachable() => BrokerState::Away,
         None if broker.image.version < DUTIES_LEVEL => BrokerState::Outdated,
         None => BrokerState::Silent,
     }
@@ -246,7 +256,7 @@ const HOT_BYTES_PER_SECOND: u64 = 4 << 20;
 fn hints(cluster: &Cluster<'_>) -> Vec<String> {
     let sharing = cluster.ids(Broker::has_share);
     let mut hints = Vec::new();
-    let away = cluster.absent();
+    let away = cluster.unavailable_receivers();
     if !away.is_empty() {
         let brokers = crate::words::brokers(&away);
         hints.push(format!("balancing waits for {brokers} to be ready"));
@@ -292,7 +302,7 @@ fn hints(cluster: &Cluster<'_>) -> Vec<String> {
 fn reassignments(cluster: &Cluster<'_>, progress: &Progress<'_>) -> api::Reassignments {
     let partitions = cluster.partitions.iter().enumerate();
     let running = partitions.filter(|(_, partition)| partition.image.is_reassigning());
-    let running = running.map(|(at, partition)| {
+    let running = running.map(|(position, partition)| {
         let missing = partition.receivers();
         api::Reassignment {
             topic: partition.topic.name.to_string(),
@@ -300,7 +310,7 @@ fn reassignments(cluster: &Cluster<'_>, progress: &Progress<'_>) -> api::Reassig
             from: numbers(partition.original()),
             to: numbers(partition.target()),
             bytes_left: missing.map(|to| partition.bytes_missing_on(to)).sum(),
-            waits_because: progress.waiting.get(&at).cloned(),
+            waits_because: progress.waiting.get(&position).cloned(),
         }
     });
     api::Reassignments {

@@ -122,15 +122,15 @@ impl Reason {
         Self { code, text, since }
     }
 
-    /// Nothing can be changed.
+    /// The reason for rejecting a command while there is no controller.
     pub fn no_controller() -> Self {
         let text = "there is no controller: start the brokers that vote on the metadata; `klamm cluster status` names them";
         Self::new(Code::NoController, text)
     }
 }
 
-/// Reasons as they are in responses.
-pub(crate) fn described(reasons: Vec<Reason>) -> Vec<api::Reason> {
+/// Converts reasons to their form in responses.
+pub(crate) fn to_api_reasons(reasons: Vec<Reason>) -> Vec<api::Reason> {
     let describe = |reason: Reason| api::Reason {
         code: reason.code.name().to_owned(),
         text: reason.text,
@@ -228,7 +228,7 @@ impl Response {
     }
 
     fn of_findings(verdict: Verdict, well: Option<bool>, reasons: Vec<Reason>) -> Self {
-        let reasons = Some(described(reasons));
+        let reasons = Some(to_api_reasons(reasons));
         let body = to_json(&api::Findings { well, reasons });
         Self { verdict, body }
     }

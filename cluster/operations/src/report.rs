@@ -1,4 +1,4 @@
-//! What a broker reports about itself when another one asks. Reports are never stored.
+//! The report that a broker sends about itself when another broker asks. Reports are never stored.
 //!
 //! ```text
 //! report   condition u8, total u64, free u64, deleted u64, moved u64, version: length u8, text,
@@ -33,7 +33,7 @@ pub struct Report {
     pub replicas: Vec<ReplicaReport>,
     /// The number of replicas that the broker can hold, if there is a limit.
     pub replicas_max: Option<usize>,
-    /// What the broker knows to be wrong.
+    /// The faults that the broker has noticed.
     pub alarms: Vec<Alarm>,
 }
 
@@ -77,14 +77,14 @@ pub struct ReplicaReport {
 /// Whether a broker is ready, or why not. The numbers are sent to other brokers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Condition {
-    /// It serves, and its replicas have caught up.
+    /// The broker serves clients, and its replicas have caught up.
     #[default]
     Ready = 0,
     /// Its partitions are not open yet, so their sizes are unknown.
     Starting = 1,
-    /// It serves, but some replicas are not open or lack records.
+    /// The broker serves clients, but some replicas are not open or lack records.
     CatchingUp = 2,
-    /// It is handing over its partitions.
+    /// The broker is handing over its partitions.
     Stopping = 3,
     /// A log directory has no room.
     DiskFull = 4,
@@ -151,15 +151,19 @@ impl Report {
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let bytes = &mut bytes;
         let condition = *Condition::ALL.get(usize::from(bytes.try_get_u8().ok()?))?;
-        let (total_bytes, free_bytes) = (amount(bytes)?, amount(bytes)?);
-        let (deleted_bytes, moved_bytes) = (amount(bytes)?, amount(bytes)?);
+        let (total_bytes, free_bytes) = (take_amount(bytes)?, take_amount(bytes)?);
+        let (deleted_bytes, moved_bytes) = (take_amount(bytes)?, take_amount(bytes)?);
         let length = usize::from(bytes.try_get_u8().ok()?);
         let version = String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()?;
         let count = bytes.try_get_u32().ok()?;
-        // This ends with the bytes at the latest, whatever the count says.
-        let replicas = (0..count).map(|_| replica(bytes)).collect::<Option<_>>()?;
+        // A wrong count is harmless: the loop ends when the bytes run out.
+        let replicas = (0..count)
+            .map(|_| take_replica(bytes))
+            .collect::<Option<_>>()?;
         let count = bytes.try_get_u8().unwrap_or(0);
-        let alarms = (0..count).map(|_| alarm(bytes)).collect::<Option<_>>()?;
+        let alarms = (0..count)
+            .map(|_| take_alarm(bytes))
+            .collect::<Option<_>>()?;
         let replicas_max = bytes.try_get_u32().ok().filter(|max| *max > 0);
         Some(Self {
             replicas_max: replicas_max.map(|max| max as usize),
@@ -175,18 +179,18 @@ impl Report {
     }
 }
 
-fn replica(bytes: &mut &[u8]) -> Option<ReplicaReport> {
+fn take_replica(bytes: &mut &[u8]) -> Option<ReplicaReport> {
     let topic = TopicId::from_bytes(bytes.split_off(..16)?.try_into().ok()?);
     Some(ReplicaReport {
         key: (topic, PartitionIndex(bytes.try_get_i32().ok()?)),
-        size_bytes: amount(bytes)?,
-        in_rate: amount(bytes)?,
-        out_rate: amount(bytes)?,
+        size_bytes: take_amount(bytes)?,
+        in_rate: take_amount(bytes)?,
+        out_rate: take_amount(bytes)?,
         end_offset: Offset::checked(bytes.try_get_i64().ok()?),
     })
 }
 
-fn alarm(bytes: &mut &[u8]) -> Option<Alarm> {
+fn take_alarm(bytes: &mut &[u8]) -> Option<Alarm> {
     let is_problem = bytes.try_get_u8().ok()? != 0;
     let mut text = || {
         let length = usize::from(bytes.try_get_u16().ok()?);
@@ -204,7 +208,7 @@ fn alarm(bytes: &mut &[u8]) -> Option<Alarm> {
 
 /// A number of bytes. Some network file systems claim 8 EiB; it is capped at 1 PiB, so that sums
 /// do not overflow.
-fn amount(bytes: &mut &[u8]) -> Option<u64> {
+fn take_amount(bytes: &mut &[u8]) -> Option<u64> {
     Some(bytes.try_get_u64().ok()?.min(1 << 50))
 }
 

@@ -12,7 +12,7 @@ use crate::report::Report;
 /// Identifies a partition.
 pub type PartitionKey = (TopicId, PartitionIndex);
 
-/// See the [module](self).
+/// One broker's view of the cluster at one moment.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     /// The metadata.
@@ -25,7 +25,7 @@ pub struct Snapshot {
     pub controller: Option<BrokerId>,
     /// The brokers that vote on the metadata.
     pub voters: Vec<BrokerId>,
-    /// The state of each registered broker. One that is missing counts as just lost.
+    /// The state of each registered broker. One that is missing counts as having just become unreachable.
     pub brokers: BTreeMap<BrokerId, Presence>,
     /// The brokers that are away only for the one that took the snapshot: others reach them.
     pub cut_off: BTreeSet<BrokerId>,

@@ -57,7 +57,7 @@ impl Weight {
     }
 }
 
-/// What the controller remembers from one round to the next.
+/// The state that the controller keeps in memory from one round to the next.
 #[derive(Clone, Debug, Default)]
 pub struct Supervisor {
     /// Topics that operators have placed, and until when the planner leaves them alone.
@@ -66,12 +66,12 @@ pub struct Supervisor {
     /// Moves that replace a lost broker.
     repairs: BTreeSet<PartitionKey>,
     /// When each unfinished move last made progress.
-    progressed: BTreeMap<PartitionKey, Instant>,
+    last_progress_at: BTreeMap<PartitionKey, Instant>,
     /// The bytes that each broker had copied at the previous round.
     moved_bytes: BTreeMap<BrokerId, u64>,
 }
 
-/// What the controller has to do after a round.
+/// The decisions of one round, which the controller has to carry out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Round {
     /// The records to commit. Each is valid without the others.
@@ -119,10 +119,14 @@ impl Supervisor {
             ..Round::default()
         };
         let mut planned = Plan::default();
+        // A broker without a report would look empty, so nothing is planned until all have reported.
         if cluster.unreported().is_empty() {
             let held = self.held.keys().copied().collect();
             planned = plan(cluster, scope(snapshot), &held);
-            round.records.extend(self.steer(now, cluster, &planned));
+            round
+                .records
+                .extend(self.switch_balancing(now, cluster, &planned));
+            // Until balancing has started, its moves were planned only to see whether it is worthwhile.
             if !snapshot.image.is_balancing() {
                 planned.moves.retain(|step| step.goal < Goal::Balance);
             }
@@ -130,17 +134,19 @@ impl Supervisor {
             planned
                 .moves
                 .retain(|step| !needless.contains(&step.partition));
-            let needless = needless.iter().map(|at| &cluster.partitions[*at]);
+            let needless = needless
+                .iter()
+                .map(|position| &cluster.partitions[*position]);
             round.records.extend(needless.map(Partition::called_off));
-            self.start(cluster, &planned.moves, &mut round);
+            self.start_moves(cluster, &planned.moves, &mut round);
         }
-        round.moves = self.count(now, cluster, planned);
+        round.moves = self.count_moves(now, cluster, planned);
         round
     }
 
     /// Starts balancing when the shares have been uneven for a while, and ends it when no move
     /// helps any more.
-    fn steer(
+    fn switch_balancing(
         &mut self,
         now: Instant,
         cluster: &Cluster<'_>,
@@ -150,7 +156,7 @@ impl Supervisor {
             self.uneven_since = None;
             let is_done = plan.moves.is_empty()
                 && !cluster.has_reassignments()
-                && cluster.absent().is_empty();
+                && cluster.unavailable_receivers().is_empty();
             return is_done.then_some(MetadataRecord::Balancing { is_active: false });
         }
         self.uneven_since = plan.is_uneven.then(|| self.uneven_since.unwrap_or(now));
@@ -163,14 +169,15 @@ impl Supervisor {
     fn needless_repairs(&mut self, cluster: &Cluster<'_>) -> BTreeSet<usize> {
         let started = std::mem::take(&mut self.repairs);
         let mut needless = BTreeSet::new();
-        for (at, partition) in cluster.partitions.iter().enumerate() {
+        for (position, partition) in cluster.partitions.iter().enumerate() {
             if !partition.image.is_reassigning() || !started.contains(&partition.key()) {
                 continue;
             }
-            let is_back = |id: &BrokerId| cluster.is_reached(*id) && !cluster.is_vacated(*id);
+            let is_back =
+                |id: &BrokerId| cluster.is_reachable(*id) && !cluster.must_be_emptied(*id);
             let is_early = |to| 2 * partition.bytes_missing_on(to) > partition.size_bytes;
             if partition.original().iter().all(is_back) && partition.receivers().any(is_early) {
-                needless.insert(at);
+                needless.insert(position);
             } else {
                 self.repairs.insert(partition.key());
             }
@@ -179,7 +186,7 @@ impl Supervisor {
     }
 
     /// Starts as many of the moves as their receivers can take now.
-    fn start(&mut self, cluster: &Cluster<'_>, moves: &[Move], round: &mut Round) {
+    fn start_moves(&mut self, cluster: &Cluster<'_>, moves: &[Move], round: &mut Round) {
         let mut running: BTreeMap<(BrokerId, Weight), usize> = BTreeMap::new();
         for partition in &cluster.partitions {
             for to in partition.receivers() {
@@ -217,26 +224,27 @@ impl Supervisor {
         }
     }
 
-    fn count(&mut self, now: Instant, cluster: &Cluster<'_>, plan: Plan) -> MoveCounts {
+    fn count_moves(&mut self, now: Instant, cluster: &Cluster<'_>, plan: Plan) -> MoveCounts {
         let queued: BTreeSet<_> = plan.moves.iter().map(|step| step.partition).collect();
         let waiting = Progress::with(cluster, plan).waiting;
         let moved = cluster.brokers.values();
-        let moved = moved.filter_map(|one| Some((one.id, one.report()?.moved_bytes)));
+        let moved = moved.filter_map(|broker| Some((broker.id, broker.report()?.moved_bytes)));
         let moved_before = std::mem::replace(&mut self.moved_bytes, moved.collect());
-        let before = std::mem::take(&mut self.progressed);
+        let before = std::mem::take(&mut self.last_progress_at);
         let mut counts = MoveCounts::default();
-        for (at, partition) in cluster.partitions.iter().enumerate() {
+        for (position, partition) in cluster.partitions.iter().enumerate() {
             let is_running = partition.image.is_reassigning();
-            let is_held_up = waiting.contains_key(&at);
+            let is_held_up = waiting.contains_key(&position);
             counts.running += usize::from(is_running);
-            counts.waiting += usize::from(!is_running && (is_held_up || queued.contains(&at)));
+            counts.waiting +=
+                usize::from(!is_running && (is_held_up || queued.contains(&position)));
             if is_running || is_held_up {
                 // A copy that waits for its turn is not stuck while its receiver copies others.
                 let is_copying = |to| self.moved_bytes.get(&to) != moved_before.get(&to);
                 let advances = !is_held_up && partition.receivers().any(is_copying);
                 let last = before.get(&partition.key()).filter(|_| !advances);
                 let last = last.copied().unwrap_or(now);
-                self.progressed.insert(partition.key(), last);
+                self.last_progress_at.insert(partition.key(), last);
                 counts.stuck_for = counts.stuck_for.max(now.since(last));
             }
         }
@@ -263,7 +271,7 @@ fn vacated(cluster: &Cluster<'_>) -> BTreeMap<BrokerId, usize> {
     let mut counts: BTreeMap<BrokerId, usize> = BTreeMap::new();
     let holders = cluster.partitions.iter();
     let holders = holders.flat_map(|partition| partition.image.broker_ids());
-    for id in holders.filter(|id| cluster.is_vacated(*id)) {
+    for id in holders.filter(|id| cluster.must_be_emptied(*id)) {
         *counts.entry(id).or_default() += 1;
     }
     counts

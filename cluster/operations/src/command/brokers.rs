@@ -21,7 +21,7 @@ pub(super) fn set_duty(
     reason: &str,
     accepts_fewer_racks: bool,
 ) -> Result<CommandDecision, Rejection> {
-    let before = match find_broker(cluster, id)? {
+    let old_duty = match find_broker(cluster, id)? {
         Some(broker) => broker.duty,
         // The caller may repeat its request because it has missed the response.
         None if duty.drains() => duty,
@@ -33,20 +33,20 @@ pub(super) fn set_duty(
             return Err(Rejection::new(Code::BrokerRemoved, text));
         }
     };
-    if before == duty {
+    if old_duty == duty {
         return Ok(CommandDecision::default());
     }
     check_level(cluster, "Draining a broker")?;
-    let mut records = vec![order(cluster, id, duty, reason)];
-    match (before.drains(), duty.drains()) {
+    let mut records = vec![duty_record(cluster, id, duty, reason)];
+    match (old_duty.drains(), duty.drains()) {
         (false, true) => check_drain(cluster, id, accepts_fewer_racks)?,
-        (true, false) => records.extend(called_off(cluster, id)),
+        (true, false) => records.extend(cancel_moves_from(cluster, id)),
         _ => {}
     }
     Ok(CommandDecision::of(records))
 }
 
-fn order(cluster: &Cluster<'_>, id: BrokerId, duty: Duty, reason: &str) -> MetadataRecord {
+fn duty_record(cluster: &Cluster<'_>, id: BrokerId, duty: Duty, reason: &str) -> MetadataRecord {
     let order = DutyOrder {
         duty,
         since: cluster.snapshot.now,
@@ -56,9 +56,10 @@ fn order(cluster: &Cluster<'_>, id: BrokerId, duty: Duty, reason: &str) -> Metad
 }
 
 /// Cancels the unfinished moves away from a broker.
-fn called_off(cluster: &Cluster<'_>, id: BrokerId) -> Vec<MetadataRecord> {
-    let is_leaving =
-        |one: &&Partition<'_>| one.image.removing.contains(&id) && !one.image.adding.contains(&id);
+fn cancel_moves_from(cluster: &Cluster<'_>, id: BrokerId) -> Vec<MetadataRecord> {
+    let is_leaving = |partition: &&Partition<'_>| {
+        partition.image.removing.contains(&id) && !partition.image.adding.contains(&id)
+    };
     let leaving = cluster.partitions.iter().filter(is_leaving);
     leaving.map(Partition::called_off).collect()
 }
@@ -71,7 +72,7 @@ fn check_drain(
 ) -> Result<(), Rejection> {
     let snapshot = cluster
         .snapshot
-        .after(&[order(cluster, id, Duty::Drains, "")]);
+        .after(&[duty_record(cluster, id, Duty::Drains, "")]);
     let cluster = &Cluster::of(&snapshot);
     let mut reasons = Vec::from_iter(vote_needed(cluster, id));
     reasons.extend(too_few_brokers(cluster, id));
@@ -86,7 +87,8 @@ fn check_drain(
 /// Checks that a majority of the future voters on the metadata is reachable.
 fn vote_needed(cluster: &Cluster<'_>, id: BrokerId) -> Option<Reason> {
     let staying = cluster.ids(|broker| !broker.duty.drains());
-    let (reached, away): (Vec<_>, Vec<_>) = staying.iter().partition(|id| cluster.is_reached(**id));
+    let (reached, away): (Vec<_>, Vec<_>) =
+        staying.iter().partition(|id| cluster.is_reachable(**id));
     // The number of voters is odd.
     let majority = staying.len().min(cluster.rules().voters_max).div_ceil(2);
     let text = match staying.is_empty() {
@@ -102,8 +104,9 @@ fn vote_needed(cluster: &Cluster<'_>, id: BrokerId) -> Option<Reason> {
 }
 
 /// The brokers that may hold a partition after all drains.
-fn homes(cluster: &Cluster<'_>, partition: &Partition<'_>) -> Vec<BrokerId> {
-    let stays = |broker: &Broker<'_>| partition.is_on(broker.id) && !cluster.is_vacated(broker.id);
+fn possible_holders(cluster: &Cluster<'_>, partition: &Partition<'_>) -> Vec<BrokerId> {
+    let stays =
+        |broker: &Broker<'_>| partition.is_on(broker.id) && !cluster.must_be_emptied(broker.id);
     cluster.ids(|broker| broker.has_share() || stays(broker))
 }
 
@@ -114,12 +117,15 @@ fn too_few_brokers(cluster: &Cluster<'_>, id: BrokerId) -> Option<Reason> {
         let left = target
             .iter()
             .any(is_draining)
-            .then(|| homes(cluster, partition).len())?;
+            .then(|| possible_holders(cluster, partition).len())?;
         (left < target.len()).then_some((left, partition))
     });
     let short: Vec<_> = short.collect();
     let left = short.iter().map(|(left, _)| *left).min()?;
-    let topics: BTreeSet<_> = short.iter().map(|(_, one)| &one.topic.name).collect();
+    let topics: BTreeSet<_> = short
+        .iter()
+        .map(|(_, partition)| &partition.topic.name)
+        .collect();
     let advice = match (left, topics.first()) {
         (2, Some(topic)) => format!(
             ", or `klamm reassign {topic} --factor 2`, after which it stops while either broker is down"
@@ -140,7 +146,8 @@ fn fewer_racks(cluster: &Cluster<'_>, id: BrokerId) -> Option<Reason> {
     let loses_rack = |partition: &&Partition<'_>| {
         let registered = partition.target().into_iter();
         let registered = registered.filter(|id| cluster.brokers.contains_key(id));
-        cluster.racks_of(homes(cluster, partition)).len() < cluster.racks_of(registered).len()
+        cluster.racks_of(possible_holders(cluster, partition)).len()
+            < cluster.racks_of(registered).len()
     };
     let partitions: Vec<_> = cluster.held_by(id).filter(loses_rack).collect();
     if partitions.is_empty() {
@@ -157,16 +164,19 @@ fn fewer_racks(cluster: &Cluster<'_>, id: BrokerId) -> Option<Reason> {
 
 fn no_room(cluster: &Cluster<'_>) -> Option<Reason> {
     let blocked = plan(cluster, Scope::Vacating, &BTreeSet::new()).blocked;
-    let blocked = blocked
-        .iter()
-        .filter(|one| one.obstacle == Obstacle::NoRoom && cluster.is_draining(one.broker));
+    let blocked = blocked.iter().filter(|replica| {
+        replica.obstacle == Obstacle::NoRoom && cluster.is_draining(replica.broker)
+    });
     let partitions: Vec<_> = blocked
-        .map(|one| &cluster.partitions[one.partition])
+        .map(|replica| &cluster.partitions[replica.partition])
         .collect();
     if partitions.is_empty() {
         return None;
     }
-    let bytes: u64 = partitions.iter().map(|one| one.size_bytes).sum();
+    let bytes: u64 = partitions
+        .iter()
+        .map(|partition| partition.size_bytes)
+        .sum();
     let text = format!(
         "the other brokers have no room for {} MB ({}) below {} % of their disks and within their limits for open files: add a broker, grow the disks, or raise klamm.balance.disk.percent or those limits",
         bytes.div_ceil(1_000_000),
@@ -187,12 +197,12 @@ pub(super) fn remove(
     };
     let (number, held) = (id.0, cluster.held_by(id).count());
     let drain = format!("`klamm cluster drain {number} --remove`");
-    if is_dead && broker.is_reached() {
+    if is_dead && broker.is_reachable() {
         let text = format!("broker {number} is running: use {drain}, or stop it first");
         return Err(Rejection::new(Code::BrokerRuns, text));
     }
     if !is_dead && held > 0 {
-        let advice = match broker.is_reached() {
+        let advice = match broker.is_reachable() {
             true => format!("use {drain}"),
             false => format!("if it is lost for good, use `klamm cluster remove {number} --dead`"),
         };
@@ -201,7 +211,8 @@ pub(super) fn remove(
         return Err(Rejection::new(Code::HoldsReplicas, text));
     }
     let elections = check_losses(cluster, id, accepts_loss)?;
-    check_drain(cluster, id, true)?;
+    let accepts_fewer_racks = true;
+    check_drain(cluster, id, accepts_fewer_racks)?;
     let removal = Removal {
         broker: id,
         accepts_loss,
@@ -219,30 +230,33 @@ fn check_losses<'a>(
     id: BrokerId,
     accepts_loss: bool,
 ) -> Result<Vec<&'a Partition<'a>>, Rejection> {
-    let (mut last, mut majority) = (Vec::new(), Vec::new());
+    let (mut without_replica, mut without_majority) = (Vec::new(), Vec::new());
     for partition in cluster.held_by(id) {
-        // Without a leader, nobody knows which replicas are in sync.
-        let is_left = |other| match partition.leader {
+        // Only a leader knows which replicas are in sync. Without one, count the reachable replicas.
+        let is_usable = |other| match partition.leader {
             Some(_) => partition.in_sync.contains(&other),
-            None => cluster.is_reached(other),
+            None => cluster.is_reachable(other),
         };
-        match partition.image.loss_of(id, is_left) {
-            Some(Loss::LastReplica) => last.push(partition),
-            Some(Loss::Majority) => majority.push(partition),
+        match partition.image.loss_of(id, is_usable) {
+            Some(Loss::LastReplica) => without_replica.push(partition),
+            Some(Loss::Majority) => without_majority.push(partition),
             None => {}
         }
     }
     let mut reasons = Vec::new();
-    if !last.is_empty() {
+    if !without_replica.is_empty() {
         let text = format!(
             "no running broker has a replica of {}: start one that has, or delete the topics",
-            names(&last)
+            names(&without_replica)
         );
         reasons.push(Reason::new(Code::DataLoss, text));
     }
-    // A group in the middle of a reassignment may be well, and only wait for the lost broker.
-    let is_moving = |one: &&Partition<'_>| one.leader.is_some() && one.image.is_reassigning();
-    let moving: Vec<_> = majority.extract_if(.., |one| is_moving(one)).collect();
+    // A partition that is being reassigned may be healthy, and only be waiting for the lost broker.
+    let is_moving =
+        |partition: &&Partition<'_>| partition.leader.is_some() && partition.image.is_reassigning();
+    let moving: Vec<_> = without_majority
+        .extract_if(.., |partition| is_moving(partition))
+        .collect();
     if !moving.is_empty() && !accepts_loss {
         let text = format!(
             "the reassignments of {} wait for broker {id}: use `klamm cluster drain {id} --remove`, which replaces it there first",
@@ -251,15 +265,15 @@ fn check_losses<'a>(
         );
         reasons.push(Reason::new(Code::ReplicaNeeded, text));
     }
-    if !majority.is_empty() && !accepts_loss {
+    if !without_majority.is_empty() && !accepts_loss {
         let text = format!(
             "{} would be left without a majority of replicas ({}): start the other brokers, or use --accept-loss to continue with what the remaining replicas have",
-            count(majority.len(), "partition"),
-            names(&majority),
+            count(without_majority.len(), "partition"),
+            names(&without_majority),
         );
         reasons.push(Reason::new(Code::DataLoss, text));
     }
     Rejection::unless_empty(reasons)?;
-    majority.retain(|partition| partition.leader.is_none());
-    Ok(majority)
+    without_majority.retain(|partition| partition.leader.is_none());
+    Ok(without_majority)
 }

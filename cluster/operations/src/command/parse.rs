@@ -27,7 +27,7 @@ impl Command {
         let read = || {
             let mut fields = Fields::of(request, "the request")?;
             let command = read(&mut fields)?;
-            fields.end().map(|()| command)
+            fields.check_all_read().map(|()| command)
         };
         read().map_err(|text| Rejection::new(Code::Malformed, text))
     }
@@ -52,8 +52,8 @@ fn read(fields: &mut Fields) -> Result<Command, String> {
                 accepts_loss,
             }
         }
-        "balance" => Command::Balance(true),
-        "stop_balancing" => Command::Balance(false),
+        "balance" => Command::StartBalancing,
+        "stop_balancing" => Command::StopBalancing,
         "finalize" => Command::Finalize,
         "reassign" => reassignment(fields)?,
         "cancel" => Command::Cancel(fields.optional("topic", TEXT)?),
@@ -72,7 +72,7 @@ fn duty(name: &str) -> Result<Duty, String> {
 
 fn reassignment(fields: &mut Fields) -> Result<Command, String> {
     if let Some(partitions) = fields.optional("partitions", LIST)? {
-        fields.optional("version", ("1", |value| (value == 1).then_some(())))?;
+        fields.optional("version", PLAN_VERSION)?;
         return assignments(partitions).map(Command::Assign);
     }
     if let Some(from) = fields.optional("from_factor", FACTOR)? {
@@ -110,7 +110,7 @@ fn assignments(partitions: Vec<Value>) -> Result<Vec<Reassignment>, String> {
         let partition = fields.required("partition", NUMBER)?;
         let replicas = Some(fields.required("replicas", BROKERS)?);
         let directories = fields.optional("log_dirs", LIST)?.unwrap_or_default();
-        fields.end()?;
+        fields.check_all_read()?;
         if directories.iter().any(|directory| directory != "any") {
             return Err(format!(
                 "{topic}-{partition} has log_dirs other than \"any\": use kafka-reassign-partitions.sh for these"
@@ -128,53 +128,81 @@ fn assignments(partitions: Vec<Value>) -> Result<Vec<Reassignment>, String> {
     partitions.into_iter().map(read).collect()
 }
 
-/// The description of a kind of value, and the function that reads it.
-type Kind<T> = (&'static str, fn(Value) -> Option<T>);
+/// The type of a field's value.
+struct FieldType<T> {
+    /// Completes the sentence "the field must be ...".
+    description: &'static str,
+    parse: fn(Value) -> Option<T>,
+}
 
-const TEXT: Kind<String> = ("a string", |value| value.as_str().map(str::to_owned));
-const NOTE: Kind<String> = ("a string of at most 256 bytes", |value| {
-    (TEXT.1)(value).filter(|text| text.len() <= REASON_BYTES_MAX)
-});
-const FLAG: Kind<bool> = ("true or false", |value| value.as_bool());
-const NUMBER: Kind<i32> = ("a number from 0", |value| value.as_u64()?.try_into().ok());
-const FACTOR: Kind<usize> = ("a number from 1", |value| {
-    value.as_u64().filter(|factor| *factor > 0)?.try_into().ok()
-});
-const BROKER: Kind<BrokerId> = ("a broker's id", |value| (NUMBER.1)(value).map(BrokerId));
-const LIST: Kind<Vec<Value>> = ("a list", |value| match value {
-    Value::Array(items) => Some(items),
-    _ => None,
-});
-const BROKERS: Kind<Vec<BrokerId>> = ("a list of brokers' ids", |value| {
-    (LIST.1)(value)?.into_iter().map(BROKER.1).collect()
-});
+const TEXT: FieldType<String> = FieldType {
+    description: "a string",
+    parse: |value| value.as_str().map(str::to_owned),
+};
+const NOTE: FieldType<String> = FieldType {
+    description: "a string of at most 256 bytes",
+    parse: |value| (TEXT.parse)(value).filter(|text| text.len() <= REASON_BYTES_MAX),
+};
+const FLAG: FieldType<bool> = FieldType {
+    description: "true or false",
+    parse: |value| value.as_bool(),
+};
+const NUMBER: FieldType<i32> = FieldType {
+    description: "a number from 0",
+    parse: |value| value.as_u64()?.try_into().ok(),
+};
+const FACTOR: FieldType<usize> = FieldType {
+    description: "a number from 1",
+    parse: |value| value.as_u64().filter(|factor| *factor > 0)?.try_into().ok(),
+};
+const BROKER: FieldType<BrokerId> = FieldType {
+    description: "a broker's id",
+    parse: |value| (NUMBER.parse)(value).map(BrokerId),
+};
+const LIST: FieldType<Vec<Value>> = FieldType {
+    description: "a list",
+    parse: |value| match value {
+        Value::Array(items) => Some(items),
+        _ => None,
+    },
+};
+const BROKERS: FieldType<Vec<BrokerId>> = FieldType {
+    description: "a list of brokers' ids",
+    parse: |value| (LIST.parse)(value)?.into_iter().map(BROKER.parse).collect(),
+};
+const PLAN_VERSION: FieldType<()> = FieldType {
+    description: "1",
+    parse: |value| (value == 1).then_some(()),
+};
 
 /// The fields of an object that have not been read yet.
 struct Fields(Map<String, Value>);
 
 impl Fields {
-    fn of(value: Value, what: &str) -> Result<Self, String> {
+    fn of(value: Value, subject: &str) -> Result<Self, String> {
         match value {
             Value::Object(fields) => Ok(Self(fields)),
-            _ => Err(format!("{what} must be a JSON object")),
+            _ => Err(format!("{subject} must be a JSON object")),
         }
     }
 
-    fn optional<T>(&mut self, name: &str, (kind, read): Kind<T>) -> Result<Option<T>, String> {
-        let read = |value| read(value).ok_or_else(|| format!("`{name}` must be {kind}"));
+    fn optional<T>(&mut self, name: &str, field_type: FieldType<T>) -> Result<Option<T>, String> {
+        let FieldType { description, parse } = field_type;
+        let read = |value| parse(value).ok_or_else(|| format!("`{name}` must be {description}"));
         self.0.remove(name).map(read).transpose()
     }
 
-    fn required<T>(&mut self, name: &str, kind: Kind<T>) -> Result<T, String> {
-        let missing = || format!("`{name}` is missing: it must be {}", kind.0);
-        self.optional(name, kind)?.ok_or_else(missing)
+    fn required<T>(&mut self, name: &str, field_type: FieldType<T>) -> Result<T, String> {
+        let description = field_type.description;
+        let missing = || format!("`{name}` is missing: it must be {description}");
+        self.optional(name, field_type)?.ok_or_else(missing)
     }
 
     fn flag(&mut self, name: &str) -> Result<bool, String> {
         Ok(self.optional(name, FLAG)?.unwrap_or(false))
     }
 
-    fn end(self) -> Result<(), String> {
+    fn check_all_read(self) -> Result<(), String> {
         match self.0.keys().next() {
             Some(name) => Err(format!("{name:?} is not expected here: see /openapi.json")),
             None => Ok(()),

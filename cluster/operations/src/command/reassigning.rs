@@ -15,11 +15,16 @@ use crate::words::count;
 pub(super) fn place(
     cluster: &Cluster<'_>,
     name: &str,
-    wanted: Option<&[BrokerId]>,
+    requested_brokers: Option<&[BrokerId]>,
     factor: Option<usize>,
 ) -> Result<CommandDecision, Rejection> {
     let topic = find_topic(cluster, name)?;
-    place_all(cluster, |one| one.topic.id == topic.id, wanted, factor)
+    place_all(
+        cluster,
+        |partition| partition.topic.id == topic.id,
+        requested_brokers,
+        factor,
+    )
 }
 
 pub(super) fn resize(
@@ -27,30 +32,30 @@ pub(super) fn resize(
     from: usize,
     to: usize,
 ) -> Result<CommandDecision, Rejection> {
-    let is_chosen = |one: &Partition<'_>| one.image.target().count() == from;
+    let is_chosen = |partition: &Partition<'_>| partition.image.target().count() == from;
     place_all(cluster, is_chosen, None, Some(to))
 }
 
 fn place_all(
     cluster: &Cluster<'_>,
     is_chosen: impl Fn(&Partition<'_>) -> bool,
-    wanted: Option<&[BrokerId]>,
+    requested_brokers: Option<&[BrokerId]>,
     factor: Option<usize>,
 ) -> Result<CommandDecision, Rejection> {
     let all = 0..cluster.partitions.len();
     let chosen: Vec<_> = all
-        .filter(|at| is_chosen(&cluster.partitions[*at]))
+        .filter(|position| is_chosen(&cluster.partitions[*position]))
         .collect();
     if chosen.is_empty() {
         return Ok(CommandDecision::default());
     }
-    let brokers = match wanted {
-        Some(wanted) => check_brokers(cluster, wanted)?,
-        None => cluster.ids(|broker| !cluster.is_vacated(broker.id)),
+    let brokers = match requested_brokers {
+        Some(requested_brokers) => check_brokers(cluster, requested_brokers)?,
+        None => cluster.ids(|broker| !cluster.must_be_emptied(broker.id)),
     };
     let sizes = chosen
         .iter()
-        .map(|at| cluster.partitions[*at].image.target().count());
+        .map(|position| cluster.partitions[*position].image.target().count());
     let needed = factor.or(sizes.max()).unwrap_or(1);
     if needed > brokers.len() {
         let text = format!(
@@ -61,22 +66,22 @@ fn place_all(
         return Err(Rejection::new(Code::TooFewBrokers, text));
     }
     check_reports(cluster)?;
-    let wish = PlacementRequest {
+    let request = PlacementRequest {
         partitions: &chosen,
         brokers: &brokers,
         factor,
-        spreads: wanted.is_some(),
+        spreads: requested_brokers.is_some(),
     };
-    let placed = topic::place(cluster, wish).map_err(|at| {
+    let placed = topic::place(cluster, request).map_err(|position| {
         let text = format!(
             "too few of the brokers can take a replica of {}: they have to be ready, have room, and have the duty `full`; see `klamm cluster brokers`",
-            cluster.partitions[at].name()
+            cluster.partitions[position].name()
         );
         Rejection::new(Code::NoRoom, text)
     })?;
-    let requests = placed.into_iter().map(|(at, replicas)| Reassignment {
-        topic: cluster.partitions[at].topic.name.to_string(),
-        partition: cluster.partitions[at].index.0,
+    let requests = placed.into_iter().map(|(position, replicas)| Reassignment {
+        topic: cluster.partitions[position].topic.name.to_string(),
+        partition: cluster.partitions[position].index.0,
         replicas: Some(replicas),
     });
     assign(cluster, &requests.collect::<Vec<_>>())
@@ -95,7 +100,7 @@ fn check_brokers(cluster: &Cluster<'_>, ids: &[BrokerId]) -> Result<Vec<BrokerId
     let ids: BTreeSet<_> = ids.iter().copied().collect();
     for id in &ids {
         find_broker(cluster, *id)?;
-        if cluster.is_vacated(*id) {
+        if cluster.must_be_emptied(*id) {
             let text = format!(
                 "broker {} is draining, lost or removed: choose another",
                 id.0
@@ -109,23 +114,23 @@ fn check_brokers(cluster: &Cluster<'_>, ids: &[BrokerId]) -> Result<Vec<BrokerId
 /// A rejection lists at most this many invalid assignments.
 const REASONS_MAX: usize = 20;
 
-/// Unlike Kafka's request, this changes all partitions or none.
+/// Reassigns partitions. Unlike Kafka's request, this changes either all of them or none.
 pub(super) fn assign(
     cluster: &Cluster<'_>,
     requests: &[Reassignment],
 ) -> Result<CommandDecision, Rejection> {
     let image = &cluster.snapshot.image;
-    let (mut decided, mut reasons) = (CommandDecision::default(), Vec::new());
+    let (mut decision, mut reasons) = (CommandDecision::default(), Vec::new());
     for request in requests {
         match image.reassign(request, true) {
-            Ok(records) => decided.records.extend(records),
+            Ok(records) => decision.records.extend(records),
             Err(refusal) => reasons.push(invalid(request, &refusal)),
         }
         let topic = image.topic(&request.topic);
-        decided.held.extend(topic.map(|topic| topic.id));
+        decision.held.extend(topic.map(|topic| topic.id));
     }
     reasons.truncate(REASONS_MAX);
-    Rejection::unless_empty(reasons).map(|()| decided)
+    Rejection::unless_empty(reasons).map(|()| decision)
 }
 
 fn invalid(request: &Reassignment, refusal: &Refusal) -> Reason {
@@ -139,7 +144,8 @@ fn invalid(request: &Reassignment, refusal: &Refusal) -> Reason {
     Reason::new(code, format!("{topic}-{partition}: {refusal}"))
 }
 
-/// Moves away from lost and draining brokers are left alone: the planner would start them again.
+/// Cancels reassignments, except for moves away from lost and draining brokers, which the planner would
+/// start again.
 pub(super) fn cancel(
     cluster: &Cluster<'_>,
     name: Option<&str>,
@@ -151,14 +157,18 @@ pub(super) fn cancel(
             && !partition
                 .original()
                 .iter()
-                .any(|id| cluster.is_vacated(*id))
+                .any(|id| cluster.must_be_emptied(*id))
     };
     let cancelled: Vec<_> = cluster.partitions.iter().filter(is_cancelled).collect();
-    let mut decided = CommandDecision::of(cancelled.iter().map(|one| one.called_off()));
-    decided.held = cancelled.iter().map(|one| one.topic.id).collect();
+    let mut decision =
+        CommandDecision::of(cancelled.iter().map(|partition| partition.called_off()));
+    decision.held = cancelled
+        .iter()
+        .map(|partition| partition.topic.id)
+        .collect();
     if topic.is_none() && cluster.snapshot.image.is_balancing() {
         let stop = MetadataRecord::Balancing { is_active: false };
-        decided.records.push(stop);
+        decision.records.push(stop);
     }
-    Ok(decided)
+    Ok(decision)
 }

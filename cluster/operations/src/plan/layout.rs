@@ -10,7 +10,8 @@ use super::shares::{Amounts, Shares, fair_by_rack};
 use super::{Goal, Move};
 use crate::cluster::{Broker, Cluster, Partition};
 
-/// See the [module](self). Partitions are named by their position in the cluster's partitions.
+/// The planner's working copy of the replica placement. A `position` is an index into the cluster's
+/// partitions.
 pub(super) struct Layout<'a> {
     pub(super) cluster: &'a Cluster<'a>,
     /// The replicas of each partition.
@@ -22,7 +23,7 @@ pub(super) struct Layout<'a> {
     held: &'a BTreeSet<TopicId>,
     disks: BTreeMap<BrokerId, Disk>,
     /// The number of replicas that brokers with a limit can still take.
-    seats: BTreeMap<BrokerId, usize>,
+    free_slots: BTreeMap<BrokerId, usize>,
     /// The partitions that the plan changes.
     goals: BTreeMap<usize, Goal>,
 }
@@ -44,8 +45,8 @@ const REPAIR_PERCENT: u8 = 90;
 /// not cause the next move.
 pub(crate) const MARGIN_PERCENT: u8 = 5;
 
-/// What one replica adds to its broker. Every replica writes what producers send.
-pub(super) fn amounts(partition: &Partition<'_>) -> Amounts {
+/// The load that one replica adds to its broker. Every replica writes all records that producers send.
+pub(super) fn replica_load(partition: &Partition<'_>) -> Amounts {
     [partition.size_bytes as f64, partition.in_rate as f64, 1.0]
 }
 
@@ -53,7 +54,7 @@ impl<'a> Layout<'a> {
     pub(super) fn of(cluster: &'a Cluster<'a>, held: &'a BTreeSet<TopicId>) -> Self {
         let disks = cluster.brokers.values();
         let disks = disks.filter_map(|broker| Some((broker.id, Disk::without_replicas(broker)?)));
-        let seats = cluster.brokers.values().filter_map(|broker| {
+        let free_slots = cluster.brokers.values().filter_map(|broker| {
             let (max, held) = (broker.report()?.replicas_max?, cluster.held_by(broker.id));
             Some((broker.id, max.saturating_sub(held.count())))
         });
@@ -64,7 +65,7 @@ impl<'a> Layout<'a> {
             racks: cluster.racks_of(cluster.ids(Broker::has_share)),
             held,
             disks: disks.collect(),
-            seats: seats.collect(),
+            free_slots: free_slots.collect(),
             goals: BTreeMap::new(),
         };
         for (partition, target) in cluster.partitions.iter().zip(&layout.targets) {
@@ -95,63 +96,75 @@ impl<'a> Layout<'a> {
             };
             racks.entry(rack).or_default().push(id);
         }
-        let partitions = || cluster.partitions.iter().map(amounts).zip(&self.targets);
+        let partitions = || {
+            cluster
+                .partitions
+                .iter()
+                .map(replica_load)
+                .zip(&self.targets)
+        };
         let is_shared =
-            |id: &&BrokerId| cluster.is_vacated(**id) || cluster.brokers[id].has_share();
+            |id: &&BrokerId| cluster.must_be_emptied(**id) || cluster.brokers[id].has_share();
         let shared =
-            partitions().map(|(one, target)| (one, target.iter().filter(is_shared).count()));
+            partitions().map(|(load, target)| (load, target.iter().filter(is_shared).count()));
         let sizes: Vec<_> = racks.values().map(Vec::len).collect();
         let fair = fair_by_rack(&sizes, &shared.collect::<Vec<_>>());
         let by_rack = racks.into_values().zip(fair);
         let fair = by_rack.flat_map(|(ids, fair)| ids.into_iter().map(move |id| (id, fair)));
         self.shares = Shares::new(fair);
-        for (one, target) in partitions() {
-            target.iter().for_each(|id| self.shares.add(*id, one));
+        for (load, target) in partitions() {
+            target.iter().for_each(|id| self.shares.add(*id, load));
         }
     }
 
-    pub(super) fn partition(&self, at: usize) -> &'a Partition<'a> {
-        &self.cluster.partitions[at]
+    pub(super) fn partition(&self, position: usize) -> &'a Partition<'a> {
+        &self.cluster.partitions[position]
     }
 
-    pub(super) fn is_held(&self, at: usize) -> bool {
-        self.held.contains(&self.partition(at).topic.id)
+    pub(super) fn is_held(&self, position: usize) -> bool {
+        self.held.contains(&self.partition(position).topic.id)
     }
 
     /// Whether a partition may make a move that is not necessary.
-    pub(super) fn is_movable(&self, at: usize) -> bool {
-        let partition = self.partition(at);
+    pub(super) fn is_movable(&self, position: usize) -> bool {
+        let partition = self.partition(position);
         let is_settled = |broker: &BrokerId| {
-            self.cluster.is_reached(*broker) && !self.cluster.is_vacated(*broker)
+            self.cluster.is_reachable(*broker) && !self.cluster.must_be_emptied(*broker)
         };
         self.goals
-            .get(&at)
+            .get(&position)
             .is_none_or(|goal| *goal == Goal::Leaders)
-            && !self.is_held(at)
+            && !self.is_held(position)
             && !partition.image.is_reassigning()
             && partition.leader.is_some()
-            && self.targets[at].iter().all(is_settled)
+            && self.targets[position].iter().all(is_settled)
     }
 
     /// The replicas of a partition in the rack and on the machine of `broker`, without the one on
     /// `leaving` and others that have to leave.
-    pub(super) fn crowding(&self, at: usize, leaving: BrokerId, broker: BrokerId) -> CrowdingScore {
+    pub(super) fn crowding(
+        &self,
+        position: usize,
+        leaving: BrokerId,
+        broker: BrokerId,
+    ) -> CrowdingScore {
         let cluster = self.cluster;
-        let others = self.targets[at].iter().copied();
-        let staying = others.filter(|id| *id != leaving && !cluster.is_vacated(*id));
+        let others = self.targets[position].iter().copied();
+        let staying = others.filter(|id| *id != leaving && !cluster.must_be_emptied(*id));
         let sites = staying.map(|id| cluster.site(id));
         cluster.site(broker).crowding(sites)
     }
 
-    /// Whether the replica on `from` may go to `to` without being needed there.
-    pub(super) fn allows(&self, at: usize, from: BrokerId, to: BrokerId, goal: Goal) -> bool {
-        !self.targets[at].contains(&to)
-            && self.crowding(at, from, to) <= self.crowding(at, from, from)
-            && self.has_room(at, to, goal)
+    /// Whether the constraints allow an optional move of the replica on `from` to `to`. Such a move must
+    /// not increase the crowding of racks and machines.
+    pub(super) fn allows(&self, position: usize, from: BrokerId, to: BrokerId, goal: Goal) -> bool {
+        !self.targets[position].contains(&to)
+            && self.crowding(position, from, to) <= self.crowding(position, from, from)
+            && self.has_room(position, to, goal)
     }
 
-    pub(super) fn has_room(&self, at: usize, broker: BrokerId, goal: Goal) -> bool {
-        let partition = self.partition(at);
+    pub(super) fn has_room(&self, position: usize, broker: BrokerId, goal: Goal) -> bool {
+        let partition = self.partition(position);
         let limit = self.cluster.rules().disk_percent;
         let percent = match goal {
             Goal::Repair => limit.max(REPAIR_PERCENT),
@@ -160,53 +173,59 @@ impl<'a> Layout<'a> {
                 limit - MARGIN_PERCENT
             }
         };
-        let fits = |disk: &Disk| disk.peak_bytes + partition.size_bytes <= disk.share(percent);
-        // The limit of replicas leaves half of the files to connections, which a repair may use.
-        let has_seat = goal == Goal::Repair || self.seats.get(&broker) != Some(&0);
-        partition.is_on(broker) || has_seat && self.disks.get(&broker).is_none_or(fits)
+        let fits =
+            |disk: &Disk| disk.peak_bytes + partition.size_bytes <= disk.bytes_at_percent(percent);
+        // The limit on replicas reserves half of the open files for connections. A repair may use that
+        // reserve.
+        let has_free_slot = goal == Goal::Repair || self.free_slots.get(&broker) != Some(&0);
+        partition.is_on(broker) || has_free_slot && self.disks.get(&broker).is_none_or(fits)
     }
 
     /// The bytes that have to leave a broker whose disks are above the limit.
     pub(super) fn overflow(&self, broker: BrokerId) -> Option<u64> {
         let (disk, limit) = (self.disks.get(&broker)?, self.cluster.rules().disk_percent);
-        let is_above = disk.final_bytes > disk.share(limit);
-        is_above.then(|| disk.final_bytes - disk.share(limit - MARGIN_PERCENT))
+        let is_above = disk.final_bytes > disk.bytes_at_percent(limit);
+        is_above.then(|| disk.final_bytes - disk.bytes_at_percent(limit - MARGIN_PERCENT))
     }
 
     /// The best of these brokers for the replica on `from`: in the rack and on the machine with the
     /// fewest replicas, then one that has the data already, then the one that is furthest below its
     /// share.
-    pub(super) fn best(
+    pub(super) fn best_receiver(
         &self,
-        at: usize,
+        position: usize,
         from: BrokerId,
         candidates: impl Iterator<Item = BrokerId>,
     ) -> Option<BrokerId> {
-        let partition = self.partition(at);
+        let partition = self.partition(position);
         let ranked = candidates.map(|to| {
-            let rank = (self.crowding(at, from, to), !partition.is_on(to));
-            (rank, self.shares.strain(to, amounts(partition)), to)
+            let rank = (self.crowding(position, from, to), !partition.is_on(to));
+            (
+                rank,
+                self.shares.placement_cost(to, replica_load(partition)),
+                to,
+            )
         });
         let best = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         best.map(|(.., to)| to)
     }
 
     /// Plans that `to` takes the place of `from` among the replicas of a partition.
-    pub(super) fn replace(&mut self, at: usize, from: BrokerId, to: BrokerId, goal: Goal) {
-        self.remove(at, from);
-        self.add(at, to);
-        for broker in self.targets[at].iter_mut().filter(|id| **id == from) {
+    pub(super) fn replace(&mut self, position: usize, from: BrokerId, to: BrokerId, goal: Goal) {
+        self.remove(position, from);
+        self.add(position, to);
+        for broker in self.targets[position].iter_mut().filter(|id| **id == from) {
             *broker = to;
         }
-        self.note(at, goal);
+        self.record_goal(position, goal);
     }
 
     /// Counts a new replica on a broker. The caller changes `targets`.
-    pub(super) fn add(&mut self, at: usize, broker: BrokerId) {
-        let partition = self.partition(at);
-        self.shares.add(broker, amounts(partition));
-        if let Some(seats) = self.seats.get_mut(&broker) {
-            *seats = seats.saturating_sub(usize::from(!partition.is_on(broker)));
+    pub(super) fn add(&mut self, position: usize, broker: BrokerId) {
+        let partition = self.partition(position);
+        self.shares.add(broker, replica_load(partition));
+        if let Some(free_slots) = self.free_slots.get_mut(&broker) {
+            *free_slots = free_slots.saturating_sub(usize::from(!partition.is_on(broker)));
         }
         if let Some(disk) = self.disks.get_mut(&broker) {
             disk.final_bytes += partition.size_bytes;
@@ -217,25 +236,25 @@ impl<'a> Layout<'a> {
     }
 
     /// Counts that a replica leaves a broker. The caller changes `targets`.
-    pub(super) fn remove(&mut self, at: usize, broker: BrokerId) {
-        let partition = self.partition(at);
-        self.shares.remove(broker, amounts(partition));
+    pub(super) fn remove(&mut self, position: usize, broker: BrokerId) {
+        let partition = self.partition(position);
+        self.shares.remove(broker, replica_load(partition));
         if let Some(disk) = self.disks.get_mut(&broker) {
             disk.final_bytes -= partition.size_bytes;
         }
     }
 
     /// Notes that the plan changes a partition.
-    pub(super) fn note(&mut self, at: usize, goal: Goal) {
-        let known = self.goals.entry(at).or_insert(goal);
+    pub(super) fn record_goal(&mut self, position: usize, goal: Goal) {
+        let known = self.goals.entry(position).or_insert(goal);
         *known = goal.min(*known);
     }
 
     pub(super) fn into_moves(self) -> Vec<Move> {
-        let moves = self.goals.iter().map(|(at, goal)| Move {
-            partition: *at,
+        let moves = self.goals.iter().map(|(position, goal)| Move {
+            partition: *position,
             goal: *goal,
-            to: self.targets[*at].clone(),
+            to: self.targets[*position].clone(),
         });
         let is_change = |step: &Move| step.to != self.partition(step.partition).target();
         moves.filter(is_change).collect()
@@ -248,17 +267,21 @@ impl Disk {
     /// which of the two is newer.
     fn without_replicas(broker: &Broker<'_>) -> Option<Self> {
         let report = broker.report().filter(|report| report.total_bytes > 0)?;
-        let replicas: u64 = report.replicas.iter().map(|one| one.size_bytes).sum();
-        let known = report.free_bytes + report.deleted_bytes + replicas;
-        let others = report.total_bytes.saturating_sub(known);
+        let replicas: u64 = report
+            .replicas
+            .iter()
+            .map(|replica| replica.size_bytes)
+            .sum();
+        let accounted_bytes = report.free_bytes + report.deleted_bytes + replicas;
+        let other_bytes = report.total_bytes.saturating_sub(accounted_bytes);
         Some(Self {
             total_bytes: report.total_bytes,
-            final_bytes: others,
-            peak_bytes: others,
+            final_bytes: other_bytes,
+            peak_bytes: other_bytes,
         })
     }
 
-    fn share(&self, percent: u8) -> u64 {
+    fn bytes_at_percent(&self, percent: u8) -> u64 {
         self.total_bytes * u64::from(percent) / 100
     }
 }

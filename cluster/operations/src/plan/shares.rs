@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use klamm_model::BrokerId;
 
-/// Bytes, bytes per second, and a count.
+/// A value for each of the three measures: bytes, bytes per second, and a count.
 pub(super) type Amounts = [f64; 3];
 
 const WEIGHTS: Amounts = [1.0, 1.0, 0.3];
@@ -20,11 +20,11 @@ const TOLERANCE: f64 = 0.05;
 /// varying load would keep replicas moving.
 const TRIGGER: f64 = 0.10;
 /// The least cost of a broker at [`TRIGGER`]. A plan that saves less is not worth starting.
-pub(super) const WORTHWHILE: f64 = 0.3 * (TRIGGER - TOLERANCE) * (TRIGGER - TOLERANCE);
+pub(super) const PLAN_GAIN_MIN: f64 = 0.3 * (TRIGGER - TOLERANCE) * (TRIGGER - TOLERANCE);
 /// Smaller gains are rounding errors.
 pub(super) const GAIN_MIN: f64 = 1e-9;
 
-/// What the brokers hold, and what they should hold. Other brokers are ignored.
+/// The actual and the fair load of each broker that takes part. Other brokers are ignored.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shares(BTreeMap<BrokerId, Share>);
 
@@ -37,8 +37,9 @@ struct Share {
 impl Share {
     /// The deviations after adding `sign * amounts`.
     fn deviations(&self, sign: f64, amounts: Amounts) -> Amounts {
-        std::array::from_fn(|m| {
-            (self.actual[m] + sign * amounts[m] - self.fair[m]) / self.fair[m].max(FLOORS[m])
+        std::array::from_fn(|measure| {
+            (self.actual[measure] + sign * amounts[measure] - self.fair[measure])
+                / self.fair[measure].max(FLOORS[measure])
         })
     }
 
@@ -48,16 +49,20 @@ impl Share {
     }
 }
 
-const NOTHING: Amounts = [0.0; 3];
+const ZERO: Amounts = [0.0; 3];
 
 fn weighted(values: Amounts) -> f64 {
-    values.iter().zip(WEIGHTS).map(|(value, w)| value * w).sum()
+    values
+        .iter()
+        .zip(WEIGHTS)
+        .map(|(value, weight)| value * weight)
+        .sum()
 }
 
 impl Shares {
     /// Brokers with these fair values, which hold nothing yet.
     pub(super) fn new(fair: impl Iterator<Item = (BrokerId, Amounts)>) -> Self {
-        let actual = NOTHING;
+        let actual = ZERO;
         Self(
             fair.map(|(id, fair)| (id, Share { actual, fair }))
                 .collect(),
@@ -66,7 +71,7 @@ impl Shares {
 
     pub(super) fn add(&mut self, broker: BrokerId, amounts: Amounts) {
         if let Some(share) = self.0.get_mut(&broker) {
-            share.actual = std::array::from_fn(|m| share.actual[m] + amounts[m]);
+            share.actual = std::array::from_fn(|measure| share.actual[measure] + amounts[measure]);
         }
     }
 
@@ -75,19 +80,19 @@ impl Shares {
     }
 
     pub(super) fn cost(&self) -> f64 {
-        self.0.values().map(|share| share.cost(0.0, NOTHING)).sum()
+        self.0.values().map(|share| share.cost(0.0, ZERO)).sum()
     }
 
     /// Whether a broker is further from its share than balancing tolerates.
-    pub(super) fn is_off(&self, broker: BrokerId) -> bool {
+    pub(super) fn is_out_of_tolerance(&self, broker: BrokerId) -> bool {
         let share = self.0.get(&broker);
-        share.is_some_and(|share| share.cost(0.0, NOTHING) > 0.0)
+        share.is_some_and(|share| share.cost(0.0, ZERO) > 0.0)
     }
 
     /// Whether any broker is far enough from its share to start balancing.
     pub(super) fn is_triggered(&self) -> bool {
         let shares = self.0.values();
-        let mut deviations = shares.flat_map(|share| share.deviations(0.0, NOTHING));
+        let mut deviations = shares.flat_map(|share| share.deviations(0.0, ZERO));
         deviations.any(|deviation| deviation.abs() > TRIGGER)
     }
 
@@ -96,15 +101,15 @@ impl Shares {
         let Some((from, to)) = self.0.get(&from).zip(self.0.get(&to)) else {
             return 0.0;
         };
-        let before = from.cost(0.0, NOTHING) + to.cost(0.0, NOTHING);
+        let before = from.cost(0.0, ZERO) + to.cost(0.0, ZERO);
         before - from.cost(-1.0, amounts) - to.cost(1.0, amounts)
     }
 
     /// The length of `amounts` as a vector, relative to a broker's share.
     pub(super) fn weight(&self, broker: BrokerId, amounts: Amounts) -> f64 {
-        let fair = self.0.get(&broker).map_or(NOTHING, |share| share.fair);
-        weighted(std::array::from_fn(|m| {
-            (amounts[m] / fair[m].max(FLOORS[m])).powi(2)
+        let fair = self.0.get(&broker).map_or(ZERO, |share| share.fair);
+        weighted(std::array::from_fn(|measure| {
+            (amounts[measure] / fair[measure].max(FLOORS[measure])).powi(2)
         }))
         .sqrt()
     }
@@ -112,14 +117,20 @@ impl Shares {
     /// How far a broker is above its share; negative if it is below.
     pub(super) fn excess(&self, broker: BrokerId) -> f64 {
         let share = self.0.get(&broker);
-        share.map_or(0.0, |share| weighted(share.deviations(0.0, NOTHING)))
+        share.map_or(0.0, |share| weighted(share.deviations(0.0, ZERO)))
     }
 
     /// How badly `amounts` fit on a broker. Unlike the cost, this has no tolerance, so it also
     /// chooses among brokers that are all close to their shares.
-    pub(super) fn strain(&self, broker: BrokerId, amounts: Amounts) -> f64 {
+    pub(super) fn placement_cost(&self, broker: BrokerId, amounts: Amounts) -> f64 {
         self.0.get(&broker).map_or(0.0, |share| {
-            let squares = |sign| weighted(share.deviations(sign, amounts).map(|d| d * d));
+            let squares = |sign| {
+                weighted(
+                    share
+                        .deviations(sign, amounts)
+                        .map(|deviation| deviation * deviation),
+                )
+            };
             squares(1.0) - squares(0.0)
         })
     }
@@ -131,14 +142,14 @@ impl Shares {
 /// Brokers get equal shares as far as racks allow. With three racks and three replicas, each rack
 /// holds one copy of everything, so the only broker of a rack can never get down to the mean.
 pub(super) fn fair_by_rack(racks: &[usize], partitions: &[(Amounts, usize)]) -> Vec<Amounts> {
-    let by_measure: [Vec<f64>; 3] = std::array::from_fn(|m| {
+    let by_measure: [Vec<f64>; 3] = std::array::from_fn(|measure| {
         let mut by_factor: BTreeMap<usize, f64> = BTreeMap::new();
         for (amounts, factor) in partitions {
-            *by_factor.entry(*factor).or_default() += amounts[m];
+            *by_factor.entry(*factor).or_default() += amounts[measure];
         }
         fair_values(racks, &by_factor)
     });
-    let of_rack = |rack: usize| std::array::from_fn(|m| by_measure[m][rack]);
+    let of_rack = |rack: usize| std::array::from_fn(|measure| by_measure[measure][rack]);
     (0..racks.len()).map(of_rack).collect()
 }
 
@@ -147,10 +158,11 @@ pub(super) fn fair_by_rack(racks: &[usize], partitions: &[(Amounts, usize)]) -> 
 fn fair_values(racks: &[usize], by_factor: &BTreeMap<usize, f64>) -> Vec<f64> {
     let sum = |copies: &dyn Fn(usize) -> usize| -> f64 {
         let all = by_factor.iter();
-        all.map(|(factor, one)| copies(*factor) as f64 * one).sum()
+        all.map(|(factor, amount)| copies(*factor) as f64 * amount)
+            .sum()
     };
     let total = sum(&|factor| factor);
-    let least = sum(&|factor| usize::from(factor >= racks.len()));
+    let rack_min = sum(&|factor| usize::from(factor >= racks.len()));
     let bounds: Vec<_> = racks
         .iter()
         .map(|brokers| {
@@ -158,7 +170,9 @@ fn fair_values(racks: &[usize], by_factor: &BTreeMap<usize, f64>) -> Vec<f64> {
             (*brokers as f64, sum(&|factor| copies(factor).min(factor)))
         })
         .collect();
-    let in_rack = |level: f64, (brokers, most): (f64, f64)| (level * brokers).min(most).max(least);
+    let in_rack =
+        |level: f64, (brokers, rack_max): (f64, f64)| (level * brokers).min(rack_max).max(rack_min);
+    // Bisect: the sum over all racks grows with the level.
     let (mut low, mut high) = (0.0, total);
     for _ in 0..60 {
         let level = f64::midpoint(low, high);
@@ -167,7 +181,8 @@ fn fair_values(racks: &[usize], by_factor: &BTreeMap<usize, f64>) -> Vec<f64> {
             false => high = level,
         }
     }
-    let of_broker = |rack: &(f64, f64)| in_rack(high, *rack) / rack.0;
+    let of_broker =
+        |&(brokers, rack_max): &(f64, f64)| in_rack(high, (brokers, rack_max)) / brokers;
     bounds.iter().map(of_broker).collect()
 }
 

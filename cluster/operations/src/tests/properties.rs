@@ -137,7 +137,7 @@ fn every_move_is_legal_and_every_replica_that_cannot_leave_is_listed() {
             let up = |brokers: &[BrokerId]| brokers.iter().filter(|id| world.is_up(**id)).count();
             assert!(up(&step.to) >= up(&from), "reachable replicas");
             let racks = |brokers: &[BrokerId]| world.racks_of(brokers.iter().copied()).len();
-            if !from.iter().any(|id| cluster.is_vacated(*id)) && step.goal != Goal::Repair {
+            if !from.iter().any(|id| cluster.must_be_emptied(*id)) && step.goal != Goal::Repair {
                 assert!(!partition.image.is_reassigning());
                 assert!(racks(&step.to) >= racks(&from), "racks");
                 let machines = |brokers: &[BrokerId]| cluster.machine_count(brokers.to_vec());
@@ -165,7 +165,7 @@ fn every_move_is_legal_and_every_replica_that_cannot_leave_is_listed() {
         for (at, (_, partition)) in world.all().enumerate() {
             for stuck in partition
                 .target()
-                .filter(|one| cluster.is_vacated(one.broker))
+                .filter(|one| cluster.must_be_emptied(one.broker))
             {
                 let mut blocked = plan.blocked.iter();
                 assert!(blocked.any(|one| (one.partition, one.broker) == (at, stuck.broker)));

@@ -28,7 +28,7 @@ use klamm_operations::{MoveCounts, Query, Response, Round, Snapshot, Supervisor,
 use tokio::sync::{Mutex, Notify};
 
 pub(crate) use self::certificates::CertificateState;
-use self::lag::GroupLags;
+use self::lag::LagCache;
 use crate::controller::Controller;
 use crate::copies::Copies;
 use crate::repairs::Repairs;
@@ -45,7 +45,7 @@ pub(crate) struct Operations {
     supervisor: Mutex<Supervisor>,
     /// Notified when the next round should not wait.
     round_wanted: Notify,
-    /// The result of the last round; zero on other brokers than the controller.
+    /// The counts from the last round; zero unless this broker is the controller.
     moves: Cell<MoveCounts>,
     /// When this broker first saw that all brokers support a higher level than the cluster's.
     upgraded_at: Cell<Option<Instant>>,
@@ -53,7 +53,7 @@ pub(crate) struct Operations {
     stop_reserved_until: Cell<Option<Instant>>,
     /// The certificates of TLS listeners.
     pub(crate) certificates: RefCell<Vec<CertificateState>>,
-    lags: RefCell<Option<(Instant, GroupLags)>>,
+    lag_cache: RefCell<Option<LagCache>>,
     /// Set only by simulations, which check the planner's decisions.
     round_watcher: OnceCell<RoundWatcher>,
 }
@@ -79,7 +79,7 @@ impl Operations {
             upgraded_at: Cell::default(),
             stop_reserved_until: Cell::default(),
             certificates: RefCell::default(),
-            lags: RefCell::default(),
+            lag_cache: RefCell::default(),
             round_watcher: OnceCell::new(),
         }
     }
@@ -89,21 +89,22 @@ impl Operations {
         self.round_watcher.get_or_init(|| watcher);
     }
 
-    /// What this broker knows, and what the others report now.
+    /// Takes a snapshot of the cluster, with fresh reports from all reachable brokers.
     pub(crate) async fn snapshot(self: &Rc<Self>) -> Snapshot {
         let reports = reports::collect(self, reports::TIMEOUT).await;
         snapshot::take(self, reports).await
     }
 
-    /// Answers a question from what this broker knows, and what the others report now.
+    /// Answers a query from a fresh snapshot.
     pub(crate) async fn answer(self: &Rc<Self>, query: Query) -> Response {
         let snapshot = self.snapshot().await;
         // A removed broker gets no more metadata, so its image may lack the removal.
-        let own = self.shard.node_id;
-        if query == Query::Broker(own) && self.shard.peers.is_removed() {
-            return Ok(removed_broker(own)).into();
+        let own_id = self.shard.node_id;
+        if query == Query::Broker(own_id) && self.shard.peers.is_removed() {
+            return Ok(removed_broker(own_id)).into();
         }
-        // All background threads may be waiting for that disk, just when the answer matters most.
+        // If a disk hangs, all background threads may be waiting for it. The answer matters most in that
+        // case, so compute it on this thread.
         if self.shard.disks.hanging().next().is_some() {
             return query.answer(&snapshot);
         }

@@ -20,13 +20,15 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
         withheld(shard),
         archive(operations),
         clock(shard),
-        damage(shard, Code::Repair),
-        damage(shard, Code::Damage),
+        damage(shard, DamageState::Open),
+        damage(shard, DamageState::Final),
         log_check(operations),
         kept_records(shard),
     ];
     let certificates = operations.certificates.borrow();
-    let certificates = certificates.iter().map(|one| one.alarm(shard.clock.wall()));
+    let certificates = certificates
+        .iter()
+        .map(|certificate| certificate.alarm(shard.clock.wall()));
     let alarms = alarms.into_iter().chain(certificates).flatten();
     let causes = shard.withdrawal_causes().into_iter();
     causes.filter_map(withdrawal).chain(alarms).collect()
@@ -54,7 +56,7 @@ fn withdrawal(cause: Cause) -> Option<Alarm> {
             );
             problem(Code::Network, text)
         }
-        // Reported also without a withdrawal.
+        // `clock` reports this, with or without a withdrawal.
         Cause::Clock => return None,
     })
 }
@@ -112,14 +114,22 @@ fn archive(operations: &Operations) -> Option<Alarm> {
     Some(problem(Code::Archive, text))
 }
 
-/// The damage that is being repaired, for [`Code::Repair`]; otherwise that which cannot be.
-fn damage(shard: &Shard, code: Code) -> Option<Alarm> {
-    let is_repair = code == Code::Repair;
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DamageState {
+    /// An intact copy may exist, and the repair is in progress.
+    Open,
+    /// No intact copy was found.
+    Final,
+}
+
+/// One alarm for all damaged ranges in this state.
+fn damage(shard: &Shard, state: DamageState) -> Option<Alarm> {
+    let is_open = state == DamageState::Open;
     let mut ranges = Vec::new();
     let mut may_exist_elsewhere = false;
     for partition in shard.all_partitions() {
         let mut damages = partition.driver().log().damages();
-        damages.retain(|damage| partition.is_open_damage(damage) == is_repair);
+        damages.retain(|damage| partition.is_open_damage(damage) == is_open);
         let is_compacted = partition.driver().log().cleaned_to().is_some();
         may_exist_elsewhere |= !damages.is_empty() && is_compacted && partition.holder_count() > 1;
         ranges.extend(damages.iter().map(|damage| {
@@ -131,17 +141,18 @@ fn damage(shard: &Shard, code: Code) -> Option<Alarm> {
             )
         }));
     }
-    let advice = match is_repair {
-        true => {
+    let advice = match state {
+        DamageState::Open => {
             "they are being repaired; if that lasts, start the brokers that are away, or read this broker's log"
         }
-        false if may_exist_elsewhere => {
+        DamageState::Final if may_exist_elsewhere => {
             "no intact copy was found that fits, and consumers stop there; another replica of a compacted partition may still have the records: save them with `klamm dump`, then move the consumers past the damage"
         }
-        false => {
+        DamageState::Final => {
             "no intact copy was found, and consumers stop there: move their offsets past the damage, or delete the records up to it"
         }
     };
+    let code = if is_open { Code::Repair } else { Code::Damage };
     let text = format!("records are damaged ({}): {advice}", words::list(&ranges));
     (!ranges.is_empty()).then(|| problem(code, text))
 }
@@ -155,7 +166,8 @@ fn log_check(operations: &Operations) -> Option<Alarm> {
     Some(note(Code::LogCheck, text))
 }
 
-/// A note, because clients are served, and waiting brings nothing back.
+/// Reports records that a truncation has saved in a file. This is only a note: clients are served, and a
+/// health check that waited would not bring the records back.
 fn kept_records(shard: &Shard) -> Option<Alarm> {
     let mut files = Vec::new();
     for partition in shard.all_partitions() {
@@ -170,7 +182,8 @@ fn kept_records(shard: &Shard) -> Option<Alarm> {
     (!files.is_empty()).then(|| note(Code::RecordsCut, text))
 }
 
-/// A problem if the broker has withdrawn. If no majority agrees on the time, it is only a note.
+/// Reports a clock that differs from the others. This is a problem if the broker has withdrawn because of
+/// it, and only a note if no majority agrees on the time.
 fn clock(shard: &Shard) -> Option<Alarm> {
     let lead_ms = shard.clock_lead_ms()?;
     let text = format!(

@@ -32,25 +32,25 @@ impl CertificateState {
         }
     }
 
-    /// What an operator has to do about the certificate, if anything.
+    /// Returns an alarm if the certificate is invalid, expires soon, or could not be replaced.
     pub(crate) fn alarm(&self, now: Timestamp) -> Option<Alarm> {
         let lifetime = self.expires_at.millis() - self.begins_at.millis();
         let notice = NOTICE_MAX_MS.min(lifetime / NOTICE_DIVISOR);
         let (is_problem, mut state) = match now {
             _ if now > self.expires_at => (
                 true,
-                format!("expired at {}: renew it", text(self.expires_at)),
+                format!("expired at {}: renew it", format_time(self.expires_at)),
             ),
             _ if now < self.begins_at => (
                 true,
                 format!(
                     "is not valid before {}: check the clock",
-                    text(self.begins_at)
+                    format_time(self.begins_at)
                 ),
             ),
             _ if now.plus_millis(notice) > self.expires_at => (
                 false,
-                format!("expires at {}: renew it", text(self.expires_at)),
+                format!("expires at {}: renew it", format_time(self.expires_at)),
             ),
             _ if self.is_outdated => (false, "stays in use".to_owned()),
             _ => return None,
@@ -66,7 +66,7 @@ impl CertificateState {
     }
 }
 
-fn text(time: Timestamp) -> String {
+fn format_time(time: Timestamp) -> String {
     let since_1970 = Duration::from_millis(u64::try_from(time.millis()).unwrap_or(0));
     humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + since_1970).to_string()
 }

@@ -24,6 +24,23 @@ use crate::controller::{change_topics, unclean};
 /// the connection.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
+/// Why a command was not carried out.
+#[derive(Debug, thiserror::Error)]
+enum CommandError {
+    /// The controller has decided against the command. The operator gets the reasons.
+    #[error("the command is rejected")]
+    Rejected(Rejection),
+    /// The controller could not finish the command. The broker that sent it gets this code.
+    #[error("{}", .0.message())]
+    Unfinished(ErrorCode),
+}
+
+impl From<ErrorCode> for CommandError {
+    fn from(code: ErrorCode) -> Self {
+        Self::Unfinished(code)
+    }
+}
+
 /// Passes a command to the controller, which may be this broker, and returns its response.
 pub(crate) async fn submit(operations: &Rc<Operations>, request: Value) -> Response {
     let (shard, controller) = (&operations.shard, &operations.controller);
@@ -48,90 +65,97 @@ pub(crate) async fn submit(operations: &Rc<Operations>, request: Value) -> Respo
     let rejection = match answered {
         Ok(Ok(Answer::Document(bytes))) => match Response::decode(&bytes) {
             Some(response) => return response,
-            None => unfinished("its response is malformed"),
+            None => unconfirmed("its response is malformed"),
         },
-        Ok(Ok(_)) => unfinished("its response is malformed"),
-        Ok(Err(refused)) if refused.error() == ErrorCode::UnsupportedVersion => {
-            Rejection::new(Code::BrokerOutdated, refused.reason)
+        Ok(Ok(_)) => unconfirmed("its response is malformed"),
+        Ok(Err(refusal)) if refusal.error() == ErrorCode::UnsupportedVersion => {
+            Rejection::new(Code::BrokerOutdated, refusal.reason)
         }
-        Ok(Err(refused)) => unfinished(&refused.reason),
-        Err(_) => unfinished("it takes too long"),
+        Ok(Err(refusal)) => unconfirmed(&refusal.reason),
+        Err(_) => unconfirmed("it takes too long"),
     };
     rejection.into()
 }
 
-fn unfinished(why: &str) -> Rejection {
-    let text = format!("the controller has not confirmed the command, so repeat it: {why}");
+fn unconfirmed(reason: &str) -> Rejection {
+    let text = format!("the controller has not confirmed the command, so repeat it: {reason}");
     Rejection::new(Code::NoController, text)
 }
 
 /// Carries out a command, on the controller.
 pub(crate) async fn answer(operations: &Rc<Operations>, request: &[u8]) -> Answer {
     let request = serde_json::from_slice(request).unwrap_or_default();
-    let response = match Command::parse(request) {
-        Ok(command) => carry_out(operations, command).await,
-        Err(rejection) => Ok(rejection.into()),
+    let result = match Command::parse(request) {
+        Ok(command) => execute(operations, command).await,
+        Err(rejection) => Err(CommandError::Rejected(rejection)),
+    };
+    let response = match result {
+        Ok(response) => Ok(response),
+        Err(CommandError::Rejected(rejection)) => Ok(rejection.into()),
+        Err(CommandError::Unfinished(code)) => Err(code),
     };
     requests::settled(response.map(|response| Answer::Document(response.encode().into())))
 }
 
-/// How often a command is decided again because its partitions have changed meanwhile.
+/// The maximum number of times that a command is decided, if the metadata keeps changing meanwhile.
 const ATTEMPTS_MAX: usize = 10;
 
-async fn carry_out(operations: &Rc<Operations>, command: Command) -> Result<Response, ErrorCode> {
+async fn execute(operations: &Rc<Operations>, command: Command) -> Result<Response, CommandError> {
     let shard = &operations.shard;
     let reports = reports::collect(operations, reports::TIMEOUT).await;
+
+    // 1. Exclude other commands and the planner, and apply all earlier changes, so that the decision sees
+    //    their results.
     let mut supervisor = operations.supervisor.lock().await;
     if !catch_up(&operations.controller).await {
-        return Err(ErrorCode::NotController);
+        return Err(ErrorCode::NotController.into());
     }
-    let decided = match commit(operations, &command, &reports).await? {
-        Ok(decided) => decided,
-        Err(rejection) => return Ok(rejection.into()),
-    };
-    supervisor.hold(shard.clock.now(), decided.held);
+
+    // 2. Decide and commit. The holds are updated under the same lock, or the planner's next round could
+    //    undo the operator's placement.
+    let decision = commit(operations, &command, &reports).await?;
+    supervisor.hold(shard.clock.now(), decision.held);
     if command == Command::StartBalancing {
         supervisor.release();
     }
-    if let Some(removal) = decided.removal
-        && let Err(refused) = remove(operations, removal).await?
-    {
-        let code = match refused.error() {
-            ErrorCode::RequestTimedOut => Code::VoteNeeded,
-            _ => Code::ReplicaNeeded,
-        };
-        return Ok(Rejection::new(code, refused.reason).into());
+    if let Some(removal) = decision.removal {
+        remove(operations, removal).await?;
     }
     drop(supervisor);
+
+    // 3. Wake the planner, and respond with the new state.
     operations.round_wanted.notify_one();
     let (snapshot, query) = (snapshot::take(operations, reports).await, command.result());
     Ok(shard.background.run(move || query.answer(&snapshot)).await)
 }
 
-/// Decides about a command, and writes its records.
+/// Decides on a command, and writes its records. The decision runs in the background while the metadata may
+/// change, so it is repeated if its snapshot has become outdated.
 async fn commit(
     operations: &Rc<Operations>,
     command: &Command,
     reports: &Reports,
-) -> Result<Result<CommandDecision, Rejection>, ErrorCode> {
+) -> Result<CommandDecision, CommandError> {
     for _ in 0..ATTEMPTS_MAX {
         let snapshot = Arc::new(snapshot::take(operations, reports.clone()).await);
-        let (basis, command) = (snapshot.clone(), command.clone());
-        let deciding = move || command.decide(&basis);
-        let decided = match operations.shard.background.run(deciding).await {
-            Ok(decided) => decided,
-            Err(rejection) => return Ok(Err(rejection)),
-        };
-        if write(operations, &snapshot, &decided.records).await? {
-            decided.records.iter().for_each(log);
-            return Ok(Ok(decided));
+        let (task_snapshot, command) = (snapshot.clone(), command.clone());
+        let deciding = move || command.decide(&task_snapshot);
+        let decision = operations
+            .shard
+            .background
+            .run(deciding)
+            .await
+            .map_err(CommandError::Rejected)?;
+        if write_if_valid(operations, &snapshot, &decision.records).await? {
+            decision.records.iter().for_each(log);
+            return Ok(decision);
         }
     }
-    Err(ErrorCode::RequestTimedOut)
+    Err(ErrorCode::RequestTimedOut.into())
 }
 
-/// Writes all records, or none if the metadata has changed too much since the snapshot.
-async fn write(
+/// Writes all records, or none if any of them is no longer valid. Returns whether they were written.
+async fn write_if_valid(
     operations: &Operations,
     snapshot: &Snapshot,
     records: &[MetadataRecord],
@@ -164,10 +188,8 @@ pub(super) fn log(record: &MetadataRecord) {
     }
 }
 
-async fn remove(
-    operations: &Operations,
-    removal: Removal,
-) -> Result<Result<(), ControllerRefusal>, ErrorCode> {
+/// Holds the unclean elections that a removal needs, and then unregisters the broker.
+async fn remove(operations: &Operations, removal: Removal) -> Result<(), CommandError> {
     let controller = &operations.controller;
     for (topic_id, partition) in removal.elections {
         let group = Group {
@@ -175,11 +197,11 @@ async fn remove(
             partition,
         };
         match ControllerRefusal::of(unclean::elect(controller, group).await?) {
-            // The leader steps down in a moment.
-            Some(refused) if refused.error() == ErrorCode::ElectionNotNeeded => {
-                return Err(ErrorCode::RequestTimedOut);
+            // The old leader has lost its majority, but has not stepped down yet. The caller should retry.
+            Some(refusal) if refusal.error() == ErrorCode::ElectionNotNeeded => {
+                return Err(ErrorCode::RequestTimedOut.into());
             }
-            Some(refused) => return Ok(Err(refused)),
+            Some(refusal) => return Err(removal_error(refusal)),
             None => {}
         }
     }
@@ -188,5 +210,16 @@ async fn remove(
         false => Guard::Majorities,
     };
     let answer = removal::unregister(controller, removal.broker, guard).await?;
-    Ok(ControllerRefusal::of(answer).map_or(Ok(()), Err))
+    match ControllerRefusal::of(answer) {
+        Some(refusal) => Err(removal_error(refusal)),
+        None => Ok(()),
+    }
+}
+
+fn removal_error(refusal: ControllerRefusal) -> CommandError {
+    let code = match refusal.error() {
+        ErrorCode::RequestTimedOut => Code::VoteNeeded,
+        _ => Code::ReplicaNeeded,
+    };
+    CommandError::Rejected(Rejection::new(code, refusal.reason))
 }

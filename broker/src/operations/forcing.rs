@@ -21,11 +21,11 @@ use crate::controller::{Controller, forced, requests, unclean};
 use crate::recovery::{Recovery, old_replicas};
 
 /// How long the response waits for the elections of partitions. They continue afterwards.
-const ELECTIONS_TIME: Duration = Duration::from_secs(4);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How long the elections are tried. Replicas of the newest topics still have to be opened.
-const ATTEMPTS_TIME: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(200);
+/// How long the elections are retried. Replicas of the newest topics may not be open yet.
+const ELECTIONS_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Carries out the command, and returns the status of the cluster.
 pub(crate) async fn force_election(
@@ -33,25 +33,30 @@ pub(crate) async fn force_election(
     recovery: &Rc<Recovery>,
     accepts_loss: bool,
 ) -> Response {
-    match carry_out(operations, recovery, accepts_loss).await {
+    match execute(operations, recovery, accepts_loss).await {
         Ok(()) => operations.answer(Query::Status).await,
         Err(rejection) => rejection.into(),
     }
 }
 
-async fn carry_out(
+async fn execute(
     operations: &Rc<Operations>,
     recovery: &Rc<Recovery>,
     accepts_loss: bool,
 ) -> Result<(), Rejection> {
-    // In this order, a broker that restarts while it is asked counts as silent, and not as lost.
+    // 1. Choose the survivor. The snapshot comes before the requests: a broker that restarts while it is
+    //    asked then counts as silent, which rejects the command, and not as lost, which would remove it.
     let snapshot = snapshot::take(operations, reports::Reports::new()).await;
-    let copies = copies(operations).await;
+    let copies = metadata_copies(operations).await;
     let election = ForcedElection::decide(&snapshot, &copies, accepts_loss)?;
     if !accepts_loss {
+        // Without `accepts_loss`, `decide` succeeds only if there is nothing to do.
         return Ok(());
     }
-    let mut elections = operations
+
+    // 2. Make the survivor the only voter on the metadata. A repeated command finds a majority, and skips
+    //    this.
+    let mut election_count = operations
         .shard
         .metadata()
         .driver()
@@ -62,27 +67,29 @@ async fn carry_out(
             .iter()
             .map(|copy| copy.broker)
             .filter(|id| *id != survivor);
-        order(operations, survivor, others.collect()).await?;
-        elections += 1;
+        order_continue_alone(operations, survivor, others.collect()).await?;
+        election_count += 1;
     }
-    let electing = elect_all(operations.clone(), recovery.clone(), elections);
-    let (report, outcome) = oneshot::channel();
-    tasks::spawn(async move { drop(report.send(electing.await)) });
-    match tokio::time::timeout(ELECTIONS_TIME, outcome).await {
+
+    // 3. Elect the partitions' leaders, which needs the new controller. The task continues after the response.
+    let electing = elect_partitions(operations.clone(), recovery.clone(), election_count);
+    let (sender, outcome) = oneshot::channel();
+    tasks::spawn(async move { drop(sender.send(electing.await)) });
+    match tokio::time::timeout(RESPONSE_TIMEOUT, outcome).await {
         Ok(Ok(elected)) => elected,
         _ => Ok(()),
     }
 }
 
 /// Describes the metadata logs of the brokers that answer.
-async fn copies(operations: &Rc<Operations>) -> Vec<MetadataCopy> {
+async fn metadata_copies(operations: &Rc<Operations>) -> Vec<MetadataCopy> {
     let reports = forced::replica_reports(&operations.controller).await;
     let has_answered = |broker| reports.contains_key(&broker);
-    let copies = reports.iter().map(|(broker, held)| MetadataCopy {
+    let copies = reports.iter().map(|(broker, replica)| MetadataCopy {
         broker: *broker,
-        last: (held.last.term, held.last.index),
+        last: (replica.last.term, replica.last.index),
         has_majority: forced::can_have_controller(
-            &held.configuration.members,
+            &replica.configuration.members,
             has_answered,
             &reports,
         ),
@@ -90,7 +97,7 @@ async fn copies(operations: &Rc<Operations>) -> Vec<MetadataCopy> {
     copies.collect()
 }
 
-async fn order(
+async fn order_continue_alone(
     operations: &Operations,
     survivor: BrokerId,
     followers: Vec<BrokerId>,
@@ -117,37 +124,47 @@ async fn order(
     Err(Rejection::new(Code::NoController, text))
 }
 
-/// Holds the elections of the partitions, once the metadata has had this number of forced ones.
-async fn elect_all(
+/// Holds an unclean election for each partition that has lost its majority. First waits until this broker
+/// has applied the metadata's forced election with the number `election_count`.
+async fn elect_partitions(
     operations: Rc<Operations>,
     recovery: Rc<Recovery>,
-    elections: u64,
+    election_count: u64,
 ) -> Result<(), Rejection> {
     let controller = &operations.controller;
-    let deadline = Instant::now() + ATTEMPTS_TIME;
-    // Any change waits for the new controller, and for the removal of the lost brokers.
+    let deadline = Instant::now() + ELECTIONS_TIMEOUT;
+    // The ids are not needed. Like any metadata change, this request waits for the new controller and for
+    // the removal of the lost brokers.
     requests::take_producer_ids(controller).await;
-    // After a crash, a broker knows only now that the end of its metadata log is committed.
-    while !forced::is_applied(controller, elections) && Instant::now() < deadline {
-        tokio::time::sleep(PAUSE).await;
+    // After a crash, this broker learns only from the new controller that the end of its metadata log is
+    // committed. Topics in that part would otherwise be missed below.
+    while !forced::is_applied(controller, election_count) && Instant::now() < deadline {
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
-    let mut ordered = BTreeSet::new();
+    let mut handled = BTreeSet::new();
     let mut outcome = Ok(());
     loop {
         let snapshot = snapshot::take(&operations, reports::Reports::new()).await;
         let mut waiting = ForcedElection::partitions(&snapshot);
-        waiting.retain(|key| !ordered.contains(key));
+        waiting.retain(|key| !handled.contains(key));
         if waiting.is_empty() || Instant::now() >= deadline {
             return outcome;
         }
         for (broker, groups) in by_best_broker(controller, waiting).await {
             let (archived, mut ready): (Vec<_>, Vec<_>) = groups
                 .into_iter()
-                .partition(|group| is_archived(&operations.shard, *group));
+                .partition(|group| can_continue_from_archive(&operations.shard, *group));
+            // The archive may have records that the survivor lacks, and an election would give them up. So
+            // the survivor first skips to the archive's end. If that fails, these partitions get no
+            // election.
             match skip_to_archive_end(&recovery, broker, &archived).await {
                 Ok(()) => ready.extend(archived),
                 Err(rejection) => {
-                    ordered.extend(archived.iter().map(|one| (one.topic_id, one.partition)));
+                    handled.extend(
+                        archived
+                            .iter()
+                            .map(|group| (group.topic_id, group.partition)),
+                    );
                     outcome = Err(rejection);
                 }
             }
@@ -157,11 +174,11 @@ async fn elect_all(
                     .await
                     .is_ok()
                 {
-                    ordered.insert((group.topic_id, group.partition));
+                    handled.insert((group.topic_id, group.partition));
                 }
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
@@ -184,16 +201,16 @@ async fn by_best_broker(
     brokers
 }
 
-/// Whether the archive may have records for a partition's next leader. After an earlier unclean election,
-/// it may also have those that were given up then.
-fn is_archived(shard: &Shard, group: Group) -> bool {
+/// Whether a partition's next leader may continue at the end of the archive. It must not after an earlier
+/// unclean election, because the archive may still have the records that were given up then.
+fn can_continue_from_archive(shard: &Shard, group: Group) -> bool {
     let (config, image) = (shard.config(), shard.image());
     image.topic_by_id(group.topic_id).is_some_and(|topic| {
         let partition = topic.partition(group.partition);
         topic_config(&config, &image, topic.name.as_str())
             .remote
             .is_enabled
-            && partition.is_some_and(|one| one.unclean_election.is_none())
+            && partition.is_some_and(|partition| partition.unclean_election.is_none())
     })
 }
 

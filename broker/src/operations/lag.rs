@@ -6,22 +6,36 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_coordinator::GroupOffsets;
-use klamm_model::PartitionIndex;
+use klamm_model::{Instant, PartitionIndex};
 use klamm_operations::PartitionKey;
 
 use super::{Operations, reports};
 use crate::coordinator::{Coordinators, topic_ids};
 
-/// Records that each group has yet to read in each topic: group, topic, and lag.
-pub(crate) type GroupLags = Vec<(String, String, u64)>;
+/// The number of records that a group has yet to read in a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct GroupLag {
+    pub(crate) group: String,
+    pub(crate) topic: String,
+    pub(crate) lag: u64,
+}
+
+pub(crate) type GroupLags = Vec<GroupLag>;
+
+/// The last result of [`of_groups`].
+pub(super) struct LagCache {
+    computed_at: Instant,
+    lags: GroupLags,
+}
 
 pub(crate) type EndOffsets = BTreeMap<PartitionKey, i64>;
 
 /// How long a result is reused, so that frequent scrapes do not keep all brokers busy.
-const LIFETIME: Duration = Duration::from_secs(5);
-/// How long leaders may take to name their end offsets. A scrape waits half a second in all.
+const CACHE_LIFETIME: Duration = Duration::from_secs(5);
+/// How long leaders may take to report their end offsets. A scrape waits half a second in total.
 const TIMEOUT: Duration = Duration::from_millis(250);
-/// The number of series. Smaller lags share one, with [`OTHERS`] as group and topic.
+/// The maximum number of metric series. The smallest lags are summed up in one more, with [`OTHERS`] as
+/// group and topic.
 const SERIES_MAX: usize = 500;
 const OTHERS: &str = "(others)";
 
@@ -32,10 +46,10 @@ pub(crate) async fn of_groups(
     coordinators: &Coordinators,
 ) -> GroupLags {
     let now = operations.shard.clock.now();
-    if let Some((taken, lags)) = &*operations.lags.borrow()
-        && now.since(*taken) < LIFETIME
+    if let Some(cache) = &*operations.lag_cache.borrow()
+        && now.since(cache.computed_at) < CACHE_LIFETIME
     {
-        return lags.clone();
+        return cache.lags.clone();
     }
     let committed = coordinators.committed_offsets().await;
     if committed.is_empty() {
@@ -57,14 +71,17 @@ pub(crate) async fn of_groups(
             Some(u64::try_from(lag).unwrap_or(0))
         };
         let lag = offsets.into_iter().map(lag).sum::<Option<u64>>()?;
-        Some((group, topic, lag))
+        Some(GroupLag { group, topic, lag })
     });
-    let lags = limited(lags.collect());
-    operations.lags.replace(Some((now, lags.clone())));
+    let lags = limit_series(lags.collect());
+    operations.lag_cache.replace(Some(LagCache {
+        computed_at: now,
+        lags: lags.clone(),
+    }));
     lags
 }
 
-/// The end offsets of all partitions whose leaders name them in time.
+/// The end offsets of all partitions whose leaders report them in time.
 pub(crate) async fn end_offsets(operations: &Rc<Operations>, timeout: Duration) -> EndOffsets {
     let reports = reports::collect(operations, timeout).await;
     let replicas = reports.values().flat_map(|report| &report.replicas);
@@ -73,11 +90,15 @@ pub(crate) async fn end_offsets(operations: &Rc<Operations>, timeout: Duration) 
         .collect()
 }
 
-fn limited(mut lags: GroupLags) -> GroupLags {
+fn limit_series(mut lags: GroupLags) -> GroupLags {
     if lags.len() > SERIES_MAX {
-        lags.sort_by_key(|(.., lag)| Reverse(*lag));
-        let rest = lags.drain(SERIES_MAX..).map(|(.., lag)| lag).sum();
-        lags.push((OTHERS.to_owned(), OTHERS.to_owned(), rest));
+        lags.sort_by_key(|series| Reverse(series.lag));
+        let lag = lags.drain(SERIES_MAX..).map(|series| series.lag).sum();
+        lags.push(GroupLag {
+            group: OTHERS.to_owned(),
+            topic: OTHERS.to_owned(),
+            lag,
+        });
     }
     lags
 }
@@ -88,10 +109,15 @@ mod tests {
 
     #[test]
     fn the_largest_lags_have_their_own_series() {
-        let all = (1..=503).map(|lag| (format!("g{lag}"), "t".to_owned(), lag));
-        let lags = limited(all.collect());
+        let series = |group: &str, topic: &str, lag| GroupLag {
+            group: group.to_owned(),
+            topic: topic.to_owned(),
+            lag,
+        };
+        let all = (1..=503).map(|lag| series(&format!("g{lag}"), "t", lag));
+        let lags = limit_series(all.collect());
         assert_eq!(lags.len(), SERIES_MAX + 1);
-        assert_eq!(lags[0], ("g503".to_owned(), "t".to_owned(), 503));
-        assert_eq!(lags[SERIES_MAX], (OTHERS.to_owned(), OTHERS.to_owned(), 6));
+        assert_eq!(lags[0], series("g503", "t", 503));
+        assert_eq!(lags[SERIES_MAX], series(OTHERS, OTHERS, 6));
     }
 }

@@ -1,4 +1,4 @@
-//! Has all brokers check their logs for damage now.
+//! `klamm cluster check-logs`: asks all brokers to check their logs for damage.
 
 use std::rc::Rc;
 use std::time::Duration;

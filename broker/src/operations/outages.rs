@@ -12,23 +12,25 @@ use super::reports::Reports;
 use super::{Operations, snapshot};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Shorter outages are elections, or the start of a whole cluster.
-const PATIENCE: Duration = Duration::from_secs(4);
-const REPETITION: Duration = Duration::from_secs(60);
+/// Shorter outages are not logged: they are normal during elections, and while a whole cluster starts.
+const LOG_AFTER: Duration = Duration::from_secs(4);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Watches the cluster until the process ends.
 pub(crate) async fn watch(operations: Rc<Operations>) {
     let shard = &operations.shard;
     let mut outages = [
-        Outage::of(Code::NoLeader, "all partitions have leaders again"),
-        Outage::of(Code::NoController, "the metadata can change again"),
+        Outage::new(Code::NoLeader, "all partitions have leaders again"),
+        Outage::new(Code::NoController, "the metadata can change again"),
     ];
     loop {
         tokio::time::sleep(INTERVAL).await;
-        // A healthy cluster costs nothing. Replicas that fail on a reachable broker are logged there.
+        // Skip the snapshot in a healthy cluster. A reachable broker logs its own failed replicas.
         let image = shard.image();
-        let is_whole = image.brokers().all(|one| shard.peers.is_alive(one.id));
-        if is_whole && outages.iter().all(|outage| outage.state.is_none()) {
+        let are_all_alive = image
+            .brokers()
+            .all(|broker| shard.peers.is_alive(broker.id));
+        if are_all_alive && outages.iter().all(|outage| outage.state.is_none()) {
             continue;
         }
         let snapshot = snapshot::take(&operations, Reports::new()).await;
@@ -43,37 +45,41 @@ pub(crate) async fn watch(operations: Rc<Operations>) {
 /// One kind of outage.
 struct Outage {
     code: Code,
-    /// The line for its end.
-    ended: &'static str,
+    /// The log message for the end of the outage.
+    end_message: &'static str,
     state: Option<OngoingOutage>,
 }
 
 struct OngoingOutage {
     since: Instant,
-    lines: LogLimit,
+    log_limit: LogLimit,
     is_logged: bool,
 }
 
 impl Outage {
-    fn of(code: Code, ended: &'static str) -> Self {
+    fn new(code: Code, end_message: &'static str) -> Self {
         let state = None;
-        Self { code, ended, state }
+        Self {
+            code,
+            end_message,
+            state,
+        }
     }
 
     fn update(&mut self, now: Instant, reasons: &[Reason]) {
         let Some(reason) = reasons.iter().find(|reason| reason.code == self.code) else {
             if let Some(ongoing) = self.state.take().filter(|ongoing| ongoing.is_logged) {
                 let after = words::time(now.since(ongoing.since));
-                tracing::info!(after, "{}", self.ended);
+                tracing::info!(after, "{}", self.end_message);
             }
             return;
         };
         let ongoing = self.state.get_or_insert_with(|| OngoingOutage {
             since: now,
-            lines: LogLimit::once_per(REPETITION),
+            log_limit: LogLimit::once_per(LOG_INTERVAL),
             is_logged: false,
         });
-        if now.since(ongoing.since) >= PATIENCE && ongoing.lines.count(now).is_some() {
+        if now.since(ongoing.since) >= LOG_AFTER && ongoing.log_limit.count(now).is_some() {
             tracing::error!("{}", reason.text);
             ongoing.is_logged = true;
         }

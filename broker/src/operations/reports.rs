@@ -19,8 +19,8 @@ use super::{Operations, alarms, stopping};
 
 /// How long a broker may take to report. One that hangs must not delay the answer to `status`.
 pub(super) const TIMEOUT: Duration = Duration::from_millis(800);
-/// Replicas that are described before other tasks may run.
-const STEP: usize = 256;
+/// The number of replicas that are described before other tasks may run.
+const REPLICAS_PER_YIELD: usize = 256;
 
 /// The reports of the brokers that have answered.
 pub(super) type Reports = BTreeMap<BrokerId, Report>;
@@ -28,7 +28,7 @@ pub(super) type Reports = BTreeMap<BrokerId, Report>;
 /// Asks all reachable brokers for their reports.
 pub(super) async fn collect(operations: &Rc<Operations>, timeout: Duration) -> Reports {
     let shard = &operations.shard;
-    let mut asking = JoinSet::new();
+    let mut requests = JoinSet::new();
     for id in shard
         .peers
         .alive()
@@ -36,7 +36,7 @@ pub(super) async fn collect(operations: &Rc<Operations>, timeout: Duration) -> R
         .filter(|id| *id != shard.node_id)
     {
         let shard = shard.clone();
-        asking.spawn_local(async move {
+        requests.spawn_local(async move {
             let asked = shard.peers.ask(id, &Request::Report);
             match tokio::time::timeout(timeout, asked).await {
                 Ok(Some(Answer::Document(bytes))) => Some((id, Report::decode(&bytes)?)),
@@ -45,7 +45,7 @@ pub(super) async fn collect(operations: &Rc<Operations>, timeout: Duration) -> R
         });
     }
     let own = (shard.node_id, own(operations).await);
-    let others = asking.join_all().await.into_iter().flatten();
+    let others = requests.join_all().await.into_iter().flatten();
     let reports: Reports = others.chain([own]).collect();
     let limits = reports.iter();
     let limits = limits.filter_map(|(id, report)| Some((*id, report.replicas_max?)));
@@ -60,20 +60,24 @@ pub(crate) async fn own(operations: &Operations) -> Report {
     let now = shard.clock.now();
     let mut copies = operations.copies.progress();
     let mut replicas = Vec::new();
-    for step in shard.partitions().chunks(STEP) {
-        replicas.extend(step.iter().map(|partition| {
+    for chunk in shard.partitions().chunks(REPLICAS_PER_YIELD) {
+        replicas.extend(chunk.iter().map(|partition| {
             let copied = copies.remove(&partition.group());
-            of_replica(partition, now, copied.unwrap_or(0))
+            replica_report(partition, now, copied.unwrap_or(0))
         }));
         tokio::task::yield_now().await;
     }
     // These partitions are closed while their copies replace their logs.
-    replicas.extend(copies.into_iter().map(|(group, bytes)| idle(group, bytes)));
+    replicas.extend(
+        copies
+            .into_iter()
+            .map(|(group, bytes)| report_without_traffic(group, bytes)),
+    );
     let (mut total_bytes, mut free_bytes) = (0_u64, 0_u64);
     for space in shard.disks.spaces().flatten() {
         // Without the space that is reserved for the system.
-        let ours = space.used_bytes.saturating_add(space.available_bytes);
-        total_bytes = total_bytes.saturating_add(ours);
+        let usable_bytes = space.used_bytes.saturating_add(space.available_bytes);
+        total_bytes = total_bytes.saturating_add(usable_bytes);
         free_bytes = free_bytes.saturating_add(space.available_bytes);
     }
     Report {
@@ -92,7 +96,7 @@ pub(crate) async fn own(operations: &Operations) -> Report {
     }
 }
 
-fn of_replica(partition: &Partition, now: Instant, copied_bytes: u64) -> ReplicaReport {
+fn replica_report(partition: &Partition, now: Instant, copied_bytes: u64) -> ReplicaReport {
     let driver = partition.driver();
     let (in_rate, out_rate) = partition.load().rates(now);
     let knows_end = driver.is_leader() && !driver.is_high_watermark_behind();
@@ -100,14 +104,14 @@ fn of_replica(partition: &Partition, now: Instant, copied_bytes: u64) -> Replica
         in_rate,
         out_rate,
         end_offset: knows_end.then(|| driver.high_watermark()),
-        ..idle(
+        ..report_without_traffic(
             partition.group(),
             driver.log().size_bytes().max(copied_bytes),
         )
     }
 }
 
-fn idle(group: Group, size_bytes: u64) -> ReplicaReport {
+fn report_without_traffic(group: Group, size_bytes: u64) -> ReplicaReport {
     ReplicaReport {
         key: (group.topic_id, group.partition),
         size_bytes,

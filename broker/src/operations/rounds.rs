@@ -23,58 +23,65 @@ const IDLE_PAUSE: Duration = Duration::from_secs(5);
 /// Runs rounds whenever this broker is the controller, until the process ends.
 pub(crate) async fn run(operations: Rc<Operations>) {
     let shard = &operations.shard;
-    let mut announced = Announcements::default();
-    let mut due = Instant::START;
+    let mut announcements = Announcements::default();
+    let mut next_round_at = Instant::START;
     loop {
         let wanted = operations.round_wanted.notified();
         let is_wanted = tokio::time::timeout(BUSY_PAUSE, wanted).await.is_ok();
         if !shard.is_controller() {
             *operations.supervisor.lock().await = Supervisor::default();
             operations.moves.set(MoveCounts::default());
-            (announced, due) = (Announcements::default(), Instant::START);
-        } else if is_wanted || due <= shard.clock.now() {
-            let pause = round(&operations, &mut announced).await;
+            announcements = Announcements::default();
+            next_round_at = Instant::START;
+        } else if is_wanted || next_round_at <= shard.clock.now() {
+            let pause = run_round(&operations, &mut announcements).await;
             let pause = pause.unwrap_or_else(|error| {
                 tracing::debug!(%error, "the planner's round is repeated");
                 Duration::ZERO
             });
-            due = shard.clock.now() + pause;
+            next_round_at = shard.clock.now() + pause;
         }
     }
 }
 
-/// Runs one round. Returns the least pause before the next one.
-async fn round(
+/// Runs one round. Returns the minimum pause before the next one.
+async fn run_round(
     operations: &Rc<Operations>,
-    announced: &mut Announcements,
+    announcements: &mut Announcements,
 ) -> Result<Duration, ErrorCode> {
     let (shard, controller) = (&operations.shard, &operations.controller);
+    // 1. Take a snapshot. The lock keeps commands out until the round's records are written.
     let reports = reports::collect(operations, reports::TIMEOUT).await;
     if !catch_up(controller).await {
         return Err(ErrorCode::NotController);
     }
     let mut supervisor = operations.supervisor.lock().await;
     let snapshot = snapshot::take(operations, reports).await;
-    let (mut next, now) = (supervisor.clone(), shard.clock.now());
+
+    // 2. Plan on a background thread, because a large cluster takes too long for the data plane.
+    let (mut updated_supervisor, now) = (supervisor.clone(), shard.clock.now());
     let planning = move || {
-        let round = next.round(now, &snapshot);
-        (next, snapshot, round)
+        let round = updated_supervisor.round(now, &snapshot);
+        (updated_supervisor, snapshot, round)
     };
-    let (next, snapshot, round) = shard.background.run(planning).await;
+    let (updated_supervisor, snapshot, round) = shard.background.run(planning).await;
     let planning_time = shard.clock.now().since(now);
-    *supervisor = next;
+    *supervisor = updated_supervisor;
     if let Some(watcher) = operations.round_watcher.get() {
         watcher(&snapshot, &round);
     }
     operations.moves.set(round.moves);
-    announced.update(now, &round, &snapshot.image);
+    announcements.update(now, &round, &snapshot.image);
+
+    // 3. Commit. Records that have become outdated are dropped, and the next round plans them again.
     if !round.records.is_empty() {
-        let written = write(operations, &snapshot, round.records.clone()).await?;
+        let written = write_valid(operations, &snapshot, round.records.clone()).await?;
         written.iter().for_each(commands::log);
     }
     for broker in &round.removable {
         removal::unregister(controller, *broker, Guard::Majorities).await?;
     }
+
     let is_leaving = snapshot
         .image
         .duties()
@@ -88,11 +95,11 @@ async fn round(
     })
 }
 
-/// Moves that have waited for this long are no reason to hurry.
+/// Moves without progress for this long count as stuck, and no longer shorten the pause between rounds.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
 
 /// Writes the records that are still valid, and returns them.
-async fn write(
+async fn write_valid(
     operations: &Operations,
     snapshot: &Snapshot,
     mut records: Vec<MetadataRecord>,
@@ -105,22 +112,38 @@ async fn write(
     .await
 }
 
-/// What the log has said about the current moves. It gets one line when work begins and one when it
-/// ends, instead of several for each partition.
+/// Tracks which moves have been logged. The log gets one line when work begins and one when it ends,
+/// instead of several for each partition.
 #[derive(Default)]
 struct Announcements {
-    /// When each broker's replicas began to leave it, and how many there were.
-    vacated: BTreeMap<BrokerId, (Instant, usize)>,
+    evacuations: BTreeMap<BrokerId, Evacuation>,
     goals: Vec<Goal>,
     is_stuck: bool,
 }
 
+/// A broker that all replicas are leaving.
+struct Evacuation {
+    since: Instant,
+    /// The number of replicas at the start.
+    replicas: usize,
+}
+
 impl Announcements {
     fn update(&mut self, now: Instant, round: &Round, image: &MetadataImage) {
+        self.log_evacuations(now, round, image);
+        self.log_goals(round);
+        let is_stuck = round.moves.stuck_for >= STUCK_AFTER;
+        if is_stuck && !self.is_stuck {
+            tracing::warn!("replicas cannot move: `klamm cluster status` says why");
+        }
+        self.is_stuck = is_stuck;
+    }
+
+    fn log_evacuations(&mut self, now: Instant, round: &Round, image: &MetadataImage) {
         let ended = self
-            .vacated
+            .evacuations
             .extract_if(.., |id, _| !round.vacated.contains_key(id));
-        for (id, (since, replicas)) in ended {
+        for (id, Evacuation { since, replicas }) in ended {
             let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
             if partitions.any(|partition| partition.replica_on(id).is_some()) {
                 tracing::info!(broker = id.0, "a broker keeps its remaining replicas");
@@ -135,15 +158,21 @@ impl Announcements {
             }
         }
         for (id, replicas) in &round.vacated {
-            self.vacated.entry(*id).or_insert_with(|| {
+            self.evacuations.entry(*id).or_insert_with(|| {
                 tracing::info!(
                     broker = id.0,
                     replicas,
                     "moving all replicas off a broker that is draining, lost or removed"
                 );
-                (now, *replicas)
+                Evacuation {
+                    since: now,
+                    replicas: *replicas,
+                }
             });
         }
+    }
+
+    fn log_goals(&mut self, round: &Round) {
         if round.started.is_empty() && round.moves.running == 0 {
             self.goals.clear();
         }
@@ -160,10 +189,5 @@ impl Announcements {
                 self.goals.push(*goal);
             }
         }
-        let is_stuck = round.moves.stuck_for >= STUCK_AFTER;
-        if is_stuck && !self.is_stuck {
-            tracing::warn!("replicas cannot move: `klamm cluster status` says why");
-        }
-        self.is_stuck = is_stuck;
     }
 }

@@ -45,21 +45,21 @@ pub(super) async fn take(operations: &Operations, mut reports: Reports) -> Snaps
 }
 
 async fn leaders(shard: &Shard, image: &MetadataImage) -> BTreeMap<PartitionKey, Leadership> {
-    let mut all = BTreeMap::new();
+    let mut by_partition = BTreeMap::new();
     for topic in image.topics() {
         let leaders = TopicLeaders::of(shard, topic);
         let partitions = topic.partition_indexes().zip(&topic.partitions);
-        for (at, (index, partition)) in partitions.enumerate() {
-            let leader = BrokerId(leaders.partition(at).leader);
+        for (position, (index, partition)) in partitions.enumerate() {
+            let leader = BrokerId(leaders.partition(position).leader);
             if leader.0 >= 0 {
                 let replicas: Vec<_> = partition.broker_ids().collect();
-                let in_sync = leaders.in_sync(at, &replicas);
-                all.insert((topic.id, index), Leadership { leader, in_sync });
+                let in_sync = leaders.in_sync(position, &replicas);
+                by_partition.insert((topic.id, index), Leadership { leader, in_sync });
             }
         }
         tokio::task::yield_now().await;
     }
-    all
+    by_partition
 }
 
 fn rules(shard: &Shard, image: &MetadataImage) -> Rules {

@@ -1,4 +1,4 @@
-//! Lets only one of several brokers stop that ask at the same time.
+//! If several brokers ask at the same time whether they may stop, at most one of them gets permission.
 //!
 //! Brokers that wait for the same event would all pass the check at once. So a broker first reports
 //! that it is stopping, and only then asks the others for their reports: of any two, at least one
@@ -14,7 +14,8 @@ use super::Operations;
 
 /// How long the others wait for a broker that has reserved its stop, but keeps running.
 const RESERVED_FOR: Duration = Duration::from_secs(60);
-/// Two brokers that have both given way must not try again in step.
+/// The unit of the pause after a conflict. Brokers pause for different times, so that they do not collide
+/// again.
 const STAGGER: Duration = Duration::from_millis(30);
 
 /// Checks whether this broker may stop. If so, no other one passes that check for a while.
@@ -24,15 +25,17 @@ pub(crate) async fn reserve(operations: &Rc<Operations>, accepts_pause: bool) ->
         broker,
         accepts_pause,
     };
-    // A broker that has to wait anyway should not hold up the others.
+    // 1. Check without a reservation. A broker that has to wait anyway should not hold up the others.
     let response = operations.answer(query).await;
     if response.verdict != Verdict::Done {
         return response;
     }
+    // 2. Reserve, and then check again. Of two brokers that do this, at least one sees the other.
     let until = Some(operations.shard.clock.now() + RESERVED_FOR);
     let earlier = operations.stop_reserved_until.replace(until);
     let response = operations.answer(query).await;
     if response.verdict != Verdict::Done {
+        // 3. Withdraw the reservation, unless a concurrent request has replaced it.
         if operations.stop_reserved_until.get() == until {
             operations.stop_reserved_until.set(earlier);
         }

@@ -51,8 +51,8 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .says("Failed attempts to write dead letters. Their records wait, and the log names the reason."),
     gauge("klamm_group_lag_records", |from, to| {
-        for (group, topic, lag) in &from.survey.group_lags {
-            to.add(&[group, topic], *lag);
+        for series in &from.survey.group_lags {
+            to.add(&[&series.group, &series.topic], series.lag);
         }
     })
     .labels(&["group", "topic"])

@@ -178,6 +178,7 @@ async fn replace(
     let key = mark_key();
     let mut attempts = 1;
     loop {
+        // Read the tag before the content. If the mark changes in between, the write fails and is retried.
         let tag = store.head(&key).await?.tag;
         let Some(changed) = change(read(store).await?) else {
             return Ok(());

@@ -155,18 +155,18 @@ impl ArchiveView {
     }
 
     fn find_in_lists(&mut self, offset: Offset) -> Option<ArchivedObject> {
-        let at = self
+        let position = self
             .lists
             .iter()
             .position(|(range, _)| range.contains(&offset))?;
-        let kept = self.lists.remove(at);
-        let found = find_in(&kept.1, offset).cloned();
-        self.lists.push(kept);
+        let (range, objects) = self.lists.remove(position);
+        let found = find_in(&objects, offset).cloned();
+        self.lists.push((range, objects));
         found
     }
 
     /// Caches a list after it was read, if it still belongs to the archive.
-    pub(crate) fn keep(&mut self, objects: List) {
+    pub(crate) fn cache_list(&mut self, objects: List) {
         let (Some(first), Some(last)) = (objects.first(), objects.last()) else {
             return;
         };
@@ -180,7 +180,8 @@ impl ArchiveView {
         {
             return;
         }
-        self.lists.retain(|(kept, _)| *kept != range);
+        self.lists
+            .retain(|(cached_range, _)| *cached_range != range);
         self.lists.push((range, objects));
         if self.lists.len() > LISTS_MAX {
             self.lists.remove(0);
@@ -206,7 +207,8 @@ impl ArchiveView {
         }
     }
 
-    /// Puts these objects in the place of those up to `end`. They begin where a sealed list does, or ends.
+    /// Replaces the objects from the first of `objects` up to `end`. The first one must start at a boundary
+    /// of the sealed lists. Lists from there on are dropped, and their objects become recent ones.
     pub(crate) fn replace(&mut self, mut objects: Vec<ArchivedObject>, end: Offset) {
         objects.extend(self.recent.drain(..).filter(|object| object.base() >= end));
         self.recent = objects;
@@ -225,7 +227,7 @@ impl ArchiveView {
         let sealed = SealedRange::of(objects);
         self.recent.retain(|object| object.base() >= last.end());
         self.sealed.push(sealed);
-        self.keep(objects.into());
+        self.cache_list(objects.into());
     }
 }
 
@@ -240,6 +242,8 @@ fn find_mut<'a>(
     objects: &'a mut [ArchivedObject],
     name: &ObjectName,
 ) -> Option<&'a mut ArchivedObject> {
-    let at = objects.partition_point(|object| object.base() < name.base());
-    objects.get_mut(at).filter(|object| object.name == *name)
+    let position = objects.partition_point(|object| object.base() < name.base());
+    objects
+        .get_mut(position)
+        .filter(|object| object.name == *name)
 }

@@ -18,12 +18,12 @@ use crate::object_store::{ListedObject, ObjectKey};
 /// The objects listed so far.
 #[derive(Debug, Default)]
 pub(crate) struct ObjectList {
-    objects: BTreeMap<ObjectName, Halves>,
+    objects: BTreeMap<ObjectName, ObjectFiles>,
 }
 
 /// The two files of an object.
 #[derive(Clone, Copy, Debug, Default)]
-struct Halves {
+struct ObjectFiles {
     log_bytes: Option<u64>,
     has_index: bool,
 }
@@ -60,19 +60,19 @@ impl ObjectList {
     /// `end`, in which case the rest of the listing is not needed.
     pub(crate) fn add(&mut self, group: GroupId, listed: &ListedObject, end: Offset) -> bool {
         match ArchiveKey::parse(&listed.key) {
-            Some(ArchiveKey::Log(of, name)) if of == group => {
-                self.halves(name).log_bytes = Some(listed.size_bytes);
+            Some(ArchiveKey::Log(owner, name)) if owner == group => {
+                self.files(name).log_bytes = Some(listed.size_bytes);
                 name.base() >= end
             }
-            Some(ArchiveKey::Index(of, name)) if of == group => {
-                self.halves(name).has_index = true;
+            Some(ArchiveKey::Index(owner, name)) if owner == group => {
+                self.files(name).has_index = true;
                 name.base() >= end
             }
             _ => false,
         }
     }
 
-    fn halves(&mut self, name: ObjectName) -> &mut Halves {
+    fn files(&mut self, name: ObjectName) -> &mut ObjectFiles {
         self.objects.entry(name).or_default()
     }
 
@@ -109,19 +109,19 @@ impl ObjectList {
     pub(crate) fn all(&self) -> impl Iterator<Item = (ObjectName, Option<u64>)> {
         self.objects
             .iter()
-            .map(|(name, halves)| (*name, halves.log_bytes))
+            .map(|(name, files)| (*name, files.log_bytes))
     }
 
     /// The first offset of all complete objects.
     pub(crate) fn start(&self) -> Option<Offset> {
-        self.whole().map(|(name, _)| name.base()).next()
+        self.complete_objects().map(|(name, _)| name.base()).next()
     }
 
-    /// The adjacent objects from `from` on, as far as they continue. If two are possible, the
-    /// better one is chosen.
+    /// The adjacent objects from `from` on, as far as they continue. If two start at the same offset, the
+    /// one with the higher [`rank`] is chosen.
     pub(crate) fn follow(&self, from: Offset) -> Vec<ObjectName> {
         let mut best: BTreeMap<Offset, ObjectName> = BTreeMap::new();
-        for (name, _) in self.whole() {
+        for (name, _) in self.complete_objects() {
             let known = best.entry(name.base()).or_insert(name);
             if rank(known) < rank(&name) {
                 *known = name;
@@ -131,15 +131,15 @@ impl ObjectList {
         std::iter::successors(best.get(&from).copied(), next).collect()
     }
 
-    /// For each start offset, the best object from which others lead to `end`.
+    /// For each start offset, the highest-ranking object that begins a chain ending exactly at `end`.
     fn usable(&self, end: Offset) -> BTreeMap<Offset, ArchivedObject> {
         let mut usable: BTreeMap<Offset, ArchivedObject> = BTreeMap::new();
         // Go from the end to the start, so that an object's successor is known before the object.
-        for (name, bytes) in self.whole().rev() {
-            let leads_on = name.end() == end || usable.contains_key(&name.end());
+        for (name, bytes) in self.complete_objects().rev() {
+            let reaches_end = name.end() == end || usable.contains_key(&name.end());
             let best = usable.get(&name.base());
             let is_better = best.is_none_or(|best| rank(&best.name) < rank(&name));
-            if leads_on && name.end() <= end && is_better {
+            if reaches_end && name.end() <= end && is_better {
                 let details = None;
                 let object = ArchivedObject {
                     name,
@@ -153,9 +153,9 @@ impl ObjectList {
     }
 
     /// The complete objects, sorted by start offset.
-    fn whole(&self) -> impl DoubleEndedIterator<Item = (ObjectName, u64)> {
-        self.objects.iter().filter_map(|(name, halves)| {
-            let bytes = halves.log_bytes.filter(|_| halves.has_index)?;
+    fn complete_objects(&self) -> impl DoubleEndedIterator<Item = (ObjectName, u64)> {
+        self.objects.iter().filter_map(|(name, files)| {
+            let bytes = files.log_bytes.filter(|_| files.has_index)?;
             Some((*name, bytes))
         })
     }
@@ -163,22 +163,20 @@ impl ObjectList {
     /// Finds the gap between the start of the range and its end.
     fn hole(&self, range: Range<Offset>) -> Hole {
         let mut from = range.start;
-        for (name, _) in self.whole() {
-            let goes_on = name.base() <= from && from < name.end();
-            if goes_on && name.end() <= range.end {
+        for (name, _) in self.complete_objects() {
+            let extends_chain = name.base() <= from && from < name.end();
+            if extends_chain && name.end() <= range.end {
                 from = name.end();
             }
         }
-        let above = self.whole().map(|(name, _)| name.base());
-        let halves = self.objects.iter().filter(|(name, _)| name.contains(from));
-        let half = halves
-            .filter_map(
-                |(name, halves)| match (halves.log_bytes, halves.has_index) {
-                    (Some(_), false) => Some(Half::Log(*name)),
-                    (None, true) => Some(Half::Index(*name)),
-                    _ => None,
-                },
-            )
+        let above = self.complete_objects().map(|(name, _)| name.base());
+        let files = self.objects.iter().filter(|(name, _)| name.contains(from));
+        let half = files
+            .filter_map(|(name, files)| match (files.log_bytes, files.has_index) {
+                (Some(_), false) => Some(Half::Log(*name)),
+                (None, true) => Some(Half::Index(*name)),
+                _ => None,
+            })
             .next();
         Hole {
             from,
@@ -192,6 +190,7 @@ impl ObjectList {
     }
 }
 
+/// Orders objects that compete for the same offsets: by leader epoch, and then by plan number.
 fn rank(name: &ObjectName) -> (i32, u64) {
     (name.epoch().0, name.plan())
 }

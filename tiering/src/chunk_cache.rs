@@ -69,7 +69,7 @@ pub(crate) struct ChunkCache {
     chunk_bytes: u64,
     disk: Arc<Disk>,
     flights: Arc<SingleFlight<ChunkId, Bytes, StoreError>>,
-    fetching: Arc<Semaphore>,
+    fetch_permits: Arc<Semaphore>,
     /// Number of requests that must remain available when reading ahead.
     fetches_reserved: usize,
     hits: AtomicU64,
@@ -82,9 +82,9 @@ struct Disk {
     runtime: Handle,
     /// `None` if the cache has no directory.
     files: Option<Arc<Files>>,
-    kept: Mutex<Lru<ChunkId, CachedChunk>>,
+    chunks: Mutex<Lru<ChunkId, CachedChunk>>,
     next_file: AtomicU64,
-    has_complained: AtomicBool,
+    has_logged_error: AtomicBool,
 }
 
 /// An archived object to read from.
@@ -101,17 +101,19 @@ impl ChunkCache {
         config: &ChunkCacheConfig,
         runtime: Handle,
     ) -> Self {
-        let is_on = config.bytes_max > 0;
-        let files = is_on.then(|| Files::open(&config.directory)).transpose();
+        let is_enabled = config.bytes_max > 0;
+        let files = is_enabled
+            .then(|| Files::open(&config.directory))
+            .transpose();
         let disk = Disk {
             runtime: runtime.clone(),
-            has_complained: AtomicBool::new(false),
-            kept: Mutex::new(Lru::new(config.bytes_max)),
+            has_logged_error: AtomicBool::new(false),
+            chunks: Mutex::new(Lru::new(config.bytes_max)),
             next_file: AtomicU64::new(0),
             files: None,
         };
         let files = files.unwrap_or_else(|error| {
-            disk.complain(&error);
+            disk.log_first_error(&error);
             None
         });
         let files = files.map(Arc::new);
@@ -121,7 +123,7 @@ impl ChunkCache {
             chunk_bytes: config.chunk_bytes.max(1),
             disk: Arc::new(Disk { files, ..disk }),
             flights: Arc::new(SingleFlight::new()),
-            fetching: Arc::new(Semaphore::new(config.fetches_max)),
+            fetch_permits: Arc::new(Semaphore::new(config.fetches_max)),
             fetches_reserved: config.fetches_max / 2,
             hits: AtomicU64::new(0),
             fetches: Arc::default(),
@@ -130,25 +132,25 @@ impl ChunkCache {
 
     /// Changes the maximum size on disk. 0 disables the cache until the next change.
     pub(crate) fn set_bytes_max(&self, bytes_max: u64) {
-        let gone = self.disk.kept().set_bytes_max(bytes_max);
-        self.disk.remove(gone);
+        let evicted = self.disk.chunks().set_bytes_max(bytes_max);
+        self.disk.remove(evicted);
     }
 
     pub(crate) fn stats(&self) -> ChunkCacheStats {
         ChunkCacheStats {
             hits: self.hits.load(Ordering::Relaxed),
             fetches: self.fetches.load(Ordering::Relaxed),
-            bytes: self.disk.kept().bytes(),
+            bytes: self.disk.chunks().bytes(),
         }
     }
 
-    fn is_on(&self) -> bool {
-        self.disk.files.is_some() && self.disk.kept().bytes_max() > 0
+    fn is_enabled(&self) -> bool {
+        self.disk.files.is_some() && self.disk.chunks().bytes_max() > 0
     }
 
     /// Reads the bytes in `range`; fewer if the object in the store is shorter.
     pub(crate) async fn read(&self, object: ObjectRef<'_>, range: Range<u64>) -> ChunkResult {
-        if !self.is_on() {
+        if !self.is_enabled() {
             return self.read_uncached(object, range).await;
         }
         let mut chunks = self.chunks_of(&range);
@@ -158,12 +160,12 @@ impl ChunkCache {
         // Request all missing chunks at once.
         let flights: Vec<_> = self
             .chunks_of(&range)
-            .map(|chunk| (!self.is_kept(object, chunk)).then(|| self.fetch(object, chunk)))
+            .map(|chunk| (!self.is_cached(object, chunk)).then(|| self.fetch(object, chunk)))
             .collect();
         let mut bytes = BytesMut::new();
         for (chunk, flight) in self.chunks_of(&range).zip(flights) {
             let piece = match flight {
-                Some(flight) => part_of(&landed(flight).await?, self.part(chunk, &range)),
+                Some(flight) => part_of(&await_chunk(flight).await?, self.part(chunk, &range)),
                 None => self.piece(object, chunk, &range).await?,
             };
             bytes.extend_from_slice(&piece);
@@ -172,7 +174,7 @@ impl ChunkCache {
     }
 
     async fn read_uncached(&self, object: ObjectRef<'_>, range: Range<u64>) -> ChunkResult {
-        let _permit = self.fetching.acquire().await;
+        let _permit = self.fetch_permits.acquire().await;
         self.fetches.fetch_add(1, Ordering::Relaxed);
         self.store.get_range(object.key, range).await
     }
@@ -180,12 +182,12 @@ impl ChunkCache {
     /// Starts fetching the missing chunks of `range`, unless other readers need the store more
     /// urgently.
     pub(crate) fn read_ahead(&self, object: ObjectRef<'_>, range: &Range<u64>) {
-        if !self.is_on() {
+        if !self.is_enabled() {
             return;
         }
         for chunk in self.chunks_of(range) {
-            let is_quiet = self.fetching.available_permits() > self.fetches_reserved;
-            if is_quiet && !self.is_kept(object, chunk) {
+            let has_spare_permits = self.fetch_permits.available_permits() > self.fetches_reserved;
+            if has_spare_permits && !self.is_cached(object, chunk) {
                 drop(self.fetch(object, chunk));
             }
         }
@@ -208,7 +210,7 @@ impl ChunkCache {
             self.hits.fetch_add(1, Ordering::Relaxed);
             return Ok(bytes);
         }
-        let bytes = landed(self.fetch(object, chunk)).await?;
+        let bytes = await_chunk(self.fetch(object, chunk)).await?;
         Ok(part_of(&bytes, part))
     }
 
@@ -220,8 +222,8 @@ impl ChunkCache {
         from as usize..to as usize
     }
 
-    fn is_kept(&self, object: ObjectRef<'_>, chunk: u64) -> bool {
-        self.disk.kept().contains(&(object.key.clone(), chunk))
+    fn is_cached(&self, object: ObjectRef<'_>, chunk: u64) -> bool {
+        self.disk.chunks().contains(&(object.key.clone(), chunk))
     }
 
     fn fetch(&self, object: ObjectRef<'_>, chunk: u64) -> Flight<Bytes, StoreError> {
@@ -230,7 +232,7 @@ impl ChunkCache {
         let length = range.end.saturating_sub(range.start);
         let id = (object.key.clone(), chunk);
         let work = || {
-            let (store, fetching) = (self.store.clone(), self.fetching.clone());
+            let (store, fetch_permits) = (self.store.clone(), self.fetch_permits.clone());
             let (disk, fetches) = (self.disk.clone(), self.fetches.clone());
             let id = id.clone();
             async move {
@@ -238,19 +240,19 @@ impl ChunkCache {
                 if let Some(bytes) = disk.read(&id, 0..length as usize).await {
                     return Ok(bytes);
                 }
-                let _permit = fetching.acquire_owned().await;
+                let _permit = fetch_permits.acquire_owned().await;
                 fetches.fetch_add(1, Ordering::Relaxed);
                 store.get_range(&id.0, range).await
             }
         };
         let disk = self.disk.clone();
-        let kept_as = id.clone();
-        let keep = move |bytes: Bytes, landing| async move {
+        let cache_id = id.clone();
+        let cache_chunk = move |bytes: Bytes, guard| async move {
             if bytes.len() as u64 == length {
-                disk.keep(kept_as, bytes, &landing).await;
+                disk.cache_chunk(cache_id, bytes, &guard).await;
             }
         };
-        self.flights.join(&self.runtime, &id, work, keep)
+        self.flights.join(&self.runtime, &id, work, cache_chunk)
     }
 
     fn chunks_of(&self, range: &Range<u64>) -> Range<u64> {
@@ -262,33 +264,33 @@ impl ChunkCache {
 }
 
 impl Disk {
-    fn kept(&self) -> MutexGuard<'_, Lru<ChunkId, CachedChunk>> {
-        self.kept.lock()
+    fn chunks(&self) -> MutexGuard<'_, Lru<ChunkId, CachedChunk>> {
+        self.chunks.lock()
     }
 
     /// Reads a part of a chunk, if it is cached and its checksum matches.
     async fn read(&self, id: &ChunkId, part: Range<usize>) -> Option<Bytes> {
         let files = self.files.clone()?;
-        let chunk = self.kept().get(id)?.clone();
+        let chunk = self.chunks().get(id)?.clone();
         let blocks = chunk.blocks_of(&part);
         let read = self.runtime.spawn_blocking(move || {
             let bytes = files.read(chunk.file, blocks.clone())?;
-            if !chunk.is_right(blocks.start, &bytes) {
-                let what = "the checksum of a cached chunk does not match";
-                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+            if !chunk.matches_checksums(blocks.start, &bytes) {
+                let message = "the checksum of a cached chunk does not match";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
             }
             let start = part.start - blocks.start;
             Ok(part_of(&bytes.into(), start..start + part.len()))
         });
         match read
             .await
-            .unwrap_or_else(|gone| Err(io::Error::other(gone)))
+            .unwrap_or_else(|error| Err(io::Error::other(error)))
         {
             Ok(bytes) => Some(bytes),
             Err(error) => {
                 // If the file does not exist, the chunk was removed to make room for another one.
                 if error.kind() != io::ErrorKind::NotFound {
-                    self.complain(&error);
+                    self.log_first_error(&error);
                 }
                 self.forget(id);
                 None
@@ -297,24 +299,24 @@ impl Disk {
     }
 
     /// Stores a chunk, unless another reader has found in the meantime that it is damaged.
-    async fn keep(
+    async fn cache_chunk(
         &self,
         id: ChunkId,
         bytes: Bytes,
-        landing: &InFlightGuard<ChunkId, Bytes, StoreError>,
+        guard: &InFlightGuard<ChunkId, Bytes, StoreError>,
     ) {
         let size = bytes.len() as u64;
         let Some(files) = self.files.clone() else {
             return;
         };
-        let gone = {
-            let mut kept = self.kept();
-            if size > kept.bytes_max() || kept.contains(&id) {
+        let evicted = {
+            let mut chunks = self.chunks();
+            if size > chunks.bytes_max() || chunks.contains(&id) {
                 return;
             }
-            kept.make_room(size)
+            chunks.make_room(size)
         };
-        self.remove(gone);
+        self.remove(evicted);
         let number = self.next_file.fetch_add(1, Ordering::Relaxed);
         let written = self.runtime.spawn_blocking(move || {
             files.write(number, &bytes)?;
@@ -322,31 +324,31 @@ impl Disk {
         });
         match written
             .await
-            .unwrap_or_else(|gone| Err(io::Error::other(gone)))
+            .unwrap_or_else(|error| Err(io::Error::other(error)))
         {
             Ok(chunk) => {
-                let mut kept = self.kept();
-                // Check this under the lock: a reader that removes a chunk removes its flight
-                // first.
-                let gone = match landing.is_expected() {
-                    true => kept.insert(id, chunk, size),
+                let mut chunks = self.chunks();
+                // Check under the lock. `ChunkCache::forget` removes the flight first and the chunk second,
+                // so either this check fails, or the chunk is inserted before that removal.
+                let evicted = match guard.is_current() {
+                    true => chunks.insert(id, chunk, size),
                     false => vec![chunk],
                 };
-                drop(kept);
-                self.remove(gone);
+                drop(chunks);
+                self.remove(evicted);
             }
-            Err(error) => self.complain(&error),
+            Err(error) => self.log_first_error(&error),
         }
     }
 
     fn forget(&self, id: &ChunkId) {
-        let gone = self.kept().remove(id);
-        self.remove(gone);
+        let evicted = self.chunks().remove(id);
+        self.remove(evicted);
     }
 
     /// Removes files in the background.
-    fn remove(&self, gone: impl IntoIterator<Item = CachedChunk>) {
-        let numbers: Vec<_> = gone.into_iter().map(|chunk| chunk.file).collect();
+    fn remove(&self, evicted: impl IntoIterator<Item = CachedChunk>) {
+        let numbers: Vec<_> = evicted.into_iter().map(|chunk| chunk.file).collect();
         let Some(files) = self.files.clone().filter(|_| !numbers.is_empty()) else {
             return;
         };
@@ -359,8 +361,8 @@ impl Disk {
     }
 
     /// Logs the first disk error of the cache.
-    fn complain(&self, error: &io::Error) {
-        if !self.has_complained.swap(true, Ordering::Relaxed) {
+    fn log_first_error(&self, error: &io::Error) {
+        if !self.has_logged_error.swap(true, Ordering::Relaxed) {
             tracing::warn!(%error,
                 "the archive cache has failed, so objects are read from the store");
         }
@@ -378,7 +380,7 @@ fn part_of(bytes: &Bytes, part: Range<usize>) -> Bytes {
     }
 }
 
-async fn landed(flight: Flight<Bytes, StoreError>) -> ChunkResult {
+async fn await_chunk(flight: Flight<Bytes, StoreError>) -> ChunkResult {
     let outcome = flight.outcome().await;
     outcome.unwrap_or_else(|| {
         let reason = "the task that read it was cancelled".to_owned();

@@ -55,8 +55,8 @@ impl DirStore {
         let place = self.place.clone();
         Box::pin(async move {
             let done = tokio::task::spawn_blocking(move || work(&place)).await;
-            done.unwrap_or_else(|gone| {
-                let reason = gone.to_string();
+            done.unwrap_or_else(|error| {
+                let reason = error.to_string();
                 Err(StoreError::Unavailable { reason })
             })
         })
@@ -103,7 +103,9 @@ impl ObjectStore for DirStore {
         self.run(move |place| {
             let listing = Listing::new(&place.root, &prefix, after.as_ref(), count_max);
             let files = listing.files().map_err(|error| unavailable(&error))?;
-            let objects = files.into_iter().map(|(key, about)| listed(key, &about));
+            let objects = files
+                .into_iter()
+                .map(|(key, metadata)| listed(key, &metadata));
             Ok(objects.collect())
         })
     }

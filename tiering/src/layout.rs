@@ -126,70 +126,69 @@ impl fmt::Display for ObjectName {
 
 /// The key of an object's batches.
 pub fn log_key(group: GroupId, name: &ObjectName) -> ObjectKey {
-    valid(&format!("{}{name}.log", objects_prefix(group)))
+    known_valid_key(&format!("{}{name}.log", objects_prefix(group)))
 }
 
 /// The key of an object's index.
 pub fn index_key(group: GroupId, name: &ObjectName) -> ObjectKey {
-    valid(&format!("{}{name}.idx", objects_prefix(group)))
+    known_valid_key(&format!("{}{name}.idx", objects_prefix(group)))
 }
 
 /// The key of the head of a partition's manifest.
 pub fn head_key(group: GroupId) -> ObjectKey {
-    valid(&format!("{}head.json", manifest_prefix(group)))
+    known_valid_key(&format!("{}head.json", manifest_prefix(group)))
 }
 
 /// The key of the sealed list with the objects of `range`.
 pub fn sealed_key(group: GroupId, range: &Range<Offset>) -> ObjectKey {
     let (base, end) = (range.start.get(), range.end.get());
     let prefix = manifest_prefix(group);
-    valid(&format!("{prefix}{base:020}-{end:020}.json"))
+    known_valid_key(&format!("{prefix}{base:020}-{end:020}.json"))
 }
 
 /// The key of one version of the columns of a topic's table.
 pub fn schema_key(topic_id: TopicId, version: u32) -> ObjectKey {
-    valid(&format!("{}{version:020}.json", schemas_prefix(topic_id)))
+    known_valid_key(&format!("{}{version:020}.json", schemas_prefix(topic_id)))
 }
 
-/// The common prefix of these keys, which no other keys have.
+/// The prefix of all [`schema_key`]s of a topic, and of no other keys.
 pub fn schemas_prefix(topic_id: TopicId) -> String {
     format!("schemas/{topic_id}/")
 }
 
-/// The key of the numbers of rows and errors that a partition has in its table. It is within a
-/// folder that the prefix of no table can have.
+/// The key of a partition's row and error counts. It is in a folder that table prefixes may not use.
 pub fn counts_key(topic_id: TopicId, partition: PartitionIndex) -> ObjectKey {
-    valid(&format!("schemas/counts/{topic_id}/{}.json", partition.0))
+    known_valid_key(&format!("schemas/counts/{topic_id}/{}.json", partition.0))
 }
 
-/// The key of the note about a deleted topic.
+/// The key of a topic's deletion marker.
 pub fn deleted_key(topic_id: TopicId) -> ObjectKey {
-    valid(&format!("{DELETED_PREFIX}{topic_id}.json"))
+    known_valid_key(&format!("{DELETED_PREFIX}{topic_id}.json"))
 }
 
-/// The common prefix of these keys, which no other keys have.
+/// The prefix of all [`deleted_key`]s, and of no other keys.
 pub const DELETED_PREFIX: &str = "deleted/";
 
 /// The key of the list of the cluster's topics.
 pub fn topics_key() -> ObjectKey {
-    valid("cluster/topics.json")
+    known_valid_key("cluster/topics.json")
 }
 
 /// The key of the committed offsets of a broker's groups.
 pub fn groups_key(broker: BrokerId) -> ObjectKey {
-    valid(&format!("{GROUPS_PREFIX}{}.json", broker.0))
+    known_valid_key(&format!("{GROUPS_PREFIX}{}.json", broker.0))
 }
 
-/// The common prefix of these keys, which no other keys have.
+/// The prefix of all [`groups_key`]s, and of no other keys.
 pub const GROUPS_PREFIX: &str = "cluster/groups-";
 
 /// The key of the note about a prefix of a topic's table.
 pub fn prefix_key(topic_id: TopicId, note: &[u8]) -> ObjectKey {
     let checksum = Crc64Nvme::of(note).0;
-    valid(&format!("{}{checksum:016x}.json", prefixes_of(topic_id)))
+    known_valid_key(&format!("{}{checksum:016x}.json", prefixes_of(topic_id)))
 }
 
-/// The common prefix of these keys, which no other keys have.
+/// The prefix of all [`prefix_key`]s of a topic, and of no other keys.
 pub fn prefixes_of(topic_id: TopicId) -> String {
     format!("cluster/prefixes/{topic_id}/")
 }
@@ -205,7 +204,7 @@ pub fn lost_key(file: &ObjectKey) -> Result<ObjectKey, InvalidObjectKey> {
 /// The key of a recovery's note about a plan of a table whose other files will never exist.
 pub fn cut_plan_key(group: GroupId, plan: &ObjectName) -> ObjectKey {
     let (topic_id, partition) = (group.topic_id, group.partition.0);
-    valid(&format!("{LOST_PREFIX}{topic_id}/{partition}/{plan}.json"))
+    known_valid_key(&format!("{LOST_PREFIX}{topic_id}/{partition}/{plan}.json"))
 }
 
 /// Whether a recovery has moved this file out of its table.
@@ -213,30 +212,30 @@ pub fn is_lost(key: &ObjectKey) -> bool {
     key.as_str().starts_with(LOST_PREFIX)
 }
 
-/// The start of the keys of all these files.
+/// The prefix of all [`lost_key`]s and [`cut_plan_key`]s.
 pub const LOST_PREFIX: &str = "lost/";
 
 /// The key of an object by which two brokers find out whether they have the same location.
 pub fn token_key(token: TopicId) -> ObjectKey {
-    valid(&format!("cluster/token-{token}"))
+    known_valid_key(&format!("cluster/token-{token}"))
 }
 
 /// The key of a broker's note about how far its partitions are archived.
 pub fn progress_key(broker: BrokerId) -> ObjectKey {
-    valid(&format!("{PROGRESS_PREFIX}{}.json", broker.0))
+    known_valid_key(&format!("{PROGRESS_PREFIX}{}.json", broker.0))
 }
 
-/// The common prefix of these keys, which no other keys have.
+/// The prefix of all [`progress_key`]s, and of no other keys.
 pub const PROGRESS_PREFIX: &str = "cluster/progress-";
 
 /// The key of the mark that identifies an archive, its cluster and its version.
 pub fn mark_key() -> ObjectKey {
-    valid(MARK)
+    known_valid_key(MARK)
 }
 
 /// The common prefix of all object keys of a partition, which no other keys have.
 pub fn objects_prefix(group: GroupId) -> String {
-    let h4 = spread(group);
+    let h4 = prefix_hash(group);
     format!("log/{h4:04x}/{}/{}/", group.topic_id, group.partition.0)
 }
 
@@ -249,7 +248,7 @@ pub fn manifest_prefix(group: GroupId) -> String {
 pub(crate) fn before_objects_from(group: GroupId, offset: Offset) -> ObjectKey {
     // It is a prefix of every name that starts with the same number, and so sorts before them.
     let prefix = objects_prefix(group);
-    valid(&format!("{prefix}{:020}", offset.get()))
+    known_valid_key(&format!("{prefix}{:020}", offset.get()))
 }
 
 const MARK: &str = "klamm.json";
@@ -262,8 +261,8 @@ impl ArchiveKey {
             [MARK] => Some(Self::Mark),
             ["log", h4, topic, partition, file] => {
                 let group = parse_group(topic, partition)?;
-                let is_spread = h4 == format!("{:04x}", spread(group));
-                is_spread.then(|| Self::parse_object(group, file))?
+                let has_right_hash = h4 == format!("{:04x}", prefix_hash(group));
+                has_right_hash.then(|| Self::parse_object(group, file))?
             }
             ["manifest", topic, partition, file] => {
                 Self::parse_manifest(parse_group(topic, partition)?, file)
@@ -294,7 +293,7 @@ impl ArchiveKey {
     }
 }
 
-fn spread(group: GroupId) -> u16 {
+fn prefix_hash(group: GroupId) -> u16 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(group.topic_id.as_bytes());
     hasher.update(&group.partition.0.to_be_bytes());
@@ -305,8 +304,8 @@ fn spread(group: GroupId) -> u16 {
 fn parse_group(topic_id: &str, partition: &str) -> Option<GroupId> {
     let topic_id = TopicId::parse(topic_id)?;
     let index: i32 = partition.parse().ok()?;
-    let is_as_written = index >= 0 && partition == index.to_string();
-    is_as_written.then_some(GroupId {
+    let is_canonical = index >= 0 && partition == index.to_string();
+    is_canonical.then_some(GroupId {
         topic_id,
         partition: PartitionIndex(index),
     })
@@ -322,7 +321,7 @@ fn take_offset<'a>(parts: &mut impl Iterator<Item = &'a str>) -> Option<Offset> 
     Offset::checked(i64::try_from(take_number(parts)?).ok()?)
 }
 
-fn valid(key: &str) -> ObjectKey {
+fn known_valid_key(key: &str) -> ObjectKey {
     ObjectKey::new(key).expect("made of short parts that are not empty")
 }
 
@@ -346,7 +345,7 @@ mod tests {
     #[test]
     fn keys_are_as_documented() {
         let log = log_key(group(2), &name(5, 90));
-        let h4 = format!("{:04x}", spread(group(2)));
+        let h4 = format!("{:04x}", prefix_hash(group(2)));
         let expected = format!(
             "log/{h4}/q6urq6urq6urq6urq6urqw/2/00000000000000000005-00000000000000000090-\
              00000000000000000003-00000000000000000007.log"

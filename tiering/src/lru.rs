@@ -45,12 +45,12 @@ impl<K: Ord + Clone, V> Lru<K, V> {
 
     /// The value. This counts as a use.
     pub(crate) fn get(&mut self, key: &K) -> Option<&V> {
-        let kept = self.by_key.get_mut(key)?;
+        let slot = self.by_key.get_mut(key)?;
         self.clock += 1;
-        self.by_use.remove(&kept.used);
-        kept.used = self.clock;
+        self.by_use.remove(&slot.used);
+        slot.used = self.clock;
         self.by_use.insert(self.clock, key.clone());
-        Some(&kept.value)
+        Some(&slot.value)
     }
 
     /// Makes room for a value of this size. Returns the removed values.
@@ -61,21 +61,21 @@ impl<K: Ord + Clone, V> Lru<K, V> {
     /// Inserts a value that takes `bytes`. Returns the removed values, which may include the new
     /// one.
     pub(crate) fn insert(&mut self, key: K, value: V, bytes: u64) -> Vec<V> {
-        let mut gone: Vec<_> = self.remove(&key).into_iter().collect();
+        let mut evicted: Vec<_> = self.remove(&key).into_iter().collect();
         self.clock += 1;
         let used = self.clock;
         self.bytes += bytes;
         self.by_use.insert(used, key.clone());
         self.by_key.insert(key, Slot { value, bytes, used });
-        gone.extend(self.make_room(0));
-        gone
+        evicted.extend(self.make_room(0));
+        evicted
     }
 
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
-        let kept = self.by_key.remove(key)?;
-        self.by_use.remove(&kept.used);
-        self.bytes -= kept.bytes;
-        Some(kept.value)
+        let slot = self.by_key.remove(key)?;
+        self.by_use.remove(&slot.used);
+        self.bytes -= slot.bytes;
+        Some(slot.value)
     }
 
     /// Changes the maximum total size. Returns the removed values.
@@ -85,15 +85,15 @@ impl<K: Ord + Clone, V> Lru<K, V> {
     }
 
     fn shrink_to(&mut self, bytes_max: u64) -> Vec<V> {
-        let mut gone = Vec::new();
+        let mut evicted = Vec::new();
         while self.bytes > bytes_max {
             let Some((_, oldest)) = self.by_use.first_key_value() else {
                 break;
             };
             let oldest = oldest.clone();
-            gone.extend(self.remove(&oldest));
+            evicted.extend(self.remove(&oldest));
         }
-        gone
+        evicted
     }
 }
 

@@ -132,16 +132,17 @@ impl SealedList {
     pub(crate) fn check(
         &self,
         owner: &ArchiveOwner,
-        named: &SealedRange,
+        expected: &SealedRange,
     ) -> Result<(), ManifestError> {
         check_owner(&self.owner, owner)?;
         let summary = self.summary();
-        let is_named = (summary.objects, summary.bytes) == (named.objects, named.bytes);
-        if !is_named {
-            let what = "a sealed list does not match its summary in the head";
-            return Err(ManifestError::Damaged(what.to_owned()));
+        let matches_summary =
+            (summary.objects, summary.bytes) == (expected.objects, expected.bytes);
+        if !matches_summary {
+            let reason = "a sealed list does not match its summary in the head";
+            return Err(ManifestError::Damaged(reason.to_owned()));
         }
-        check_ranges(ranges(&self.objects), named.range.clone())
+        check_ranges(ranges(&self.objects), expected.range.clone())
     }
 }
 
@@ -190,8 +191,8 @@ fn check_ranges(
 
 fn check_owner(found: &ArchiveOwner, expected: &ArchiveOwner) -> Result<(), ManifestError> {
     // The name is not compared, since topics may be renamed.
-    let is_it = found.group == expected.group && found.cluster_id == expected.cluster_id;
-    is_it.then_some(()).ok_or(ManifestError::Foreign)
+    let is_same = found.group == expected.group && found.cluster_id == expected.cluster_id;
+    is_same.then_some(()).ok_or(ManifestError::Foreign)
 }
 
 /// Number of objects that should become a list now; 0 if there are too few.

@@ -162,8 +162,8 @@ impl ObjectKey {
 
     /// Checks and creates a key.
     pub fn new(key: &str) -> Result<Self, InvalidObjectKey> {
-        let is_odd = |part: &str| ["", ".", ".."].contains(&part);
-        if key.len() > Self::BYTES_MAX || key.split('/').any(is_odd) {
+        let is_invalid_part = |part: &str| ["", ".", ".."].contains(&part);
+        if key.len() > Self::BYTES_MAX || key.split('/').any(is_invalid_part) {
             return Err(InvalidObjectKey(key.to_owned()));
         }
         Ok(Self(key.to_owned()))

@@ -62,7 +62,7 @@ pub enum ArchiveError {
     Store(#[from] StoreError),
     /// Objects that should exist are missing. An operator must investigate; the part above the gap
     /// can be loaded as a separate range.
-    #[error("the archive has a gap from={from} to={to}{}", of_half(half.as_ref()))]
+    #[error("the archive has a gap from={from} to={to}{}", describe_half(half.as_ref()))]
     Hole {
         /// The archive can be read up to here.
         from: Offset,
@@ -89,7 +89,7 @@ pub enum ArchiveError {
     },
 }
 
-fn of_half(half: Option<&ObjectKey>) -> String {
+fn describe_half(half: Option<&ObjectKey>) -> String {
     half.map_or_else(String::new, |key| format!(" only_half={key}"))
 }
 
@@ -156,19 +156,19 @@ impl PartitionArchive {
     /// The object does not start at the end of the archive. Nothing has changed in this case.
     pub fn add(&self, object: ArchivedObject, epochs: &[EpochEntry]) -> Result<(), SequenceError> {
         let mut view = self.view.lock();
-        let not_the_next = SequenceError {
+        let error = SequenceError {
             end: view.end,
             base: object.base(),
         };
         if !view.add(object) {
-            return Err(not_the_next);
+            return Err(error);
         }
         view.note_epochs(epochs);
         Ok(())
     }
 
-    /// The object that contains `offset`, if it is known without a request to the store. `None` may
-    /// also mean that the offset is archived.
+    /// The object that contains `offset`, if it is known without a request to the store. `None` does not
+    /// prove that the offset is not archived: its sealed list may not be cached.
     pub fn find_now(&self, offset: Offset) -> Option<ArchivedObject> {
         match self.view.lock().find(offset) {
             OffsetLocation::Object(object) => Some(object),
@@ -181,14 +181,14 @@ impl PartitionArchive {
     /// # Errors
     /// The required list cannot be read, and a listing cannot replace it.
     pub async fn find(&self, offset: Offset) -> Result<Option<ArchivedObject>, ArchiveError> {
-        let named = match self.view.lock().find(offset) {
+        let summary = match self.view.lock().find(offset) {
             OffsetLocation::Object(object) => return Ok(Some(object)),
             OffsetLocation::Nowhere => return Ok(None),
-            OffsetLocation::List(named) => named,
+            OffsetLocation::List(summary) => summary,
         };
-        let list = list_of(&*self.store, &self.owner, &named).await?;
+        let list = list_of(&*self.store, &self.owner, &summary).await?;
         let found = crate::archive_view::find_in(&list, offset).cloned();
-        self.view.lock().keep(list);
+        self.view.lock().cache_list(list);
         Ok(found)
     }
 

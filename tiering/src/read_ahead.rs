@@ -34,29 +34,29 @@ impl Default for ReadAheadLimits {
 pub(crate) struct ReadAhead {
     window: u64,
     /// The end of the range already requested, in the current object.
-    asked_to: u64,
+    requested_end: u64,
 }
 
 impl ReadAhead {
     /// Records that the reader continued with the range `read` of an object of `size` bytes.
     /// Returns the range after it that should be requested now, if any.
-    pub(crate) fn go_on(
+    pub(crate) fn advance(
         &mut self,
         read: &Range<u64>,
         size: u64,
         limits: ReadAheadLimits,
     ) -> Option<Range<u64>> {
         if read.start == 0 {
-            self.asked_to = 0;
+            self.requested_end = 0;
         }
         // Nothing more is needed while more than half of the window is still ahead.
-        if self.asked_to >= (read.end + self.window / 2 + 1).min(size) {
+        if self.requested_end >= (read.end + self.window / 2 + 1).min(size) {
             return None;
         }
         let doubled = (self.window * 2).max(limits.bytes_min);
         self.window = doubled.min(limits.bytes_max);
-        let wanted = self.asked_to.max(read.end)..(read.end + self.window).min(size);
-        self.asked_to = self.asked_to.max(wanted.end);
+        let wanted = self.requested_end.max(read.end)..(read.end + self.window).min(size);
+        self.requested_end = self.requested_end.max(wanted.end);
         (!wanted.is_empty()).then_some(wanted)
     }
 }
@@ -82,7 +82,7 @@ impl Readers {
 
     /// Records a read of the offsets `from..next`, which are in the range `read` of an object of
     /// `size` bytes. Returns the range that should be requested now, if any.
-    pub(crate) fn have_read(
+    pub(crate) fn record_read(
         &mut self,
         group: GroupId,
         (from, next): (Offset, Offset),
@@ -97,7 +97,7 @@ impl Readers {
         let mut reader = expected.unwrap_or_default();
         let ahead = match is_seek {
             true => None,
-            false => reader.go_on(read, size, self.limits),
+            false => reader.advance(read, size, self.limits),
         };
         self.expected.insert((group, next), reader, 1);
         ahead
@@ -122,7 +122,7 @@ mod tests {
         let mut asked = Vec::new();
         for at in 1..100 {
             let read = at * MIB..(at + 1) * MIB;
-            let wanted = ahead.go_on(&read, 1 << 40, ReadAheadLimits::default());
+            let wanted = ahead.advance(&read, 1 << 40, ReadAheadLimits::default());
             if let Some(wanted) = wanted {
                 assert!(wanted.start >= read.end);
                 asked.push((wanted.start / MIB, wanted.end / MIB));
@@ -140,11 +140,14 @@ mod tests {
     fn reading_ahead_ends_with_the_object_and_continues_in_the_next() {
         let mut ahead = ReadAhead::default();
         let limits = ReadAheadLimits::default();
-        assert_eq!(ahead.go_on(&(0..MIB), 4 * MIB, limits), Some(MIB..4 * MIB));
-        assert_eq!(ahead.go_on(&(MIB..2 * MIB), 4 * MIB, limits), None);
-        assert_eq!(ahead.go_on(&(3 * MIB..4 * MIB), 4 * MIB, limits), None);
         assert_eq!(
-            ahead.go_on(&(0..MIB), 40 * MIB, limits),
+            ahead.advance(&(0..MIB), 4 * MIB, limits),
+            Some(MIB..4 * MIB)
+        );
+        assert_eq!(ahead.advance(&(MIB..2 * MIB), 4 * MIB, limits), None);
+        assert_eq!(ahead.advance(&(3 * MIB..4 * MIB), 4 * MIB, limits), None);
+        assert_eq!(
+            ahead.advance(&(0..MIB), 40 * MIB, limits),
             Some(MIB..17 * MIB)
         );
     }
@@ -154,7 +157,7 @@ mod tests {
         let mut readers = Readers::new(ReadAheadLimits::default());
         let mut read = |from: i64, next: i64| {
             let bytes = from as u64 * MIB..next as u64 * MIB;
-            readers.have_read(
+            readers.record_read(
                 GROUP,
                 (Offset::new(from), Offset::new(next)),
                 &bytes,
@@ -178,7 +181,7 @@ mod tests {
         let mut readers = Readers::new(limits);
         for at in 0..10 {
             let offsets = (Offset::new(at), Offset::new(at + 1));
-            assert_eq!(readers.have_read(GROUP, offsets, &(0..1), 100), None);
+            assert_eq!(readers.record_read(GROUP, offsets, &(0..1), 100), None);
         }
     }
 }

@@ -158,11 +158,11 @@ impl ArchiveReader {
             index: &index,
             object: object_ref,
         };
-        let wanted = ReadRequest {
+        let request = ReadRequest {
             from: offset,
             bytes_max: bytes_max.min(READ_BYTES_MAX),
         };
-        let Some(found) = read.find(wanted).await? else {
+        let Some(found) = read.find(request).await? else {
             return Ok(ArchivedRecords {
                 records: Bytes::new(),
                 base_offset: object.end(),
@@ -172,7 +172,7 @@ impl ArchiveReader {
         let position = found.at.position;
         let records = found.into_records(object);
         let end = position + records.records.len() as u64;
-        self.read_on(
+        self.read_ahead(
             group,
             object_ref,
             (offset, records.next_offset),
@@ -182,7 +182,7 @@ impl ArchiveReader {
     }
 
     /// Starts fetching the data that this reader will probably need next.
-    fn read_on(
+    fn read_ahead(
         &self,
         group: GroupId,
         object: ObjectRef<'_>,
@@ -190,7 +190,7 @@ impl ArchiveReader {
         bytes: Range<u64>,
     ) {
         let mut readers = self.readers.lock();
-        let ahead = readers.have_read(group, offsets, &bytes, object.bytes);
+        let ahead = readers.record_read(group, offsets, &bytes, object.bytes);
         drop(readers);
         if let Some(ahead) = ahead {
             self.cache.read_ahead(object, &ahead);
@@ -216,8 +216,8 @@ impl ArchiveReader {
             let search = move || time::first_record(read.records, timestamp, from);
             // Decompression takes time, so it runs on another thread.
             let found = self.runtime.spawn_blocking(search).await;
-            let found = found.map_err(|gone| ArchiveReadError::Unavailable {
-                reason: gone.to_string(),
+            let found = found.map_err(|error| ArchiveReadError::Unavailable {
+                reason: error.to_string(),
             })?;
             if found.is_some() {
                 return Ok(found);
@@ -250,7 +250,7 @@ impl ArchiveReader {
         let index = fetched.ok_or_else(|| ArchiveReadError::Unavailable {
             reason: "the task that read it was cancelled".to_owned(),
         })?;
-        let index = index.map_err(|error| of_index(error, key))?;
+        let index = index.map_err(|error| from_index_error(error, key))?;
         match index.facts().bytes == object.bytes {
             true => Ok(index),
             false => Err(ArchiveReadError::Corrupt {
@@ -270,34 +270,37 @@ struct ObjectRead<'a> {
 
 impl ObjectRead<'_> {
     /// Finds the requested batches; `None` if the object has none.
-    async fn find(&self, wanted: ReadRequest) -> Result<Option<BatchRun>, ArchiveReadError> {
-        let mut at = self.index.position_of(wanted.from);
-        let mut bytes = INTERVAL_BYTES + wanted.bytes_max as u64;
-        let mut is_read_again = false;
+    async fn find(&self, request: ReadRequest) -> Result<Option<BatchRun>, ArchiveReadError> {
+        let mut at = self.index.position_of(request.from);
+        let mut bytes = INTERVAL_BYTES + request.bytes_max as u64;
+        let mut has_refetched = false;
         loop {
             let range = at.position..(at.position + bytes).min(self.object.bytes);
             let window = self.cache.read(self.object, range.clone()).await;
-            let window = window.map_err(of_store)?;
+            let window = window.map_err(from_store_error)?;
             let is_short = (window.len() as u64) < range.end - range.start;
             let walked = Window {
                 index: self.index,
                 at,
                 bytes: &window,
             };
-            match walked.walk(wanted) {
+            match walked.walk(request) {
                 WalkResult::Found(found) => return Ok(Some(found)),
                 WalkResult::Nothing => return Ok(None),
                 WalkResult::Earlier(next) if !is_short => at = next,
-                WalkResult::Needs(next, needed) if !is_short => {
-                    (at, bytes) = (next, needed.max(bytes))
+                WalkResult::Incomplete(next, needed) if !is_short => {
+                    at = next;
+                    bytes = needed.max(bytes);
                 }
                 // The batch is valid as far as it goes, but the object ends too early.
-                WalkResult::Earlier(next) | WalkResult::Needs(next, _) if is_read_again => {
+                WalkResult::Earlier(next) | WalkResult::Incomplete(next, _) if has_refetched => {
                     return Err(self.corrupt(next.position));
                 }
-                WalkResult::Bad(position) if is_read_again => return Err(self.corrupt(position)),
-                WalkResult::Earlier(_) | WalkResult::Needs(..) | WalkResult::Bad(_) => {
-                    is_read_again = true;
+                WalkResult::Corrupt(position) if has_refetched => {
+                    return Err(self.corrupt(position));
+                }
+                WalkResult::Earlier(_) | WalkResult::Incomplete(..) | WalkResult::Corrupt(_) => {
+                    has_refetched = true;
                     self.cache.forget(self.object, &range);
                 }
             }
@@ -329,7 +332,7 @@ impl BatchRun {
     }
 }
 
-fn of_store(error: StoreError) -> ArchiveReadError {
+fn from_store_error(error: StoreError) -> ArchiveReadError {
     match error {
         StoreError::NotFound(key) => ArchiveReadError::Missing { key },
         StoreError::Denied { reason } => ArchiveReadError::Denied { reason },
@@ -344,9 +347,9 @@ fn of_store(error: StoreError) -> ArchiveReadError {
     }
 }
 
-fn of_index(error: ArchiveError, key: impl Fn() -> ObjectKey) -> ArchiveReadError {
+fn from_index_error(error: ArchiveError, key: impl Fn() -> ObjectKey) -> ArchiveReadError {
     match error {
-        ArchiveError::Store(error) => of_store(error),
+        ArchiveError::Store(error) => from_store_error(error),
         ArchiveError::Index {
             key,
             error: SegmentIndexError::Newer(version),

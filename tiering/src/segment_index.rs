@@ -103,7 +103,8 @@ impl SegmentIndex {
 
     /// The leader epochs of the first and the last batch.
     pub fn first_and_last_epoch(&self) -> (LeaderEpoch, LeaderEpoch) {
-        let epoch = |entry: Option<&EpochEntry>| entry.map_or(LeaderEpoch::UNKNOWN, |at| at.epoch);
+        let epoch =
+            |entry: Option<&EpochEntry>| entry.map_or(LeaderEpoch::UNKNOWN, |entry| entry.epoch);
         (epoch(self.epochs.first()), epoch(self.epochs.last()))
     }
 
@@ -117,7 +118,8 @@ impl SegmentIndex {
         &self.aborted
     }
 
-    /// Sorts the aborted transactions of several objects by their markers. Each object lists all that overlap it.
+    /// Sorts the aborted transactions of several objects by their markers, and removes duplicates. These
+    /// occur because each object lists all transactions that overlap it.
     pub fn each_once(mut aborted: Vec<AbortedTransaction>) -> Vec<AbortedTransaction> {
         aborted.sort_unstable_by_key(|transaction| transaction.last_offset);
         aborted.dedup();
@@ -181,7 +183,7 @@ impl SegmentIndex {
     pub fn aborted(&self, range: &Range<Offset>) -> AbortedSearch {
         // A transaction that matters to the range and is aborted after this object is open at its
         // end.
-        let is_open = |at: &OpenTransaction| at.first_offset < range.end;
+        let is_open = |transaction: &OpenTransaction| transaction.first_offset < range.end;
         let mut found = AbortedSearch {
             transactions: Vec::new(),
             is_complete: range.end <= self.facts.end && !self.open.iter().any(is_open),

@@ -44,19 +44,19 @@ where
         }
     }
 
-    /// Joins the work in progress for this key, or starts it. The result is available when `first`
-    /// is done. Until `then`, which caches the result, is done too, new callers get the same
+    /// Joins the work in progress for this key, or starts it. The result is available when `work`
+    /// is done. Until `cache`, which stores the result, is done too, new callers get the same
     /// result. After an error, the next caller starts the work again.
-    pub(crate) fn join<First, Then>(
+    pub(crate) fn join<Work, Cache>(
         self: &Arc<Self>,
         runtime: &Handle,
         key: &K,
-        first: impl FnOnce() -> First,
-        then: impl FnOnce(T, InFlightGuard<K, T, E>) -> Then + Send + 'static,
+        work: impl FnOnce() -> Work,
+        cache: impl FnOnce(T, InFlightGuard<K, T, E>) -> Cache + Send + 'static,
     ) -> Flight<T, E>
     where
-        First: Future<Output = Result<T, E>> + Send + 'static,
-        Then: Future<Output = ()> + Send + 'static,
+        Work: Future<Output = Result<T, E>> + Send + 'static,
+        Cache: Future<Output = ()> + Send + 'static,
     {
         let mut running = self.lock();
         if let Some((_, flight)) = running.flights.get(key) {
@@ -69,21 +69,21 @@ where
             .flights
             .insert(key.clone(), (number, receiver.clone()));
         drop(running);
-        let landing = InFlightGuard {
+        let guard = InFlightGuard {
             flights: self.clone(),
             key: key.clone(),
             number,
         };
-        let first = first();
+        let work = work();
         runtime.spawn(async move {
-            let landing = landing;
-            match first.await {
+            let guard = guard;
+            match work.await {
                 Ok(outcome) => {
                     sender.send_replace(Some(Ok(outcome.clone())));
-                    then(outcome, landing).await;
+                    cache(outcome, guard).await;
                 }
                 Err(error) => {
-                    drop(landing);
+                    drop(guard);
                     sender.send_replace(Some(Err(error)));
                 }
             }
@@ -113,7 +113,7 @@ pub(crate) struct InFlightGuard<K: Ord, T, E> {
 
 impl<K: Ord, T, E> InFlightGuard<K, T, E> {
     /// Whether the work was not removed with [`SingleFlight::forget`].
-    pub(crate) fn is_expected(&self) -> bool {
+    pub(crate) fn is_current(&self) -> bool {
         self.is_in(&self.flights.lock())
     }
 
@@ -135,8 +135,8 @@ impl<K: Ord, T, E> Drop for InFlightGuard<K, T, E> {
 impl<T: Clone, E: Clone> Flight<T, E> {
     /// The result; `None` if the work was cancelled, for example because the runtime has stopped.
     pub(crate) async fn outcome(mut self) -> Option<Result<T, E>> {
-        let landed = self.0.wait_for(Option::is_some).await.ok()?;
-        (*landed).clone()
+        let result = self.0.wait_for(Option::is_some).await.ok()?;
+        (*result).clone()
     }
 }
 
@@ -210,7 +210,7 @@ mod tests {
             let runtime = Handle::current();
             let (tell, told) = tokio::sync::oneshot::channel();
             let then = |_, landing: InFlightGuard<_, _, _>| async move {
-                tell.send(landing.is_expected()).unwrap();
+                tell.send(landing.is_current()).unwrap();
             };
             let first = flights.join(&runtime, &1, || async { Ok(1) }, then);
             flights.forget(&1);

@@ -33,7 +33,7 @@ impl CachedChunk {
     }
 
     /// Whether `bytes` match the checksums of the blocks from `start` on.
-    pub(super) fn is_right(&self, start: usize, bytes: &[u8]) -> bool {
+    pub(super) fn matches_checksums(&self, start: usize, bytes: &[u8]) -> bool {
         let checksums = self.checksums.iter().skip(start / BLOCK_BYTES);
         let blocks = bytes.chunks(BLOCK_BYTES).map(crc32fast::hash);
         blocks
@@ -54,11 +54,11 @@ mod tests {
         let check = |range: Range<usize>, expected: Range<usize>| {
             let blocks = chunk.blocks_of(&range);
             assert_eq!(blocks, expected);
-            assert!(chunk.is_right(blocks.start, &bytes[blocks.clone()]));
+            assert!(chunk.matches_checksums(blocks.start, &bytes[blocks.clone()]));
             let mut damaged = bytes[blocks.clone()].to_vec();
             let last = damaged.len() - 1;
             damaged[last] ^= 1;
-            assert!(!chunk.is_right(blocks.start, &damaged));
+            assert!(!chunk.matches_checksums(blocks.start, &damaged));
         };
         check(0..1, 0..BLOCK_BYTES);
         check(BLOCK_BYTES - 1..BLOCK_BYTES + 1, 0..BLOCK_BYTES * 2);

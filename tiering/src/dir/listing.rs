@@ -66,7 +66,7 @@ impl<'a> Listing<'a> {
             return Ok(());
         };
         match fs::metadata(&entry.path) {
-            Ok(about) => self.found.push((key, about)),
+            Ok(metadata) => self.found.push((key, metadata)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
@@ -101,6 +101,6 @@ fn entries(key: &str, directory: &Path) -> io::Result<Vec<Entry>> {
             is_directory,
         });
     }
-    entries.sort_by(|one, other| one.key.cmp(&other.key));
+    entries.sort_by(|left, right| left.key.cmp(&right.key));
     Ok(entries)
 }

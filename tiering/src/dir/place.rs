@@ -55,7 +55,7 @@ impl StoreRoot {
         }
         let unfinished = self.write(key, body)?;
         let linked = self.link(key, &unfinished);
-        linked.map_err(|error| because(error, key))
+        linked.map_err(|error| store_error(error, key))
     }
 
     fn link(&self, key: &ObjectKey, unfinished: &Path) -> io::Result<ObjectTag> {
@@ -83,7 +83,7 @@ impl StoreRoot {
         match replaced {
             Ok(Some(tag)) => Ok(tag),
             Ok(None) => Err(StoreError::ConditionFailed(key.clone())),
-            Err(error) => Err(because(error, key)),
+            Err(error) => Err(store_error(error, key)),
         }
     }
 
@@ -101,6 +101,8 @@ impl StoreRoot {
             return Ok(None);
         }
         let file = OpenOptions::new().write(true).open(unfinished)?;
+        // The tag consists of modification time and size, so the time has to advance even if the clock has
+        // not.
         let later = before.modified()? + Duration::from_nanos(1);
         file.set_modified(SystemTime::now().max(later))?;
         file.sync_all()?;
@@ -118,7 +120,7 @@ impl StoreRoot {
     ) -> Result<PathBuf, StoreError> {
         let (path, file) = self
             .create_unfinished()
-            .map_err(|error| because(error, key))?;
+            .map_err(|error| store_error(error, key))?;
         let written = copy(body, file, key);
         if written.is_err() {
             let _ = fs::remove_file(&path);
@@ -126,8 +128,10 @@ impl StoreRoot {
         written.map(|()| path)
     }
 
-    /// Another store may have the same process id: one in this process, or a broker in another container. With a
-    /// shared file, one would publish the other's content.
+    /// Creates a temporary file under a name that is not in use.
+    ///
+    /// The process id alone is not unique: this process may have several stores, and a broker in another
+    /// container may have the same id. If two stores shared a file, one would publish the other's content.
     fn create_unfinished(&self) -> io::Result<(PathBuf, File)> {
         loop {
             let number = self.unfinished.fetch_add(1, Ordering::Relaxed);
@@ -172,7 +176,7 @@ impl StoreRoot {
             file.read_exact_at(&mut bytes, range.start)?;
             Ok(Bytes::from(bytes))
         };
-        read().map_err(|error| because(error, key))
+        read().map_err(|error| store_error(error, key))
     }
 
     pub(super) fn head(&self, key: &ObjectKey) -> Result<ObjectHead, StoreError> {
@@ -180,23 +184,23 @@ impl StoreRoot {
             // Reading from a directory fails. An open file remains the same, even if it is
             // replaced.
             let file = File::open(self.path(key))?;
-            let about = file.metadata()?;
+            let metadata = file.metadata()?;
             Ok(ObjectHead {
-                size_bytes: about.len(),
-                tag: tag_of(&about),
+                size_bytes: metadata.len(),
+                tag: tag_of(&metadata),
                 checksum: Some(checksum(file)?),
             })
         };
-        read().map_err(|error| because(error, key))
+        read().map_err(|error| store_error(error, key))
     }
 
     pub(super) fn delete(&self, key: &ObjectKey) -> Result<(), StoreError> {
         let path = self.path(key);
         // Another process must not compare and replace the object at the same time.
-        let lock = self.lock().map_err(|error| because(error, key))?;
+        let lock = self.lock().map_err(|error| store_error(error, key))?;
         let removed = fs::remove_file(&path).and_then(|()| sync_directory(parent(&path)));
         drop(lock);
-        match removed.map_err(|error| because(error, key)) {
+        match removed.map_err(|error| store_error(error, key)) {
             Err(StoreError::NotFound(_)) => Ok(()),
             removed => removed,
         }
@@ -236,12 +240,12 @@ fn copy(body: &dyn ObjectBody, mut file: File, key: &ObjectKey) -> Result<(), St
     for range in pieces(body.size_bytes(), PIECE_BYTES) {
         let piece = read_piece(body, range)?;
         file.write_all(&piece)
-            .map_err(|error| because(error, key))?;
+            .map_err(|error| store_error(error, key))?;
     }
     let finished = file
         .set_modified(SystemTime::now())
         .and_then(|()| file.sync_all());
-    finished.map_err(|error| because(error, key))
+    finished.map_err(|error| store_error(error, key))
 }
 
 fn checksum(mut file: File) -> io::Result<Crc64Nvme> {
@@ -264,20 +268,20 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-fn tag_of(about: &fs::Metadata) -> ObjectTag {
-    let (seconds, nanos) = (about.mtime(), about.mtime_nsec());
-    ObjectTag(format!("{seconds}.{nanos:09}-{}", about.len()))
+fn tag_of(metadata: &fs::Metadata) -> ObjectTag {
+    let (seconds, nanos) = (metadata.mtime(), metadata.mtime_nsec());
+    ObjectTag(format!("{seconds}.{nanos:09}-{}", metadata.len()))
 }
 
-pub(super) fn listed(key: ObjectKey, about: &fs::Metadata) -> ListedObject {
+pub(super) fn listed(key: ObjectKey, metadata: &fs::Metadata) -> ListedObject {
     ListedObject {
         key,
-        size_bytes: about.len(),
-        tag: tag_of(about),
+        size_bytes: metadata.len(),
+        tag: tag_of(metadata),
     }
 }
 
-fn because(error: io::Error, key: &ObjectKey) -> StoreError {
+fn store_error(error: io::Error, key: &ObjectKey) -> StoreError {
     match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::IsADirectory | io::ErrorKind::NotADirectory => {
             StoreError::NotFound(key.clone())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_model::Offset;
 
 use super::publish::PublishedHead;
-use super::requests::{FoundHead, chain_of, head_of, whole_chain_of};
+use super::requests::{FoundHead, chain_of, read_head, whole_chain_of};
 use super::{ArchiveError, PartitionArchive};
 use crate::archive_view::ArchiveView;
 use crate::archived_object::ArchivedObject;
@@ -28,11 +28,11 @@ impl PartitionArchive {
         owner: ArchiveOwner,
         range: Range<Offset>,
     ) -> Result<Self, ArchiveError> {
-        let found = head_of(&*store, &owner).await?;
+        let found = read_head(&*store, &owner).await?;
         let published = PublishedHead::of(&found);
         let head = match found {
             FoundHead::Missing => None,
-            FoundHead::Read(_, head, _) => Some(head),
+            FoundHead::Read { head, .. } => Some(head),
             FoundHead::Damaged(_, error) => {
                 let (topic, partition) = (&owner.topic, owner.group.partition.0);
                 tracing::warn!(%topic, partition, %error,

@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use klamm_model::LeaderEpoch;
 
-use super::requests::{FoundHead, create, head_of};
+use super::requests::{FoundHead, create, read_head};
 use super::{ArchiveError, PartitionArchive};
 use crate::archived_object::ArchivedObject;
 use crate::layout;
@@ -59,11 +59,11 @@ pub(super) struct PublishedHead {
     tag: Option<ObjectTag>,
     leader_epoch: LeaderEpoch,
     sequence: u64,
-    /// Checksums of all heads sent since then, up to [`ATTEMPTS_MAX`]. One of them may have taken
-    /// effect.
+    /// Checksums of the heads that were sent since the head was last known, up to [`ATTEMPTS_MAX`]. One of
+    /// them may have taken effect although its response was lost.
     attempts: Vec<u32>,
     /// The epoch in which another broker was found to publish heads.
-    lost_epoch: Option<LeaderEpoch>,
+    superseded_in_epoch: Option<LeaderEpoch>,
 }
 
 impl Default for PublishedHead {
@@ -73,7 +73,7 @@ impl Default for PublishedHead {
             leader_epoch: LeaderEpoch::UNKNOWN,
             sequence: 0,
             attempts: Vec::new(),
-            lost_epoch: None,
+            superseded_in_epoch: None,
         }
     }
 }
@@ -84,7 +84,7 @@ impl PublishedHead {
         match found {
             FoundHead::Missing => {}
             FoundHead::Damaged(tag, _) => published.tag = Some(tag.clone()),
-            FoundHead::Read(tag, head, _) => {
+            FoundHead::Read { tag, head, .. } => {
                 published.tag = Some(tag.clone());
                 published.leader_epoch = head.leader_epoch;
                 published.sequence = head.sequence;
@@ -121,13 +121,16 @@ impl PartitionArchive {
     /// may or may not have been replaced. It is safe to publish again.
     pub async fn publish(&self, epoch: LeaderEpoch) -> Result<(), PublishError> {
         let mut published = self.published.lock().await;
-        if published.leader_epoch > epoch || published.lost_epoch == Some(epoch) {
+        if published.leader_epoch > epoch || published.superseded_in_epoch == Some(epoch) {
             return Err(published.superseded());
         }
+        // 1. Write the sealed lists first, so that no head refers to a list that does not exist yet.
         self.seal().await?;
         for _ in 0..RACES_MAX {
             let head = self.head(epoch, published.sequence + 1);
             let body = head.encode();
+            // 2. Record the attempt before sending it. If the response is lost, this broker must not
+            //    mistake its own head for another leader's.
             published.note_attempt(&body);
             match self.replace(published.tag.as_ref(), body).await {
                 Ok(tag) => {
@@ -140,7 +143,8 @@ impl PartitionArchive {
                     return Ok(());
                 }
                 Err(StoreError::ConditionFailed(_) | StoreError::NotFound(_)) => {
-                    self.look_again(&mut published, epoch).await?;
+                    // 3. The head has changed. Retry, unless a later leader has written it.
+                    self.reload_head(&mut published, epoch).await?;
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -171,24 +175,24 @@ impl PartitionArchive {
     }
 
     /// Reads the head again, after it has changed unexpectedly.
-    async fn look_again(
+    async fn reload_head(
         &self,
         published: &mut PublishedHead,
         epoch: LeaderEpoch,
     ) -> Result<(), PublishError> {
-        let found = head_of(&*self.store, &self.owner).await?;
-        let before = published.sequence;
+        let found = read_head(&*self.store, &self.owner).await?;
+        let previous_sequence = published.sequence;
         let attempts = std::mem::take(&mut published.attempts);
         *published = PublishedHead::of(&found);
-        let FoundHead::Read(_, head, bytes) = found else {
-            published.sequence = before;
+        let FoundHead::Read { head, bytes, .. } = found else {
+            published.sequence = previous_sequence;
             return Ok(());
         };
         let is_own = attempts.contains(&crc32fast::hash(&bytes));
         let is_later = head.leader_epoch > epoch
-            || head.leader_epoch == epoch && head.sequence > before && !is_own;
+            || head.leader_epoch == epoch && head.sequence > previous_sequence && !is_own;
         if is_later {
-            published.lost_epoch = Some(epoch);
+            published.superseded_in_epoch = Some(epoch);
             return Err(published.superseded());
         }
         Ok(())
@@ -217,14 +221,14 @@ impl PartitionArchive {
                 owner: self.owner.clone(),
                 objects: objects.to_vec(),
             };
-            let named = list.summary();
-            let key = layout::sealed_key(self.owner.group, &named.range);
-            let is_there = match create(&*self.store, &key, list.encode()).await {
+            let summary = list.summary();
+            let key = layout::sealed_key(self.owner.group, &summary.range);
+            let exists = match create(&*self.store, &key, list.encode()).await {
                 Ok(_) => true,
                 Err(StoreError::ConditionFailed(_)) => self.is_sealed(&key, objects).await?,
                 Err(error) => return Err(error.into()),
             };
-            if is_there {
+            if exists {
                 self.view.lock().seal(objects);
                 return Ok(true);
             }

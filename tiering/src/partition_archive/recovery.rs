@@ -5,7 +5,7 @@ use std::ops::Range;
 use klamm_model::{LeaderEpoch, Offset, Timestamp};
 use klamm_storage::GroupId;
 
-use super::requests::{FoundHead, create, head_of, index_of, list};
+use super::requests::{FoundHead, create, index_of, list, read_head};
 use super::{ArchiveError, PartitionArchive};
 use crate::layout::{self, ObjectName};
 use crate::manifest::ArchiveOwner;
@@ -33,8 +33,8 @@ impl PartitionArchive {
         store: &dyn ObjectStore,
         owner: &ArchiveOwner,
     ) -> Result<Option<Survivor>, ArchiveError> {
-        let head = match head_of(store, owner).await? {
-            FoundHead::Read(_, head, _) => Some(head),
+        let head = match read_head(store, owner).await? {
+            FoundHead::Read { head, .. } => Some(head),
             FoundHead::Missing | FoundHead::Damaged(..) => None,
         };
         let end = head.as_ref().map(|head| head.end);

@@ -29,12 +29,16 @@ pub(super) enum FoundHead {
     Missing,
     /// There is no valid head of this partition. The existing object may be replaced.
     Damaged(ObjectTag, ManifestError),
-    Read(ObjectTag, Box<ManifestHead>, Bytes),
+    Read {
+        tag: ObjectTag,
+        head: Box<ManifestHead>,
+        bytes: Bytes,
+    },
 }
 
 /// Reads the head. A head of a newer version or another cluster is an error, since it must not be
 /// replaced.
-pub(super) async fn head_of(
+pub(super) async fn read_head(
     store: &dyn ObjectStore,
     owner: &ArchiveOwner,
 ) -> Result<FoundHead, ArchiveError> {
@@ -56,7 +60,11 @@ pub(super) async fn head_of(
         Ok(head)
     });
     match head {
-        Ok(head) => Ok(FoundHead::Read(tag, Box::new(head), bytes)),
+        Ok(head) => Ok(FoundHead::Read {
+            tag,
+            head: Box::new(head),
+            bytes,
+        }),
         Err(error @ (ManifestError::Newer { .. } | ManifestError::Foreign)) => {
             Err(ArchiveError::Manifest { key, error })
         }
@@ -71,11 +79,11 @@ pub(super) async fn head_of(
 pub(crate) async fn list_of(
     store: &dyn ObjectStore,
     owner: &ArchiveOwner,
-    named: &SealedRange,
+    summary: &SealedRange,
 ) -> Result<List, ArchiveError> {
-    let key = layout::sealed_key(owner.group, &named.range);
+    let key = layout::sealed_key(owner.group, &summary.range);
     let error = match store.get_range(&key, 0..MANIFEST_BYTES_MAX).await {
-        Ok(bytes) => match read_list(&bytes, owner, named) {
+        Ok(bytes) => match read_list(&bytes, owner, summary) {
             Ok(objects) => return Ok(objects.into()),
             Err(error @ ManifestError::Newer { .. }) => {
                 return Err(ArchiveError::Manifest { key, error });
@@ -86,17 +94,17 @@ pub(crate) async fn list_of(
         Err(error) => return Err(error.into()),
     };
     tracing::warn!(%key, error, "a list of archived objects is unusable, so the store is listed instead");
-    let objects = chain_of(store, owner.group, named.range.clone()).await?;
+    let objects = chain_of(store, owner.group, summary.range.clone()).await?;
     Ok(objects.into())
 }
 
 fn read_list(
     bytes: &[u8],
     owner: &ArchiveOwner,
-    named: &SealedRange,
+    summary: &SealedRange,
 ) -> Result<Vec<ArchivedObject>, ManifestError> {
     let list = SealedList::decode(bytes)?;
-    list.check(owner, named)?;
+    list.check(owner, summary)?;
     Ok(list.objects)
 }
 
@@ -108,7 +116,7 @@ pub(super) async fn chain_of(
 ) -> Result<Vec<ArchivedObject>, ArchiveError> {
     let after = layout::before_objects_from(group, range.start);
     let listed = list(store, group, Some(after), range.end).await?;
-    listed.chain(range).map_err(|hole| of_hole(group, hole))
+    listed.chain(range).map_err(|hole| hole_error(group, hole))
 }
 
 /// Like [`chain_of`], but the first object may start before `range`.
@@ -118,7 +126,7 @@ pub(super) async fn whole_chain_of(
     range: Range<Offset>,
 ) -> Result<Vec<ArchivedObject>, ArchiveError> {
     let listed = list(store, group, None, range.end).await?;
-    listed.chain(range).map_err(|hole| of_hole(group, hole))
+    listed.chain(range).map_err(|hole| hole_error(group, hole))
 }
 
 pub(super) async fn list(
@@ -143,7 +151,7 @@ pub(super) async fn list(
     }
 }
 
-pub(super) fn of_hole(group: GroupId, hole: Hole) -> ArchiveError {
+pub(super) fn hole_error(group: GroupId, hole: Hole) -> ArchiveError {
     ArchiveError::Hole {
         from: hole.from,
         to: hole.to,
@@ -161,8 +169,8 @@ pub(crate) async fn index_of(
     let bytes = store.get_range(&key, 0..INDEX_BYTES_MAX).await?;
     let index = SegmentIndex::decode(&bytes).and_then(|index| {
         let facts = index.facts();
-        let is_its = facts.base == name.base() && facts.end == name.end();
-        is_its
+        let matches_object = facts.base == name.base() && facts.end == name.end();
+        matches_object
             .then_some(index)
             .ok_or(SegmentIndexError::Damaged("it belongs to another object"))
     });

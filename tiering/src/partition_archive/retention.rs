@@ -76,17 +76,19 @@ impl PartitionArchive {
         if start <= before.start {
             return Ok(removed);
         }
-        let goes = |end: Offset| before.start < end && end <= start;
+        let is_removed = |end: Offset| before.start < end && end <= start;
         let (sealed, recent) = self.parts();
         for list in sealed.iter().filter(|list| list.range.start < start) {
             let objects = list_of(&*self.store, &self.owner, list).await?;
-            let objects = objects.iter().filter(|object| goes(object.end()));
+            let objects = objects.iter().filter(|object| is_removed(object.end()));
             removed.objects.extend(objects.map(|object| object.name));
         }
-        let recent = recent.iter().filter(|object| goes(object.end()));
+        let recent = recent.iter().filter(|object| is_removed(object.end()));
         removed.objects.extend(recent.map(|object| object.name));
         let lists = sealed.iter().map(|list| list.range.clone());
-        removed.lists.extend(lists.filter(|range| goes(range.end)));
+        removed
+            .lists
+            .extend(lists.filter(|range| is_removed(range.end)));
         self.view.lock().forget_below(start);
         Ok(removed)
     }
@@ -99,7 +101,7 @@ impl PartitionArchive {
     pub async fn left_behind(&self) -> Result<Vec<ObjectKey>, ArchiveError> {
         let group = self.group();
         let start = self.range().start;
-        let mut left = Vec::new();
+        let mut keys = Vec::new();
         for prefix in [
             layout::manifest_prefix(group),
             layout::objects_prefix(group),
@@ -109,9 +111,9 @@ impl PartitionArchive {
                 Some(ArchiveKey::Log(_, name) | ArchiveKey::Index(_, name)) => name.end() <= start,
                 Some(ArchiveKey::Head(_) | ArchiveKey::Mark) | None => false,
             };
-            left.extend(list_keys(&*self.store, &prefix, is_below).await?);
+            keys.extend(list_keys(&*self.store, &prefix, is_below).await?);
         }
-        Ok(left)
+        Ok(keys)
     }
 
     /// Total size of the objects that contain `offset` or later ones, in bytes.

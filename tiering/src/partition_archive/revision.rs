@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_model::{LeaderEpoch, Offset};
 
-use super::requests::{list, list_of, of_hole};
+use super::requests::{hole_error, list, list_of};
 use super::{ArchiveError, PartitionArchive, PublishError};
 use crate::archived_object::ArchivedObject;
 use crate::layout::{self, ObjectName};
@@ -23,9 +23,16 @@ pub struct Revision {
     /// of their batches, if that file exists.
     pub unused: Vec<(ObjectName, Option<u64>)>,
     /// The epoch and plan number with which new objects outrank all of these.
-    pub(super) rank: (LeaderEpoch, u64),
+    pub(super) rank: ObjectRank,
     /// The end of the archive.
     end: Offset,
+}
+
+/// The parts of an object's name that decide which of two objects with the same offsets counts.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ObjectRank {
+    pub(super) epoch: LeaderEpoch,
+    pub(super) plan: u64,
 }
 
 impl PartitionArchive {
@@ -38,7 +45,7 @@ impl PartitionArchive {
         let listed = list(&*self.store, group, None, range.end).await?;
         let objects = listed
             .chain(range.clone())
-            .map_err(|hole| of_hole(group, hole))?;
+            .map_err(|hole| hole_error(group, hole))?;
         let used: BTreeSet<_> = objects.iter().map(|object| object.name).collect();
         let unused = listed
             .all()
@@ -50,7 +57,10 @@ impl PartitionArchive {
         Ok(Revision {
             unused: unused.collect(),
             objects,
-            rank: (epoch, listed.last_plan() + 1),
+            rank: ObjectRank {
+                epoch,
+                plan: listed.last_plan() + 1,
+            },
             end: range.end,
         })
     }
@@ -67,8 +77,9 @@ impl PartitionArchive {
         epoch: LeaderEpoch,
         written: Vec<ArchivedObject>,
     ) -> Result<Vec<ObjectKey>, PublishError> {
-        // No list is sealed meanwhile.
-        let turn = self.published.lock().await;
+        // 1. List the objects, which decides what the archive consists of. The lock keeps `publish` from
+        //    sealing a list of replaced objects meanwhile.
+        let publish_lock = self.published.lock().await;
         let Revision {
             mut objects,
             unused,
@@ -77,41 +88,49 @@ impl PartitionArchive {
         } = self.survey(epoch).await?;
         let (sealed, recent) = self.parts();
         let used: BTreeSet<_> = objects.iter().map(|object| object.name).collect();
-        let mut known: BTreeMap<_, _> = recent
+        let mut details: BTreeMap<_, _> = recent
             .into_iter()
             .chain(written)
-            .map(|it| (it.name, it.details))
+            .map(|object| (object.name, object.details))
             .collect();
-        let (mut stale, mut kept_end) = (Vec::new(), None);
-        for named in sealed {
-            let list = list_of(&*self.store, &self.owner, &named).await?;
+
+        // 2. Find the first sealed list that names a replaced object. It is dropped together with all later
+        //    lists, because sealed lists have to precede the recent objects without a gap.
+        let (mut stale_lists, mut kept_end) = (Vec::new(), None);
+        for summary in sealed {
+            let list = list_of(&*self.store, &self.owner, &summary).await?;
             let start = objects.first().map_or(end, ArchivedObject::base);
-            // An unreadable list is replaced by a listing, and so seems to be current.
+            // Compare the size, too: for an unreadable list, `list_of` returns a listing, whose names are
+            // current.
             let is_current = list
                 .iter()
-                .all(|it| it.end() <= start || used.contains(&it.name))
-                && list.iter().map(|it| it.bytes).sum::<u64>() == named.bytes;
-            if is_current && stale.is_empty() {
-                kept_end = Some(named.range.end);
+                .all(|object| object.end() <= start || used.contains(&object.name))
+                && list.iter().map(|object| object.bytes).sum::<u64>() == summary.bytes;
+            if is_current && stale_lists.is_empty() {
+                kept_end = Some(summary.range.end);
                 continue;
             }
-            known.extend(
+            details.extend(
                 list.iter()
-                    .filter(|it| it.details.is_some())
-                    .map(|it| (it.name, it.details.clone())),
+                    .filter(|object| object.details.is_some())
+                    .map(|object| (object.name, object.details.clone())),
             );
-            stale.push(layout::sealed_key(self.group(), &named.range));
+            stale_lists.push(layout::sealed_key(self.group(), &summary.range));
         }
-        // New lists may need the same keys. Readers that miss a list use a listing.
-        for key in &stale {
+
+        // 3. Delete these lists before publishing, because new lists may need the same keys. A reader that
+        //    misses a list falls back to a listing.
+        for key in &stale_lists {
             self.store.delete(key).await?;
         }
+
+        // 4. Update the view and the manifest. Only then may the caller delete the unused objects.
         objects.retain(|object| Some(object.base()) >= kept_end);
         for object in &mut objects {
-            object.details = known.remove(&object.name).flatten();
+            object.details = details.remove(&object.name).flatten();
         }
         self.view.lock().replace(objects, end);
-        drop(turn);
+        drop(publish_lock);
         self.publish(epoch).await?;
         let group = self.group();
         let keys = unused

@@ -1,13 +1,14 @@
-//! Reads archived objects batch by batch, and writes what a filter leaves of them as new objects.
+//! Reads archived objects batch by batch, filters the batches, and writes the result as new objects.
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use klamm_model::record_batch::BatchHeader;
-use klamm_model::{LeaderEpoch, Offset, RecordBatch};
+use klamm_model::{Offset, RecordBatch};
 use klamm_storage::AbortedTransaction;
 
 use super::requests::create;
+use super::revision::ObjectRank;
 use super::{ArchiveError, PartitionArchive, Revision};
 use crate::archived_object::{ArchivedObject, ObjectDetails};
 use crate::body::PIECE_BYTES;
@@ -22,7 +23,7 @@ pub enum RewriteError {
     /// The store or an index fails.
     #[error(transparent)]
     Archive(#[from] ArchiveError),
-    /// An object has something else than its batches.
+    /// An object contains invalid batches, or batches with the wrong offsets.
     #[error("an archived object is damaged key={0}")]
     Damaged(ObjectKey),
 }
@@ -33,7 +34,7 @@ impl From<StoreError> for RewriteError {
     }
 }
 
-/// Decides what stays of each batch. It runs on a thread that may block.
+/// Decides which records of each batch are kept. It runs on a thread that may block.
 pub trait BatchFilter: Send + 'static {
     /// Whether the records of aborted transactions are removed.
     const REMOVES_ABORTED: bool;
@@ -77,8 +78,9 @@ impl ObjectBatches {
         while batches.is_empty() || size_of(&piece).is_some_and(|size| size <= piece.len()) {
             let batch = RecordBatch::parse(&mut piece).ok();
             // The checksum does not cover offsets.
-            let batch = batch
-                .filter(|it| it.base_offset() >= self.next && self.name.contains(it.last_offset()));
+            let batch = batch.filter(|batch| {
+                batch.base_offset() >= self.next && self.name.contains(batch.last_offset())
+            });
             let batch = batch.ok_or_else(|| RewriteError::Damaged(self.key.clone()))?;
             self.position += batch.size_bytes() as u64;
             self.next = batch.next_offset();
@@ -114,9 +116,10 @@ impl PartitionArchive {
         }
     }
 
-    /// Writes the filtered batches of adjacent objects as new objects of about `bytes_max` each, which have to
-    /// be in memory. Returns none if that would only copy one object. [`adopt`](Self::adopt) makes them
-    /// part of the manifest.
+    /// Filters the batches of adjacent objects, and writes them as new objects of about `bytes_max` each.
+    /// Each new object is built in memory. Writes nothing if the result would be a copy of a single object.
+    ///
+    /// Returns the filter and the new objects, which [`adopt`](Self::adopt) adds to the manifest.
     ///
     /// # Errors
     /// The store fails, or an object is damaged.
@@ -140,13 +143,15 @@ impl PartitionArchive {
         for object in objects {
             let mut input = self.batches(object.name, object.bytes);
             while let Some(batches) = input.next().await? {
-                let ends = input.is_done() && object.name == last.name;
-                let filtered = tokio::task::spawn_blocking(move || {
-                    (filter_all(&mut filter, batches, ends), filter)
+                let includes_last = input.is_done() && object.name == last.name;
+                let filtering = tokio::task::spawn_blocking(move || {
+                    let filtered = filter_all(&mut filter, batches, includes_last);
+                    (filter, filtered)
                 });
-                let ((kept, has_changed), same) = filtered.await.expect("a filter does not panic");
-                (filter, is_changed) = (same, is_changed || has_changed);
-                for batch in kept {
+                let (returned_filter, filtered) = filtering.await.expect("a filter does not panic");
+                filter = returned_filter;
+                is_changed |= filtered.is_changed;
+                for batch in filtered.kept {
                     // The first batch of an object may begin before it, if its first records were deleted.
                     let boundary = batch.base_offset().max(object.base());
                     let overlaps = boundary > batch.base_offset();
@@ -166,32 +171,38 @@ impl PartitionArchive {
     }
 }
 
-/// The batches that stay, and whether any has changed.
+struct FilteredBatches {
+    kept: Vec<RecordBatch>,
+    /// Whether the filter has changed or removed any batch.
+    is_changed: bool,
+}
+
+/// Filters some batches. `includes_last` says that they end with the last batch of the whole rewrite.
 fn filter_all(
     filter: &mut impl BatchFilter,
     batches: Vec<RecordBatch>,
-    ends: bool,
-) -> (Vec<RecordBatch>, bool) {
+    includes_last: bool,
+) -> FilteredBatches {
     let (count, mut kept, mut is_changed) = (batches.len(), Vec::new(), false);
     for (batch, number) in batches.into_iter().zip(1..) {
         let before = *batch.header().as_bytes();
-        let after = filter.filter(batch, ends && number == count);
+        let after = filter.filter(batch, includes_last && number == count);
         is_changed |= after
             .as_ref()
             .is_none_or(|after| *after.header().as_bytes() != before);
         kept.extend(after);
     }
-    (kept, is_changed)
+    FilteredBatches { kept, is_changed }
 }
 
-/// The new objects.
+/// Collects filtered batches, and writes them as new objects.
 struct Output<'a> {
     archive: &'a PartitionArchive,
-    rank: (LeaderEpoch, u64),
+    rank: ObjectRank,
     /// The index of the last old object.
     last: &'a SegmentIndex,
     aborted: Vec<AbortedTransaction>,
-    /// The object that is not written yet.
+    /// The first offset of the object that `content` and `index` are building.
     base: Offset,
     content: BytesMut,
     index: SegmentIndexBuilder,
@@ -201,12 +212,13 @@ struct Output<'a> {
 impl<'a> Output<'a> {
     fn new(
         archive: &'a PartitionArchive,
-        rank: (LeaderEpoch, u64),
+        rank: ObjectRank,
         indexes: &'a [SegmentIndex],
         removes_aborted: bool,
     ) -> Self {
         let (base, last) = (indexes[0].facts().base, &indexes[indexes.len() - 1]);
-        // A consumer that is told of an aborted transaction skips its producer until it sees the marker.
+        // Transactions whose records are removed must leave the index, too. A consumer that is told of an
+        // aborted transaction skips its producer's records until it sees the marker.
         let listing = indexes.iter().filter(|_| !removes_aborted);
         Self {
             archive,
@@ -238,12 +250,12 @@ impl<'a> Output<'a> {
     /// Writes the batches so far as an object that ends at `end`.
     async fn write(&mut self, end: Offset) -> Result<(), RewriteError> {
         let base = std::mem::replace(&mut self.base, end);
-        let name = ObjectName::new(base, end, self.rank.0, self.rank.1).expect("it has a batch");
+        let name =
+            ObjectName::new(base, end, self.rank.epoch, self.rank.plan).expect("it has a batch");
         let next = SegmentIndexBuilder::new(end, INTERVAL_BYTES, self.last.open_transactions());
-        let aborted = self
-            .aborted
-            .iter()
-            .filter(|it| it.last_offset >= base && it.first_offset < end);
+        let aborted = self.aborted.iter().filter(|transaction| {
+            transaction.last_offset >= base && transaction.first_offset < end
+        });
         let producers =
             Some(self.last.producers().clone()).filter(|_| end == self.last.facts().end);
         let index = std::mem::replace(&mut self.index, next);

@@ -42,16 +42,17 @@ impl Indexes {
         if let Some(index) = cached(&self.cache, &key) {
             return Some(Ok(index));
         }
-        let (store, known, known_key) = (self.store.clone(), self.cache.clone(), key.clone());
+        let (store, lookup_cache, lookup_key) =
+            (self.store.clone(), self.cache.clone(), key.clone());
         let work = || async move {
             // Another task may have fetched the index after we checked for it.
-            match cached(&known, &known_key) {
+            match cached(&lookup_cache, &lookup_key) {
                 Some(index) => Ok(index),
                 None => index_of(&*store, group, &name).await.map(Arc::new),
             }
         };
         let (cache, key_in_cache) = (self.cache.clone(), key.clone());
-        let keep = move |index: Arc<SegmentIndex>, _landing| async move {
+        let keep = move |index: Arc<SegmentIndex>, _guard| async move {
             let size = index.memory_bytes() as u64;
             cache.lock().insert(key_in_cache, index, size);
         };

@@ -20,7 +20,7 @@ pub(super) fn first_record(
         if !is_wanted {
             continue;
         }
-        if let ControlFlow::Break(found) = look_into(&batch, timestamp, from) {
+        if let ControlFlow::Break(found) = search_batch(&batch, timestamp, from) {
             return Some(found);
         }
     }
@@ -28,7 +28,7 @@ pub(super) fn first_record(
 }
 
 /// Searches one batch. If it cannot be decompressed, it counts as a whole, as in the log.
-fn look_into(
+fn search_batch(
     batch: &RecordBatch,
     timestamp: Timestamp,
     from: Offset,

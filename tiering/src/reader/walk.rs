@@ -1,4 +1,4 @@
-//! Walks through the batches in a part of an object. Pure: it returns what else must be read.
+//! Walks through the batches in a part of an object. Pure: if it needs more bytes, its result says which.
 
 use bytes::Bytes;
 use klamm_model::record_batch::BatchHeader;
@@ -34,11 +34,11 @@ pub(super) enum WalkResult {
     Earlier(PositionEntry),
     /// The first requested batch starts here, but is incomplete. This many bytes are needed from
     /// there.
-    Needs(PositionEntry, u64),
+    Incomplete(PositionEntry, u64),
     /// The object has no requested batch, since they were removed by compaction.
     Nothing,
     /// There is no valid batch of this object at this position.
-    Bad(u64),
+    Corrupt(u64),
 }
 
 /// Consecutive batches.
@@ -52,7 +52,7 @@ pub(super) struct BatchRun {
 }
 
 impl Window<'_> {
-    pub(super) fn walk(&self, wanted: ReadRequest) -> WalkResult {
+    pub(super) fn walk(&self, request: ReadRequest) -> WalkResult {
         let mut at = self.at;
         loop {
             let left = self.index.facts().bytes - at.position;
@@ -60,23 +60,23 @@ impl Window<'_> {
                 return WalkResult::Nothing;
             }
             if left < HEADER_BYTES {
-                return WalkResult::Bad(at.position);
+                return WalkResult::Corrupt(at.position);
             }
             if (self.rest(at).len() as u64) < HEADER_BYTES {
                 return match at == self.at {
-                    true => WalkResult::Needs(at, HEADER_BYTES),
+                    true => WalkResult::Incomplete(at, HEADER_BYTES),
                     false => WalkResult::Earlier(at),
                 };
             }
             let Some(header) = self.header(at) else {
-                return WalkResult::Bad(at.position);
+                return WalkResult::Corrupt(at.position);
             };
-            if header.last_offset() >= wanted.from {
+            if header.last_offset() >= request.from {
                 let at = PositionEntry {
                     offset: header.base_offset(),
                     ..at
                 };
-                return self.collect(at, wanted.bytes_max);
+                return self.collect(at, request.bytes_max);
             }
             at = after(at, &header);
         }
@@ -94,7 +94,7 @@ impl Window<'_> {
             let rest = self.rest(next);
             if rest.len() < size {
                 match taken {
-                    0 => return WalkResult::Needs(at, size as u64),
+                    0 => return WalkResult::Incomplete(at, size as u64),
                     _ => break,
                 }
             }
@@ -104,7 +104,7 @@ impl Window<'_> {
             next = after(next, &header);
         }
         if next == at {
-            return WalkResult::Bad(at.position);
+            return WalkResult::Corrupt(at.position);
         }
         let size = (next.position - at.position) as usize;
         WalkResult::Found(BatchRun {

@@ -54,7 +54,9 @@ impl SegmentIndexBuilder {
             open: Vec::new(),
             producers: Bytes::new(),
         };
-        let open = open.iter().map(|at| (at.producer_id, at.first_offset));
+        let open = open
+            .iter()
+            .map(|transaction| (transaction.producer_id, transaction.first_offset));
         Self {
             index,
             interval_bytes,
@@ -189,10 +191,10 @@ fn first_timestamp(batch: &BatchHeader) -> Timestamp {
 }
 
 /// The earlier of two timestamps, each of which may be missing.
-fn earlier(one: Timestamp, other: Timestamp) -> Timestamp {
-    match (one.millis() < 0, other.millis() < 0) {
-        (true, _) => other,
-        (_, true) => one,
-        _ => one.min(other),
+fn earlier(left: Timestamp, right: Timestamp) -> Timestamp {
+    match (left.millis() < 0, right.millis() < 0) {
+        (true, _) => right,
+        (_, true) => left,
+        _ => left.min(right),
     }
 }

@@ -93,18 +93,18 @@ impl SegmentIndex {
     /// The bytes are not a valid index. The version is checked before the checksum; otherwise the
     /// order of checks does not matter.
     pub fn decode(bytes: &[u8]) -> Result<Self, SegmentIndexError> {
-        let mut left = summed(bytes)?;
-        let facts = take_facts(&mut left)?;
+        let mut input = verified_fields(bytes)?;
+        let facts = take_facts(&mut input)?;
         let index = Self {
             facts,
-            positions: take_list(&mut left, 16, take_position)?,
-            times: take_list(&mut left, 16, take_time)?,
-            epochs: take_list(&mut left, 12, take_epoch)?,
-            aborted: take_list(&mut left, 32, take_aborted)?,
-            open: take_list(&mut left, 16, take_open)?,
-            producers: take_producers(&mut left)?,
+            positions: take_list(&mut input, 16, take_position)?,
+            times: take_list(&mut input, 16, take_time)?,
+            epochs: take_list(&mut input, 12, take_epoch)?,
+            aborted: take_list(&mut input, 32, take_aborted)?,
+            open: take_list(&mut input, 16, take_open)?,
+            producers: take_producers(&mut input)?,
         };
-        if !left.is_empty() {
+        if !input.is_empty() {
             return Err(Damaged("bytes follow after its fields"));
         }
         index.check()?;
@@ -130,14 +130,14 @@ impl SegmentIndex {
     fn is_in_order(&self) -> bool {
         let (positions, times) = (self.positions.iter(), self.times.iter());
         let epochs = self.epochs.iter();
-        rise(positions.clone().map(|entry| entry.offset))
-            && rise(positions.map(|entry| entry.position))
-            && rise(times.clone().map(|entry| entry.timestamp))
-            && rise(times.map(|entry| entry.offset))
-            && rise(epochs.clone().map(|entry| entry.epoch))
-            && rise(epochs.map(|entry| entry.start_offset))
-            && rise(self.aborted.iter().map(|entry| entry.last_offset))
-            && rise(self.open.iter().map(|entry| entry.producer_id))
+        is_increasing(positions.clone().map(|entry| entry.offset))
+            && is_increasing(positions.map(|entry| entry.position))
+            && is_increasing(times.clone().map(|entry| entry.timestamp))
+            && is_increasing(times.map(|entry| entry.offset))
+            && is_increasing(epochs.clone().map(|entry| entry.epoch))
+            && is_increasing(epochs.map(|entry| entry.start_offset))
+            && is_increasing(self.aborted.iter().map(|entry| entry.last_offset))
+            && is_increasing(self.open.iter().map(|entry| entry.producer_id))
     }
 
     fn is_inside(&self) -> bool {
@@ -163,8 +163,8 @@ impl SegmentIndex {
     }
 }
 
-fn rise<T: PartialOrd>(values: impl Iterator<Item = T>) -> bool {
-    values.is_sorted_by(|one, next| one < next)
+fn is_increasing<T: PartialOrd>(values: impl Iterator<Item = T>) -> bool {
+    values.is_sorted_by(|previous, next| previous < next)
 }
 
 fn put_facts(bytes: &mut Vec<u8>, facts: &SegmentFacts) {
@@ -181,7 +181,7 @@ fn put_count(bytes: &mut Vec<u8>, count: usize) {
 }
 
 /// The fields, if the checksum after them is valid.
-fn summed(bytes: &[u8]) -> Result<&[u8], SegmentIndexError> {
+fn verified_fields(bytes: &[u8]) -> Result<&[u8], SegmentIndexError> {
     let fields = bytes
         .strip_prefix(MAGIC)
         .ok_or(SegmentIndexError::Foreign)?;
@@ -202,14 +202,14 @@ fn summed(bytes: &[u8]) -> Result<&[u8], SegmentIndexError> {
         .ok_or(Damaged("it ends too early"))
 }
 
-fn take_facts(left: &mut &[u8]) -> Result<SegmentFacts, SegmentIndexError> {
+fn take_facts(input: &mut &[u8]) -> Result<SegmentFacts, SegmentIndexError> {
     let facts = SegmentFacts {
-        base: take_offset(left)?,
-        end: take_offset(left)?,
-        bytes: left.try_get_u64()?,
-        records: left.try_get_u64()?,
-        min_timestamp: take_timestamp(left)?,
-        max_timestamp: take_timestamp(left)?,
+        base: take_offset(input)?,
+        end: take_offset(input)?,
+        bytes: input.try_get_u64()?,
+        records: input.try_get_u64()?,
+        min_timestamp: take_timestamp(input)?,
+        max_timestamp: take_timestamp(input)?,
     };
     match facts.base < facts.end {
         true => Ok(facts),
@@ -219,66 +219,66 @@ fn take_facts(left: &mut &[u8]) -> Result<SegmentFacts, SegmentIndexError> {
 
 /// Reads a list whose entries take `entry_bytes` each.
 fn take_list<T>(
-    left: &mut &[u8],
+    input: &mut &[u8],
     entry_bytes: usize,
     take: impl Fn(&mut &[u8]) -> Result<T, SegmentIndexError>,
 ) -> Result<Vec<T>, SegmentIndexError> {
-    let count = left.try_get_u32()? as usize;
-    if count > left.len() / entry_bytes {
+    let count = input.try_get_u32()? as usize;
+    if count > input.len() / entry_bytes {
         return Err(Damaged("it ends too early"));
     }
-    (0..count).map(|_| take(left)).collect()
+    (0..count).map(|_| take(input)).collect()
 }
 
-fn take_position(left: &mut &[u8]) -> Result<PositionEntry, SegmentIndexError> {
+fn take_position(input: &mut &[u8]) -> Result<PositionEntry, SegmentIndexError> {
     Ok(PositionEntry {
-        offset: take_offset(left)?,
-        position: left.try_get_u64()?,
+        offset: take_offset(input)?,
+        position: input.try_get_u64()?,
     })
 }
 
-fn take_time(left: &mut &[u8]) -> Result<TimeEntry, SegmentIndexError> {
+fn take_time(input: &mut &[u8]) -> Result<TimeEntry, SegmentIndexError> {
     Ok(TimeEntry {
-        timestamp: take_timestamp(left)?,
-        offset: take_offset(left)?,
+        timestamp: take_timestamp(input)?,
+        offset: take_offset(input)?,
     })
 }
 
-fn take_epoch(left: &mut &[u8]) -> Result<EpochEntry, SegmentIndexError> {
+fn take_epoch(input: &mut &[u8]) -> Result<EpochEntry, SegmentIndexError> {
     Ok(EpochEntry {
-        epoch: LeaderEpoch(left.try_get_i32()?),
-        start_offset: take_offset(left)?,
+        epoch: LeaderEpoch(input.try_get_i32()?),
+        start_offset: take_offset(input)?,
     })
 }
 
-fn take_aborted(left: &mut &[u8]) -> Result<AbortedTransaction, SegmentIndexError> {
+fn take_aborted(input: &mut &[u8]) -> Result<AbortedTransaction, SegmentIndexError> {
     Ok(AbortedTransaction {
-        producer_id: ProducerId(left.try_get_i64()?),
-        first_offset: take_offset(left)?,
-        last_offset: take_offset(left)?,
-        last_stable_offset: take_offset(left)?,
+        producer_id: ProducerId(input.try_get_i64()?),
+        first_offset: take_offset(input)?,
+        last_offset: take_offset(input)?,
+        last_stable_offset: take_offset(input)?,
     })
 }
 
-fn take_open(left: &mut &[u8]) -> Result<OpenTransaction, SegmentIndexError> {
+fn take_open(input: &mut &[u8]) -> Result<OpenTransaction, SegmentIndexError> {
     Ok(OpenTransaction {
-        producer_id: ProducerId(left.try_get_i64()?),
-        first_offset: take_offset(left)?,
+        producer_id: ProducerId(input.try_get_i64()?),
+        first_offset: take_offset(input)?,
     })
 }
 
 /// Copies the snapshot of producers, so that it does not keep all other bytes in memory.
-fn take_producers(left: &mut &[u8]) -> Result<Bytes, SegmentIndexError> {
-    Ok(Bytes::copy_from_slice(left.try_split_u32()?))
+fn take_producers(input: &mut &[u8]) -> Result<Bytes, SegmentIndexError> {
+    Ok(Bytes::copy_from_slice(input.try_split_u32()?))
 }
 
-fn take_offset(left: &mut &[u8]) -> Result<Offset, SegmentIndexError> {
-    let offset = left.try_get_i64()?;
+fn take_offset(input: &mut &[u8]) -> Result<Offset, SegmentIndexError> {
+    let offset = input.try_get_i64()?;
     Offset::checked(offset).ok_or(Damaged("an offset is negative"))
 }
 
-fn take_timestamp(left: &mut &[u8]) -> Result<Timestamp, SegmentIndexError> {
-    Ok(Timestamp(left.try_get_i64()?))
+fn take_timestamp(input: &mut &[u8]) -> Result<Timestamp, SegmentIndexError> {
+    Ok(Timestamp(input.try_get_i64()?))
 }
 
 impl From<TryGetError> for SegmentIndexError {

@@ -67,30 +67,29 @@ pub struct SchemaChanged(pub TableSchema);
 impl TableBuilder {
     /// Starts the files of `plan`.
     pub fn new(plan: TablePlan, config: TableConfig) -> Self {
-        let files = |key, more, partitioning: &Option<PartitionScheme>, place| {
-            let columns = [lineage::columns(key), more].concat();
-            Files::new(columns, partitioning.as_ref(), place, &plan, &config)
-        };
         let payload = Payload::new(&config.value, plan.schema.clone());
-        // Errors lack the columns that the settings name.
+        let rows = Files::new(
+            [lineage::columns(config.key), payload.columns()].concat(),
+            config.partitioning.as_ref(),
+            layout::of_rows(&plan, &config),
+            &plan,
+            &config,
+        );
+        // Error rows lack the columns that the partition settings name, so they are partitioned by day only.
         let by_day = config
             .partitioning
             .as_ref()
             .map(|_| PartitionScheme::default());
-        let (rows, errors) = (payload.columns(), fault::columns());
+        let errors = Files::new(
+            [lineage::columns(KeyFormat::Binary), fault::columns()].concat(),
+            by_day.as_ref(),
+            layout::of_errors(&plan, &config),
+            &plan,
+            &config,
+        );
         Self {
-            rows: files(
-                config.key,
-                rows,
-                &config.partitioning,
-                layout::of_rows(&plan, &config),
-            ),
-            errors: files(
-                KeyFormat::Binary,
-                errors,
-                &by_day,
-                layout::of_errors(&plan, &config),
-            ),
+            rows,
+            errors,
             payload,
             audit: Audit::default(),
             last_fault: None,
@@ -136,6 +135,7 @@ impl TableBuilder {
         } else {
             match self.read(batch) {
                 Ok(records) => {
+                    // Check all schemas before adding any record, so that the caller can add the batch again.
                     self.check_schemas(&records)?;
                     self.add_records(batch, records);
                 }
@@ -187,7 +187,8 @@ impl TableBuilder {
         let first = self.next;
         for record in records {
             if record.offset < first {
-                continue; // deleted
+                // The record was deleted, but the rest of its batch was not.
+                continue;
             }
             self.skip_to(record.offset);
             self.next = record.offset.plus(1);
@@ -287,12 +288,13 @@ fn distance(from: Offset, to: Offset) -> u64 {
 /// The approximate memory that a record uses until it is encoded: its bytes and its entries in the
 /// columns.
 fn held_bytes(record: &Record) -> usize {
-    const PLACES: usize = 200;
-    const HEADER_PLACES: usize = 100;
+    const ROW_OVERHEAD_BYTES: usize = 200;
+    const HEADER_OVERHEAD_BYTES: usize = 100;
     let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter();
-    let headers = headers.map(|header| HEADER_PLACES + header.key.len() + length(&header.value));
-    PLACES + length(&record.key) + length(&record.value) + headers.sum::<usize>()
+    let headers =
+        headers.map(|header| HEADER_OVERHEAD_BYTES + header.key.len() + length(&header.value));
+    ROW_OVERHEAD_BYTES + length(&record.key) + length(&record.value) + headers.sum::<usize>()
 }
 
 #[cfg(test)]

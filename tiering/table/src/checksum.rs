@@ -13,14 +13,14 @@ const ZEROS: &[u8; 16] = b"0000000000000000";
 /// Whether a file is unchanged since it was written. Returns `true` for files from versions without
 /// checksums.
 pub fn is_whole(content: &[u8]) -> bool {
-    let Some(place) = place(content) else {
+    let Some(range) = checksum_range(content) else {
         return true;
     };
     let mut digest = Crc64NvmeDigest::default();
-    digest.add(&content[..place.start]);
+    digest.add(&content[..range.start]);
     digest.add(ZEROS);
-    digest.add(&content[place.end..]);
-    digest.finish().to_string().as_bytes() == &content[place]
+    digest.add(&content[range.end..]);
+    digest.finish().to_string().as_bytes() == &content[range]
 }
 
 /// The footer entry with zeros in place of the checksum.
@@ -31,14 +31,14 @@ pub(crate) fn entry() -> KeyValue {
 
 /// Replaces the zeros in a finished file with its checksum.
 pub(crate) fn insert(content: &mut [u8]) {
-    let place = place(content).expect("the footer has the entry");
+    let range = checksum_range(content).expect("the footer has the entry");
     let checksum = Crc64Nvme::of(content).to_string();
-    content[place].copy_from_slice(checksum.as_bytes());
+    content[range].copy_from_slice(checksum.as_bytes());
 }
 
 /// The position of the checksum in a file. The footer is at the end of the file, and each text in
 /// it follows two bytes: its field and its length.
-fn place(content: &[u8]) -> Option<Range<usize>> {
+fn checksum_range(content: &[u8]) -> Option<Range<usize>> {
     let name = content
         .windows(NAME.len())
         .rposition(|bytes| bytes == NAME)?;

@@ -50,7 +50,7 @@ impl TableCounts {
         }
     }
 
-    /// Adds a plan, unless it was added last.
+    /// Adds a plan's counts. A plan that is repeated after an interruption counts only once.
     pub fn add_plan(&mut self, plan: ObjectName, audit: Audit, last_error: Option<LastError>) {
         if self.end == plan.end() {
             return;
@@ -66,7 +66,8 @@ impl TableCounts {
         self.last_error = last_error.or(self.last_error.take());
     }
 
-    /// Takes the result of a redrive. `has_seen_all` is whether no plan was written meanwhile.
+    /// Records the result of a redrive, which turned `redriven` errors into rows and left `left` errors.
+    /// `has_seen_all` says that no plan was written meanwhile, so that `left` is the exact total.
     pub fn add_redrive(&mut self, redriven: u64, left: u64, has_seen_all: bool) {
         let expected = self.errors.saturating_sub(redriven);
         self.rows += redriven;
@@ -80,7 +81,8 @@ impl TableCounts {
         self.last_error.take_if(|_| self.errors == 0);
     }
 
-    /// Takes the result of a rebuild, in which so many rows have become errors, or the other way round.
+    /// Records the result of a rebuild, in which `more_errors` rows became errors. A negative number means
+    /// that errors became rows.
     pub fn add_rebuild(&mut self, more_errors: i64) {
         self.errors = self.errors.saturating_add_signed(more_errors);
         self.rows = self.rows.saturating_add_signed(-more_errors);

@@ -51,7 +51,7 @@ fn rows(content: &Bytes) -> Option<impl Iterator<Item = Option<Columns>>> {
 
 impl ErrorRow {
     fn read(columns: &Columns) -> Option<Self> {
-        let small = |name: &str| i32::try_from(number(columns.get(name)?)?).ok();
+        let int_column = |name: &str| i32::try_from(number(columns.get(name)?)?).ok();
         let code = octets(columns.get("error_code")?)?;
         let fault = vec![
             octets(columns.get("kafka_value")?).into(),
@@ -73,10 +73,10 @@ impl ErrorRow {
                     .collect(),
             },
             origin: Origin {
-                timestamp_type: small("kafka_timestamp_type")?,
-                leader_epoch: small("kafka_leader_epoch")?,
+                timestamp_type: int_column("kafka_timestamp_type")?,
+                leader_epoch: int_column("kafka_leader_epoch")?,
             },
-            schema_id: small("kafka_schema_id").map(SchemaId::Number),
+            schema_id: int_column("kafka_schema_id").map(SchemaId::Number),
             is_batch: code == fault::UNREADABLE_BATCH,
             fault,
         })

@@ -61,7 +61,7 @@ impl FileWriter {
     ) -> Self {
         let writer = SerializedFileWriter::new(Vec::new(), declare(&columns), properties);
         Self {
-            writer: writer.expect(MEMORY),
+            writer: writer.expect(IN_MEMORY_WRITE),
             leaves: leaves_of(&columns),
             columns,
             has_rows: false,
@@ -84,15 +84,15 @@ impl FileWriter {
         if !std::mem::take(&mut self.has_rows) {
             return;
         }
-        let mut group = self.writer.next_row_group().expect(MEMORY);
+        let mut group = self.writer.next_row_group().expect(IN_MEMORY_WRITE);
         for leaf in &mut self.leaves {
-            let column = group.next_column().expect(MEMORY);
+            let column = group.next_column().expect(IN_MEMORY_WRITE);
             let mut column = column.expect("a leaf for each column that is declared");
             self.has_nans |= leaf.has_nans();
             leaf.write(&mut column);
-            column.close().expect(MEMORY);
+            column.close().expect(IN_MEMORY_WRITE);
         }
-        group.close().expect(MEMORY);
+        group.close().expect(IN_MEMORY_WRITE);
     }
 
     /// Adds an entry to the footer.
@@ -100,7 +100,7 @@ impl FileWriter {
         self.writer.append_key_value_metadata(note);
     }
 
-    /// Adds [`NO_NANS_NOTE`] if it is true. No row may follow.
+    /// Adds [`NO_NANS_NOTE`] if no row has a NaN. Call this after the last row.
     pub(crate) fn note_nans(&mut self) {
         self.end_row_group();
         if !self.has_nans {
@@ -122,7 +122,7 @@ impl FileWriter {
     pub(crate) fn finish(mut self, note: &PlanNote) -> Bytes {
         self.end_row_group();
         self.writer.append_key_value_metadata(note.entry());
-        seal(self.writer).expect(MEMORY)
+        seal(self.writer).expect(IN_MEMORY_WRITE)
     }
 }
 
@@ -137,7 +137,7 @@ pub fn seal(mut writer: SerializedFileWriter<Vec<u8>>) -> parquet::errors::Resul
     Ok(content.into())
 }
 
-const MEMORY: &str = "a file in memory takes what its schema declares";
+const IN_MEMORY_WRITE: &str = "a file in memory takes what its schema declares";
 
 /// The encoding of a plan's files.
 pub(crate) fn properties(config: &TableConfig) -> WriterPropertiesPtr {

@@ -52,7 +52,7 @@ impl Files {
         }
     }
 
-    /// Number of files. No row may follow.
+    /// The number of files. Call this after the last row, because it may end the row groups.
     pub(crate) fn count(&mut self) -> usize {
         match self {
             Self::Folders(files) => files.count(),

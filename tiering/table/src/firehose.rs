@@ -94,7 +94,8 @@ impl FirehoseImport {
     fn read_columns(&mut self, bucket: &Value, table: Option<&str>) -> Result<(), NotFirehose> {
         let conversion = &bucket["DataFormatConversionConfiguration"];
         let is_converted = conversion["Enabled"] == true;
-        let is_compressed = processors(bucket).any(|it| it["Type"] == "Decompression");
+        let is_compressed =
+            processors(bucket).any(|processor| processor["Type"] == "Decompression");
         if is_compressed {
             let result = match table {
                 Some(_) => "are errors",

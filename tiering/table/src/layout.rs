@@ -34,17 +34,21 @@ pub(crate) fn of_rows(plan: &TablePlan, config: &TableConfig) -> RowsLocation {
 }
 
 /// The place for rows that were errors of the plan and were converted in a later attempt.
-pub(crate) fn of_rows_again(plan: &TablePlan, config: &TableConfig, attempt: u32) -> RowsLocation {
+pub(crate) fn of_redriven_rows(
+    plan: &TablePlan,
+    config: &TableConfig,
+    attempt: u32,
+) -> RowsLocation {
     let RowsLocation { prefix, name } = of_rows(plan, config);
-    let name = name.trim_end_matches(ENDING);
+    let name = name.trim_end_matches(EXTENSION);
     RowsLocation {
         prefix,
-        name: format!("{name}{AGAIN}{attempt}{ENDING}"),
+        name: format!("{name}{REDRIVE_SUFFIX}{attempt}{EXTENSION}"),
     }
 }
 
-const ENDING: &str = ".parquet";
-const AGAIN: &str = "-again";
+const EXTENSION: &str = ".parquet";
+const REDRIVE_SUFFIX: &str = "-again";
 
 /// The place for the errors of a plan.
 pub(crate) fn of_errors(plan: &TablePlan, config: &TableConfig) -> RowsLocation {
@@ -58,11 +62,11 @@ fn place(plan: &TablePlan, own: Option<&Prefix>, default: impl FnOnce() -> Prefi
     match own {
         Some(prefix) => RowsLocation {
             prefix: prefix.clone(),
-            name: format!("p{partition}-{range}-{}{ENDING}", plan.topic_id),
+            name: format!("p{partition}-{range}-{}{EXTENSION}", plan.topic_id),
         },
         None => RowsLocation {
             prefix: default(),
-            name: format!("p{partition}-{range}{ENDING}"),
+            name: format!("p{partition}-{range}{EXTENSION}"),
         },
     }
 }
@@ -84,7 +88,9 @@ impl TableFileName {
     pub fn of(key: &ObjectKey, topic_id: TopicId) -> Option<Self> {
         let (_, name) = key.as_str().rsplit_once('/').unwrap_or(("", key.as_str()));
         let (partition, rest) = name.strip_prefix('p')?.split_once('-')?;
-        let (range, rest) = rest.strip_suffix(ENDING)?.split_at_checked(RANGE_LENGTH)?;
+        let (range, rest) = rest
+            .strip_suffix(EXTENSION)?
+            .split_at_checked(RANGE_LENGTH)?;
         let own = format!("-{topic_id}");
         let rest = rest.strip_prefix(&own).unwrap_or(rest);
         Some(Self {
@@ -92,7 +98,7 @@ impl TableFileName {
             plan: ObjectName::parse(range)?,
             attempt: match rest {
                 "" => 0,
-                again => again.strip_prefix(AGAIN)?.parse().ok()?,
+                again => again.strip_prefix(REDRIVE_SUFFIX)?.parse().ok()?,
             },
         })
     }
@@ -106,7 +112,7 @@ pub(crate) fn has_topic_id(key: &ObjectKey) -> bool {
     let parts = name.strip_prefix('p').and_then(|name| name.split_once('-'));
     let parts = parts.and_then(|(_, rest)| rest.split_at_checked(RANGE_LENGTH));
     parts.is_some_and(|(range, rest)| {
-        ObjectName::parse(range).is_some() && rest.len() >= 1 + ID_LENGTH + ENDING.len()
+        ObjectName::parse(range).is_some() && rest.len() >= 1 + ID_LENGTH + EXTENSION.len()
     })
 }
 

@@ -61,23 +61,23 @@ pub(crate) fn leaves_of(columns: &[Column]) -> Vec<Leaf> {
 /// Whether anything around a column can be absent or is repeated.
 #[derive(Clone, Copy, Debug, Default)]
 struct Nesting {
-    can_miss: bool,
+    can_be_absent: bool,
     is_repeated: bool,
 }
 
-fn add_leaves(column: &Column, mut around: Nesting, leaves: &mut Vec<Leaf>) {
-    around.can_miss |= column.is_nullable;
+fn add_leaves(column: &Column, mut nesting: Nesting, leaves: &mut Vec<Leaf>) {
+    nesting.can_be_absent |= column.is_nullable;
     match &column.kind {
         ColumnKind::List(element) | ColumnKind::Map(element) => {
-            let around = Nesting {
-                can_miss: true,
+            let nesting = Nesting {
+                can_be_absent: true,
                 is_repeated: true,
             };
-            add_leaves(element, around, leaves);
+            add_leaves(element, nesting, leaves);
         }
         ColumnKind::Struct(fields) => {
             for field in fields {
-                add_leaves(field, around, leaves);
+                add_leaves(field, nesting, leaves);
             }
         }
         plain => leaves.push(Leaf {
@@ -90,8 +90,8 @@ fn add_leaves(column: &Column, mut around: Nesting, leaves: &mut Vec<Leaf>) {
                 PhysicalType::FIXED_LEN_BYTE_ARRAY => Values::Decimal(Vec::new()),
                 _ => Values::Bytes(Vec::new()),
             },
-            definitions: around.can_miss.then(Vec::new),
-            repetitions: around.is_repeated.then(Vec::new),
+            definitions: nesting.can_be_absent.then(Vec::new),
+            repetitions: nesting.is_repeated.then(Vec::new),
         }),
     }
 }

@@ -50,8 +50,15 @@ enum Part {
     Random,
 }
 
-/// Other top-level names that the archive uses, besides the claim marker.
-const TAKEN: [&str; 7] = [
+/// The files for which a prefix is meant.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FileKind {
+    Rows,
+    Errors,
+}
+
+/// The top-level names that the archive uses for other objects.
+const RESERVED_FOLDERS: [&str; 7] = [
     "log",
     "manifest",
     "schemas",
@@ -67,12 +74,12 @@ const BYTES_MAX: usize = ObjectKey::BYTES_MAX - 160;
 impl Prefix {
     /// Parses the prefix for rows.
     pub fn of_rows(text: &str) -> Result<Self, InvalidPrefix> {
-        Self::parse(text, false)
+        Self::parse(text, FileKind::Rows)
     }
 
     /// Parses the prefix for errors.
     pub fn of_errors(text: &str) -> Result<Self, InvalidPrefix> {
-        Self::parse(text, true)
+        Self::parse(text, FileKind::Errors)
     }
 
     /// The default prefix for the rows of a topic.
@@ -128,7 +135,7 @@ impl Prefix {
             .expect("a topic's name contains no expressions and has at most 249 bytes")
     }
 
-    fn parse(text: &str, is_of_errors: bool) -> Result<Self, InvalidPrefix> {
+    fn parse(text: &str, file_kind: FileKind) -> Result<Self, InvalidPrefix> {
         let invalid = |reason: String| InvalidPrefix {
             prefix: text.to_owned(),
             reason,
@@ -142,11 +149,11 @@ impl Prefix {
                 .split_once('}')
                 .ok_or_else(|| invalid("an expression has no closing brace".to_owned()))?;
             parts.push(Part::Text(before.to_owned()));
-            parts.extend(parse_expression(expression, is_of_errors).map_err(invalid)?);
+            parts.extend(parse_expression(expression, file_kind).map_err(invalid)?);
             rest = after;
         }
         parts.push(Part::Text(rest.to_owned()));
-        let prefix = Self(joined(parts));
+        let prefix = Self(merge_texts(parts));
         prefix
             .check()
             .map_err(|reason| invalid(reason.to_owned()))?;
@@ -158,7 +165,7 @@ impl Prefix {
     fn check(&self) -> Result<(), &'static str> {
         let sample = self.folder(Timestamp(0), SAMPLE, &FolderValue::None);
         let first = sample.split('/').next().unwrap_or_default();
-        if TAKEN.contains(&first) {
+        if RESERVED_FOLDERS.contains(&first) {
             return Err("the archive uses this folder for other objects");
         }
         if ObjectKey::new(&format!("{sample}x")).is_err() {
@@ -172,14 +179,15 @@ impl Prefix {
     }
 
     /// Whether the folder depends on the values of records.
-    pub(crate) fn asks_values(&self) -> bool {
+    pub(crate) fn depends_on_values(&self) -> bool {
         self.0.iter().any(|part| matches!(part, Part::Field(_)))
     }
 
     /// Whether all times within an hour have the same folder.
     pub(crate) fn is_hourly(&self) -> bool {
-        let is_fine = |part: &Part| matches!(part, Part::Time(pattern) if pattern.is_fine());
-        !self.0.iter().any(is_fine)
+        let is_finer_than_hours =
+            |part: &Part| matches!(part, Part::Time(pattern) if pattern.is_finer_than_hours());
+        !self.0.iter().any(is_finer_than_hours)
     }
 
     /// The folder for a record with this time and value.
@@ -215,7 +223,7 @@ pub(crate) fn random_string(plan: &TablePlan) -> String {
 }
 
 /// Merges adjacent texts and removes empty ones.
-fn joined(parts: Vec<Part>) -> Vec<Part> {
+fn merge_texts(parts: Vec<Part>) -> Vec<Part> {
     let mut joined: Vec<Part> = Vec::new();
     for part in parts {
         match (joined.last_mut(), part) {
@@ -227,7 +235,7 @@ fn joined(parts: Vec<Part>) -> Vec<Part> {
     joined
 }
 
-fn parse_expression(expression: &str, is_of_errors: bool) -> Result<Vec<Part>, String> {
+fn parse_expression(expression: &str, file_kind: FileKind) -> Result<Vec<Part>, String> {
     let unknown = || format!("there is no expression {expression:?}");
     let (kind, argument) = expression.split_once(':').ok_or_else(unknown)?;
     match (kind, argument) {
@@ -239,7 +247,7 @@ fn parse_expression(expression: &str, is_of_errors: bool) -> Result<Vec<Part>, S
         }
         ("firehose", "random-string") => Ok(vec![Part::Random]),
         // Firehose uses this name for records that it cannot convert to Parquet.
-        ("firehose", "error-output-type") if is_of_errors => {
+        ("firehose", "error-output-type") if file_kind == FileKind::Errors => {
             Ok(vec![Part::Text("format-conversion-failed".to_owned())])
         }
         ("firehose", "error-output-type") => {

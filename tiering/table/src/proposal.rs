@@ -40,16 +40,16 @@ impl Proposal {
         registry: Option<&dyn Fn(SchemaId) -> Answer<E>>,
     ) -> Result<Self, E> {
         let values = || records.iter().filter_map(|record| record.value.as_deref());
-        let is_most = |count: usize| count * 2 > values().count();
+        let is_majority = |count: usize| count * 2 > values().count();
         let framed = records
             .iter()
             .filter(|record| Frame::of(record, RULES).is_some())
             .count();
-        let none = |_| Ok(None);
+        let no_registry = |_| Ok(None);
         let plain = |name, note| {
-            Self::with(records, name, None, &none).map(|it| Self {
+            Self::evaluate(records, name, None, &no_registry).map(|proposal| Self {
                 note: Some(note),
-                ..it
+                ..proposal
             })
         };
         if values().next().is_none() {
@@ -58,7 +58,7 @@ impl Proposal {
                 "The topic has no values yet, so each will be one column of JSON text.",
             );
         }
-        if is_most(framed) {
+        if is_majority(framed) {
             let Some(registry) = registry else {
                 return plain(
                     "raw",
@@ -66,8 +66,8 @@ impl Proposal {
                 );
             };
             for name in ["avro", "protobuf", "json-schema"] {
-                let proposal = Self::with(records, name, None, registry)?;
-                if !is_most(proposal.errors as usize) {
+                let proposal = Self::evaluate(records, name, None, registry)?;
+                if !is_majority(proposal.errors as usize) {
                     return Ok(proposal);
                 }
             }
@@ -78,8 +78,8 @@ impl Proposal {
         }
         let json: Vec<_> = values().filter(|value| check_json(value).is_ok()).collect();
         match inference::schema_of(&json).filter(|text| JsonSchema::check(text).is_ok()) {
-            _ if !is_most(json.len()) => plain("raw", "Most values are not JSON."),
-            Some(schema) => Self::with(records, "json-schema", Some(schema), &none),
+            _ if !is_majority(json.len()) => plain("raw", "Most values are not JSON."),
+            Some(schema) => Self::evaluate(records, "json-schema", Some(schema), &no_registry),
             None => plain(
                 "json",
                 "Most values are not JSON objects with a few hundred fields at most.",
@@ -87,7 +87,8 @@ impl Proposal {
         }
     }
 
-    fn with<E>(
+    /// Converts the records with the format `name`, to find the columns and count the errors.
+    fn evaluate<E>(
         records: &[Record],
         name: &str,
         schema: Option<String>,
@@ -106,10 +107,8 @@ impl Proposal {
             Some(schema) => ValueFormat::JsonSchema(JsonSchema::parse(schema).ok()),
             None => ValueFormat::parse(name).expect("it is the name of a format"),
         };
-        let (mut payload, mut errors) = (
-            Payload::new(&format, TableSchema::default().with_rules(RULES)),
-            0,
-        );
+        let mut payload = Payload::new(&format, TableSchema::default().with_rules(RULES));
+        let mut errors = 0;
         for record in records {
             if let Some(id) = payload.wanted(record) {
                 payload.learn(id, registry(id)?.as_deref());
@@ -124,7 +123,7 @@ impl Proposal {
         let columns = payload
             .needed_columns()
             .into_iter()
-            .map(|it| (it.name, hive_type(&it.kind)));
+            .map(|column| (column.name, hive_type(&column.kind)));
         Ok(Self {
             settings,
             columns: columns.collect(),

@@ -91,9 +91,9 @@ pub fn redrive<E>(
     });
     let mut payload = Payload::new(&config.value, plan.schema.clone());
     let columns = [lineage::columns(config.key), payload.columns()].concat();
-    let place = layout::of_rows_again(plan, config, attempt);
+    let place = layout::of_redriven_rows(plan, config, attempt);
     let mut rows = Files::new(columns, config.partitioning.as_ref(), place, plan, config);
-    let mut rest = rest(plan, config);
+    let mut rest = new_error_file(plan, config);
     let mut count = 0;
     for error in errors
         .into_iter()
@@ -148,7 +148,7 @@ pub fn redrive<E>(
 }
 
 /// A new error file without rows.
-fn rest(plan: &TablePlan, config: &TableConfig) -> FileWriter {
+fn new_error_file(plan: &TablePlan, config: &TableConfig) -> FileWriter {
     let mut columns = [lineage::columns(KeyFormat::Binary), fault::columns()].concat();
     columns.extend(config.partitioning.is_some().then(day_column));
     let properties = properties(config);

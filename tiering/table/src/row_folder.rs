@@ -20,7 +20,7 @@ const HOUR_MS: i64 = 60 * 60 * 1000;
 /// Finds the folders for the rows of one plan.
 pub(crate) struct FolderFinder {
     prefix: Prefix,
-    asks_values: bool,
+    depends_on_values: bool,
     is_hourly: bool,
     rules: RowRules,
     random: String,
@@ -34,7 +34,7 @@ pub(crate) struct FolderFinder {
 impl FolderFinder {
     pub(crate) fn new(prefix: Prefix, plan: &TablePlan, config: &TableConfig) -> Self {
         Self {
-            asks_values: prefix.asks_values(),
+            depends_on_values: prefix.depends_on_values(),
             is_hourly: prefix.is_hourly(),
             prefix,
             rules: plan.schema.rules(),
@@ -50,7 +50,7 @@ impl FolderFinder {
     /// plausible times: with a limit, old rows of a quiet topic would be in a folder in which no
     /// query looks for them.
     pub(crate) fn needs_limit(&self) -> bool {
-        let has_hours_only = self.is_hourly && !self.asks_values;
+        let has_hours_only = self.is_hourly && !self.depends_on_values;
         !has_hours_only || !self.rules.include(Edition::Level7Upgraded)
     }
 
@@ -65,7 +65,7 @@ impl FolderFinder {
             true => time,
             false => self.at,
         };
-        if self.asks_values {
+        if self.depends_on_values {
             let value = value.map_or(FolderValue::None, |value| {
                 FolderValue::read(value, self.rules)
             });

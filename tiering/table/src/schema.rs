@@ -8,7 +8,7 @@
 //! - Numbers may get a wider type.
 //! - A value that does not fit its column gets another column beside it.
 
-mod fit;
+mod conversion;
 mod json;
 mod names;
 mod owners;
@@ -16,7 +16,7 @@ mod owners;
 use klamm_schema::{Column, ColumnKind, EarlierColumns, Edition, RowRules, Source};
 
 use crate::lineage::FIRST_PAYLOAD_ID;
-pub(crate) use fit::Fit;
+pub(crate) use conversion::Conversion;
 use names::{Depth, RESERVED};
 
 /// The payload columns of a table, in a version that the partition's group has agreed on.
@@ -34,9 +34,9 @@ pub struct TableSchema {
 /// The columns of a field whose type has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldColumns {
-    /// The name of the first.
+    /// The name of the oldest column.
     pub name: String,
-    /// Their ids, the oldest first.
+    /// The ids of the columns, the oldest first.
     pub ids: Vec<i32>,
 }
 
@@ -106,8 +106,10 @@ impl TableSchema {
 
     /// The columns whose fields keep the types that they had before level 11.
     pub(crate) fn earlier_columns(&self) -> EarlierColumns<'_> {
-        let of = |it: Upgrade| EarlierColumns::new(&self.columns, it.edition, it.next_id, RESERVED);
-        self.upgrade.map(of).unwrap_or_default()
+        let columns_before = |upgrade: Upgrade| {
+            EarlierColumns::new(&self.columns, upgrade.edition, upgrade.next_id, RESERVED)
+        };
+        self.upgrade.map(columns_before).unwrap_or_default()
     }
 
     /// The fields that have several columns, also within structs.
@@ -120,18 +122,18 @@ impl TableSchema {
     }
 
     /// Adds or widens columns so that `fields` fit, and returns how their values must be converted.
-    pub(crate) fn admit(&mut self, fields: &[Column]) -> Fit {
+    pub(crate) fn admit(&mut self, fields: &[Column]) -> Conversion {
         let before = self.clone();
-        let mut merging = ColumnMerger {
+        let mut merger = ColumnMerger {
             next_id: self.next_id,
             rules: self.rules,
         };
-        let fit = merging.fields(&mut self.columns, fields, Depth::Top);
-        self.next_id = merging.next_id;
+        let conversion = merger.merge_fields(&mut self.columns, fields, Depth::Top);
+        self.next_id = merger.next_id;
         if self.columns != before.columns {
             self.version = before.version + 1;
         }
-        fit
+        conversion
     }
 }
 
@@ -144,7 +146,12 @@ struct ColumnMerger {
 
 impl ColumnMerger {
     /// Finds a column for each field, or adds one.
-    fn fields(&mut self, columns: &mut Vec<Column>, fields: &[Column], depth: Depth) -> Fit {
+    fn merge_fields(
+        &mut self,
+        columns: &mut Vec<Column>,
+        fields: &[Column],
+        depth: Depth,
+    ) -> Conversion {
         let has_owners = self.rules.include(Edition::Level11);
         let candidates = if has_owners {
             owners::candidates(columns, fields, depth, |column, field| {
@@ -156,26 +163,26 @@ impl ColumnMerger {
                 .map(|field| names::earlier_candidates(columns, field, depth))
                 .collect()
         };
-        let mut places: Vec<(usize, Fit)> = Vec::new();
+        let mut places: Vec<(usize, Conversion)> = Vec::new();
         for (field, candidates) in fields.iter().zip(candidates) {
             let is_free = |index: &usize| places.iter().all(|(place, _)| place != index);
             let found = candidates.into_iter().filter(is_free).find_map(|index| {
-                let (merged, fit) = self.kinds(&columns[index].kind, &field.kind)?;
+                let (merged, conversion) = self.merge_kinds(&columns[index].kind, &field.kind)?;
                 columns[index].kind = merged;
-                Some((index, fit))
+                Some((index, conversion))
             });
-            let (index, fit) = found.unwrap_or_else(|| {
+            let (index, conversion) = found.unwrap_or_else(|| {
                 let name = names::unused(columns, &field.name, depth, self.rules);
-                let (kind, fit) = self.new_kind(&field.kind);
-                columns.push(self.numbered(&Column::new(0, &name, kind)));
-                (columns.len() - 1, fit)
+                let (kind, conversion) = self.new_kind(&field.kind);
+                columns.push(self.with_new_ids(&Column::new(0, &name, kind)));
+                (columns.len() - 1, conversion)
             });
             if has_owners && columns[index].source == Source::Unknown {
                 columns[index].source = owners::source_of(field);
             }
-            places.push((index, fit));
+            places.push((index, conversion));
         }
-        Fit::Struct {
+        Conversion::Struct {
             places,
             width: columns.len(),
         }
@@ -189,7 +196,7 @@ impl ColumnMerger {
             (ColumnKind::Map(old), ColumnKind::Map(new)) => {
                 self.can_hold(&old.kind.entry()[1].kind, &new.kind.entry()[1].kind)
             }
-            _ => self.kinds(column, kind).is_some(),
+            _ => self.merge_kinds(column, kind).is_some(),
         }
     }
 
@@ -197,28 +204,31 @@ impl ColumnMerger {
     ///
     /// Floating-point columns start with 64 bits, because a column that starts with 32 bits could
     /// never be widened: not all engines can read both as one column.
-    fn new_kind(&self, kind: &ColumnKind) -> (ColumnKind, Fit) {
+    fn new_kind(&self, kind: &ColumnKind) -> (ColumnKind, Conversion) {
         match kind {
             ColumnKind::Float if self.rules.keeps_float_columns() => {
-                (ColumnKind::Double, Fit::Double)
+                (ColumnKind::Double, Conversion::Double)
             }
             ColumnKind::List(element) => {
-                let (kind, fit) = self.new_kind(&element.kind);
+                let (kind, conversion) = self.new_kind(&element.kind);
                 let element = Column {
                     kind,
                     ..(**element).clone()
                 };
-                (ColumnKind::List(Box::new(element)), fit.of_elements())
+                (
+                    ColumnKind::List(Box::new(element)),
+                    conversion.of_elements(),
+                )
             }
             ColumnKind::Map(entry) => {
                 let mut entry = entry.clone();
                 let [_, value] = entry.kind.entry_mut();
-                let (kind, fit) = self.new_kind(&value.kind);
+                let (kind, conversion) = self.new_kind(&value.kind);
                 value.kind = kind;
-                (ColumnKind::Map(entry), fit.of_entries())
+                (ColumnKind::Map(entry), conversion.of_entries())
             }
             ColumnKind::Struct(fields) => {
-                let (kinds, fits): (Vec<_>, Vec<_>) = fields
+                let (kinds, conversions): (Vec<_>, Vec<_>) = fields
                     .iter()
                     .map(|field| self.new_kind(&field.kind))
                     .unzip();
@@ -227,73 +237,84 @@ impl ColumnMerger {
                     kind,
                     ..field.clone()
                 });
-                (ColumnKind::Struct(fields.collect()), Fit::of_fields(fits))
+                (
+                    ColumnKind::Struct(fields.collect()),
+                    Conversion::of_fields(conversions),
+                )
             }
-            plain => (plain.clone(), Fit::Same),
+            plain => (plain.clone(), Conversion::Same),
         }
     }
 
     /// The kind that holds both kinds, and the conversion of new values. `None` if there is no such
     /// kind.
-    fn kinds(&mut self, old: &ColumnKind, new: &ColumnKind) -> Option<(ColumnKind, Fit)> {
+    fn merge_kinds(
+        &mut self,
+        old: &ColumnKind,
+        new: &ColumnKind,
+    ) -> Option<(ColumnKind, Conversion)> {
         use ColumnKind::{BigInt, Decimal, Double, Float, Int, List, Map, Struct};
         let merged = match (old, new) {
-            (Int, BigInt) => (BigInt, Fit::Same),
-            (BigInt, Int) => (BigInt, Fit::BigInt),
+            (Int, BigInt) => (BigInt, Conversion::Same),
+            (BigInt, Int) => (BigInt, Conversion::BigInt),
             (Float, Double) if self.rules.keeps_float_columns() => return None,
-            (Float, Double) => (Double, Fit::Same),
-            (Double, Float) => (Double, Fit::Double),
+            (Float, Double) => (Double, Conversion::Same),
+            (Double, Float) => (Double, Conversion::Double),
             (
                 Decimal { precision, scale },
                 Decimal {
                     precision: other,
-                    scale: same,
+                    scale: other_scale,
                 },
-            ) if scale == same => {
+            ) if scale == other_scale => {
                 let precision = *precision.max(other);
                 (
                     Decimal {
                         precision,
                         scale: *scale,
                     },
-                    Fit::Same,
+                    Conversion::Same,
                 )
             }
             (Struct(old), Struct(new)) => {
                 let mut fields = old.clone();
-                let fit = self.fields(&mut fields, new, Depth::Nested);
-                (Struct(fields), fit)
+                let conversion = self.merge_fields(&mut fields, new, Depth::Nested);
+                (Struct(fields), conversion)
             }
             (List(old), List(new)) => {
-                let (kind, fit) = self.kinds(&old.kind, &new.kind)?;
+                let (kind, conversion) = self.merge_kinds(&old.kind, &new.kind)?;
                 let element = Column {
                     kind,
                     ..(**old).clone()
                 };
-                (List(Box::new(element)), Fit::Elements(Box::new(fit)))
+                (
+                    List(Box::new(element)),
+                    Conversion::Elements(Box::new(conversion)),
+                )
             }
             (Map(old), Map(new)) => {
                 let mut entry = old.clone();
                 let [_, value] = entry.kind.entry_mut();
-                let (kind, fit) = self.kinds(&value.kind, &new.kind.entry()[1].kind)?;
+                let (kind, conversion) =
+                    self.merge_kinds(&value.kind, &new.kind.entry()[1].kind)?;
                 value.kind = kind;
-                (Map(entry), Fit::Entries(Box::new(fit)))
+                (Map(entry), Conversion::Entries(Box::new(conversion)))
             }
-            (old, new) if old == new => (old.clone(), Fit::Same),
+            (old, new) if old == new => (old.clone(), Conversion::Same),
             _ => return None,
         };
         Some(merged)
     }
 
     /// The column with new ids, also for nested columns.
-    fn numbered(&mut self, column: &Column) -> Column {
+    fn with_new_ids(&mut self, column: &Column) -> Column {
         let id = self.next_id;
         self.next_id += 1;
         let kind = match &column.kind {
-            ColumnKind::List(element) => ColumnKind::List(Box::new(self.numbered(element))),
+            ColumnKind::List(element) => ColumnKind::List(Box::new(self.with_new_ids(element))),
             ColumnKind::Map(entry) => {
                 let fields = entry.kind.entry().each_ref();
-                let fields = fields.map(|field| self.numbered(field)).to_vec();
+                let fields = fields.map(|field| self.with_new_ids(field)).to_vec();
                 let kind = ColumnKind::Struct(fields);
                 ColumnKind::Map(Box::new(Column {
                     kind,
@@ -303,7 +324,7 @@ impl ColumnMerger {
             ColumnKind::Struct(fields) => {
                 // Names of nested fields are converted to legal ones as well.
                 let mut named = Vec::new();
-                self.fields(&mut named, fields, Depth::Nested);
+                self.merge_fields(&mut named, fields, Depth::Nested);
                 ColumnKind::Struct(named)
             }
             plain => plain.clone(),

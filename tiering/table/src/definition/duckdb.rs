@@ -8,8 +8,14 @@ use crate::prefix::{Folder, FolderPart, HIVE_NULL, KeyKind};
 pub(super) fn ddl(table: &TableDefinition) -> String {
     // Naming the column of file names needs DuckDB 1.1, so it keeps its default unless that is taken.
     let file = match table.columns.iter().any(|column| column.name == "filename") {
-        true => ("'klamm file'", "\"klamm file\""),
-        false => ("true", "filename"),
+        true => FileNameColumn {
+            option: "'klamm file'",
+            name: "\"klamm file\"",
+        },
+        false => FileNameColumn {
+            option: "true",
+            name: "filename",
+        },
     };
     let selects = table.places.iter().map(|place| select(place, file));
     let selects: Vec<_> = selects.collect();
@@ -25,15 +31,24 @@ pub(super) fn ddl(table: &TableDefinition) -> String {
     )
 }
 
-/// `option` asks for the column of file names, and `file` refers to it.
-fn select(place: &TableLocation, (option, file): (&str, &str)) -> String {
+/// The column in which DuckDB returns the name of each row's file.
+#[derive(Clone, Copy)]
+struct FileNameColumn {
+    /// The value of the option `filename` of `read_parquet`.
+    option: &'static str,
+    /// The column's name in a query.
+    name: &'static str,
+}
+
+fn select(place: &TableLocation, file_column: FileNameColumn) -> String {
+    let FileNameColumn { option, name: file } = file_column;
     let files = text(&place.glob());
     // Files of older schemas have fewer columns.
     let read = |keys: &str| format!("read_parquet({files}, {keys}, union_by_name = true)");
     if place.is_flat() {
         return format!("SELECT * FROM {}", read("hive_partitioning = false"));
     }
-    if place.is_as_hive_has_it() {
+    if place.is_hive_style() {
         let keys = place.projections();
         let types = keys.map(|(name, key)| format!("{}: {}", text(name), key_type(&key)));
         let types = types.collect::<Vec<_>>().join(", ");

@@ -2,7 +2,8 @@
 
 use super::{Engine, NoDefinition};
 
-/// `name` is that of the table, and `table` is how a query refers to it. `columns` replaces `t.*`.
+/// The statement that creates the view. `name` is the table's plain name, and `table` is the expression
+/// with which a query refers to it. `columns` replaces `t.*`.
 ///
 /// Within a partition the highest offset wins, as in compaction. If partitions were added, a key can be in
 /// two, and then the one with the later record wins.

@@ -82,11 +82,11 @@ impl TableLocation {
     /// and match each value to its key.
     pub(super) fn template(&self) -> Option<String> {
         let has_fields = self.keys.keys().any(|key| key.kind == KeyKind::Field);
-        let is_usual = has_fields && self.keys.is_as_hive_has_it();
-        (!is_usual).then(|| format!("{}{}", self.location, self.keys.template()))
+        let follows_hive_rules = has_fields && self.keys.is_hive_style();
+        (!follows_hive_rules).then(|| format!("{}{}", self.location, self.keys.template()))
     }
 
-    pub(super) fn is_as_hive_has_it(&self) -> bool {
-        self.keys.is_as_hive_has_it()
+    pub(super) fn is_hive_style(&self) -> bool {
+        self.keys.is_hive_style()
     }
 }

@@ -12,7 +12,7 @@ pub(super) fn ddl(table: &TableDefinition) -> String {
 
 fn create(table: &TableDefinition, name: &str, place: &TableLocation) -> String {
     let column = |column: &Column| {
-        let comment = comment::of(column).map(|it| format!(" COMMENT {}", text(&it)));
+        let comment = comment::of(column).map(|comment| format!(" COMMENT {}", text(&comment)));
         let (kind, comment) = (trino_type(&column.kind), comment.unwrap_or_default());
         format!("  \"{}\" {kind}{comment}", column.name)
     };

@@ -21,9 +21,9 @@ pub(super) struct Columns {
 }
 
 impl Columns {
-    /// Parses the output of `aws glue get-table`. `reading` has the stream's options for JSON, such
+    /// Parses the output of `aws glue get-table`. `serde_options` has the stream's options for JSON, such
     /// as the names of fields that differ from those of their columns.
-    pub(super) fn read(table: &str, reading: &Value) -> Result<Self, String> {
+    pub(super) fn read(table: &str, serde_options: &Value) -> Result<Self, String> {
         let table: Value = serde_json::from_str(table).map_err(|error| error.to_string())?;
         let table = table.get("Table").unwrap_or(&table);
         let columns = table["StorageDescriptor"]["Columns"].as_array();
@@ -36,25 +36,25 @@ impl Columns {
             let mut rest = kind;
             let schema = read_type(&mut rest).filter(|_| rest.is_empty());
             let schema = schema.ok_or_else(|| format!("{name} has the unknown type {kind}"))?;
-            let before = format!("{name} {kind}").to_lowercase().replace(", ", ",");
-            let (field, schema) = mapped(name, schema, &reading["ColumnToJsonKeyMappings"]);
-            let now = column_of(&field, &schema);
+            let glue_column = format!("{name} {kind}").to_lowercase().replace(", ", ",");
+            let (field, schema) = mapped(name, schema, &serde_options["ColumnToJsonKeyMappings"]);
+            let klamm_column = column_of(&field, &schema);
             if properties.contains_key(&field) {
                 changed.push(format!(
-                    "{before} (now none, because another column has {field})"
+                    "{glue_column} (now none, because another column has {field})"
                 ));
                 continue;
             }
-            if now != before {
-                changed.push(format!("{before} (now {now})"));
+            if klamm_column != glue_column {
+                changed.push(format!("{glue_column} (now {klamm_column})"));
             }
             properties.insert(field, schema);
         }
         let mut schema = json!({"type": "object", "properties": properties});
-        if reading["ConvertDotsInJsonKeysToUnderscores"] == true {
+        if serde_options["ConvertDotsInJsonKeysToUnderscores"] == true {
             schema[DOTS_AS_UNDERSCORES] = true.into();
         }
-        if reading["CaseInsensitive"] != false {
+        if serde_options["CaseInsensitive"] != false {
             schema[IGNORE_CASE] = true.into();
         }
         Ok(Self { schema, changed })

@@ -15,14 +15,14 @@ impl PartitionKey {
     pub(super) fn parse(expression: &str) -> Option<Self> {
         let inner = expression
             .strip_prefix('(')
-            .and_then(|it| it.strip_suffix(')'));
+            .and_then(|rest| rest.strip_suffix(')'));
         let steps = split(inner.unwrap_or(expression), '|');
         let (path, steps) = steps.split_first()?;
         let path = path.strip_prefix('.')?;
         // A name with a hyphen needs quotes. One with a dot cannot be part of a path.
         let names: Vec<_> = split(path, '.')
             .iter()
-            .map(|it| it.trim_matches('"'))
+            .map(|name| name.trim_matches('"'))
             .collect();
         let is_name = |name: &&str| !name.contains('.') && FieldPath::parse(name).is_some();
         let path = names.iter().all(is_name).then(|| names.join("."))?;
@@ -41,7 +41,9 @@ impl PartitionKey {
 /// The names and expressions of a query such as `{id: .customer.id, region}`.
 pub(super) fn keys(query: &str) -> Vec<(String, String)> {
     let query = query.trim();
-    let inner = query.strip_prefix('{').and_then(|it| it.strip_suffix('}'));
+    let inner = query
+        .strip_prefix('{')
+        .and_then(|rest| rest.strip_suffix('}'));
     let key = |field: &str| {
         let (name, expression) = match field.split_once(':') {
             Some((name, expression)) => (name.trim(), expression.trim().to_owned()),
@@ -55,8 +57,8 @@ pub(super) fn keys(query: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Splits text at a sign outside of strings and brackets, and trims the parts.
-fn split(text: &str, sign: char) -> Vec<&str> {
+/// Splits text at each separator outside of strings and brackets, and trims the parts.
+fn split(text: &str, separator: char) -> Vec<&str> {
     let (mut depth, mut is_quoted, mut is_escaped) = (0_i64, false, false);
     let parts = text.split(|c| {
         match c {
@@ -66,7 +68,7 @@ fn split(text: &str, sign: char) -> Vec<&str> {
             _ => {}
         }
         is_escaped = c == '\\' && !is_escaped;
-        c == sign && depth == 0 && !is_quoted
+        c == separator && depth == 0 && !is_quoted
     });
     parts.map(str::trim).collect()
 }

@@ -15,7 +15,7 @@ use klamm_schema::{
 };
 
 use crate::config::ValueFormat;
-use crate::schema::{Fit, TableSchema};
+use crate::schema::{Conversion, TableSchema};
 
 /// Decodes values and collects the columns that their schemas need.
 pub(crate) struct TypedDecoder {
@@ -35,7 +35,7 @@ pub(crate) struct TypedDecoder {
 /// The decoder for the values of one schema.
 struct Reader {
     value_type: ValueType,
-    fit: Fit,
+    conversion: Conversion,
 }
 
 impl TypedDecoder {
@@ -143,12 +143,18 @@ impl TypedDecoder {
 
 impl Reader {
     fn new(value_type: ValueType, needed: &mut TableSchema) -> Self {
-        let fit = needed.admit(&value_type.columns());
-        Self { value_type, fit }
+        let conversion = needed.admit(&value_type.columns());
+        Self {
+            value_type,
+            conversion,
+        }
     }
 
     fn decode(&self, bytes: Bytes, mismatches: &mut u64) -> Result<Vec<Value>, NotDecoded> {
-        match self.fit.apply(self.value_type.decode(bytes, mismatches)?) {
+        match self
+            .conversion
+            .apply(self.value_type.decode(bytes, mismatches)?)
+        {
             Value::Struct(values) => Ok(values),
             other => panic!("{other:?} has no columns"),
         }

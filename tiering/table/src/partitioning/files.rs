@@ -1,8 +1,11 @@
 //! The files of a plan for an Iceberg table.
 //!
-//! Each row has its own day in the column `dt`. To limit the number of files, some files have fewer partition
-//! fields than the table. Engines then filter their rows by the columns. That is a last resort: some
-//! engines cannot overwrite or delete rows in such files.
+//! Each row has its day in the column `dt`. A day is *recent* if it is close to the plan's day, and
+//! *distant* otherwise. A distant day with only a few rows is a *stray* day.
+//!
+//! To limit the number of files, some files have fewer partition fields than the table. Engines then filter
+//! their rows by the columns. That is a last resort: some engines cannot overwrite or delete rows in such
+//! files.
 //!
 //! | rows | file | folder |
 //! |---|---|---|
@@ -27,15 +30,16 @@ use crate::layout::{self, RowsLocation};
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
 
-/// Files with all partition fields in one plan.
+/// The maximum number of files with all partition fields in one plan.
 pub(super) const PARTITIONS_MAX: usize = 256;
-/// A distant day with fewer rows is a stray one.
+/// A distant day gets its own files as soon as it has this many rows.
 pub(super) const DAY_ROWS_MIN: usize = 100;
 /// No further distant day gets files once this many days have some.
 const DAYS_MAX: usize = 400;
-/// More stray days come from wrong clocks, not from late records.
+/// Up to this many stray days get their own files. More of them come from wrong clocks, not from late
+/// records.
 const STRAY_DAYS_MAX: usize = 64;
-/// Days before that of the plan which are not distant. The day after it is not either.
+/// The recent days are this many days before the plan's day, that day, and the day after it.
 const RECENT_DAYS: i64 = 7;
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
@@ -49,7 +53,8 @@ pub(crate) struct PartitionFiles {
     source: PartitionSource,
     place: RowsLocation,
     recent_days: RangeInclusive<i64>,
-    /// The file that is only partitioned by its day has no values.
+    /// The files of each day, by their partition values. The values are empty for the file that is
+    /// partitioned by day only.
     days: BTreeMap<Day, BTreeMap<FieldValues, FileWriter>>,
     /// Number of files in `days` that have values.
     partitions: usize,
@@ -133,6 +138,7 @@ impl PartitionFiles {
             .into_values()
             .flatten()
             .collect();
+        // The rows of a file have to be in offset order.
         strays.sort_by_key(|row| row.offset);
         for row in strays {
             let new = || FileWriter::new(self.columns.clone(), self.properties.clone(), row.offset);
@@ -146,7 +152,7 @@ impl PartitionFiles {
             .for_each(FileWriter::end_row_group);
     }
 
-    /// Number of files. No row may follow.
+    /// The number of files. Call this after the last row, because it assigns the stray rows to files.
     pub(crate) fn count(&mut self) -> usize {
         self.end_row_groups();
         self.days.values().map(BTreeMap::len).sum::<usize>() + usize::from(self.mixed.is_some())

@@ -31,7 +31,7 @@ struct ColumnPath {
 }
 
 impl PartitionScheme {
-    /// Checks that the settings name suitable ones among these columns.
+    /// Checks that each column in the settings is among `columns`, and has a suitable type.
     pub(crate) fn check(&self, columns: &[Column]) -> Result<(), InvalidPartitioning> {
         if let Some(name) = &self.time_column
             && ColumnPath::find(columns, name, &has_days).is_empty()
@@ -86,7 +86,8 @@ impl PartitionSource {
         values
     }
 
-    /// Adds their fields to the results of [`day`](Self::day) and [`values`](Self::values).
+    /// Combines the results of [`day`](Self::day) and [`values`](Self::values) with their column ids and
+    /// transforms.
     pub(super) fn describe(&self, day: Option<i32>, values: FieldValues) -> Vec<PartitionValue> {
         let others = self
             .fields

@@ -6,10 +6,10 @@ use super::Part;
 
 /// All names that one folder of a prefix can have.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FolderNames(Vec<Sign>);
+pub(crate) struct FolderNames(Vec<Symbol>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sign {
+enum Symbol {
     Exactly(char),
     Digit,
     /// Any number of any characters.
@@ -19,53 +19,62 @@ enum Sign {
 impl FolderNames {
     /// The names of a folder that consists of these parts.
     pub(super) fn of(parts: &[Part]) -> Self {
-        let signs = parts.iter().flat_map(|part| match part {
-            Part::Text(text) => text.chars().map(Sign::Exactly).collect(),
+        let symbols = parts.iter().flat_map(|part| match part {
+            Part::Text(text) => text.chars().map(Symbol::Exactly).collect(),
             Part::Time(pattern) if pattern.has_fixed_length() => {
                 let sample = pattern.format(Timestamp(0));
-                let sign = |c: char| match c.is_ascii_digit() {
-                    true => Sign::Digit,
-                    false => Sign::Exactly(c),
+                let symbol = |c: char| match c.is_ascii_digit() {
+                    true => Symbol::Digit,
+                    false => Symbol::Exactly(c),
                 };
-                sample.chars().map(sign).collect()
+                sample.chars().map(symbol).collect()
             }
-            Part::Time(_) | Part::Field(_) | Part::Random => vec![Sign::Anything],
+            Part::Time(_) | Part::Field(_) | Part::Random => vec![Symbol::Anything],
         });
-        Self(signs.collect())
+        Self(symbols.collect())
     }
 
     /// Whether a folder can have this name.
     pub(crate) fn include(&self, name: &str) -> bool {
-        self.fit(&Self(name.chars().map(Sign::Exactly).collect()))
+        self.intersects(&Self(name.chars().map(Symbol::Exactly).collect()))
     }
 
     /// Whether two folders can have the same name.
     ///
-    /// A field could have the name of any fixed folder as its value. Nobody wants to do without
-    /// `customers/` and `errors/` for that reason, so it does not count.
+    /// A field's value could happen to equal the name of any fixed folder. That does not count, because it
+    /// would rule out ordinary folders such as `customers/` or `errors/` beside one that is named by a
+    /// field.
     pub(crate) fn overlap(&self, other: &Self) -> bool {
-        let is_fixed = |names: &Self| names.0.iter().all(|it| matches!(it, Sign::Exactly(_)));
-        let is_chance =
-            |fixed: &Self, any: &Self| is_fixed(fixed) && any.0.contains(&Sign::Anything);
-        !is_chance(self, other) && !is_chance(other, self) && self.fit(other)
+        let is_fixed = |names: &Self| {
+            names
+                .0
+                .iter()
+                .all(|symbol| matches!(symbol, Symbol::Exactly(_)))
+        };
+        let matches_only_by_chance =
+            |fixed: &Self, any: &Self| is_fixed(fixed) && any.0.contains(&Symbol::Anything);
+        !matches_only_by_chance(self, other)
+            && !matches_only_by_chance(other, self)
+            && self.intersects(other)
     }
 
-    /// Whether there is a text that fits both.
-    fn fit(&self, other: &Self) -> bool {
+    /// Whether some name matches both patterns.
+    fn intersects(&self, other: &Self) -> bool {
         let (own, others) = (&self.0, &other.0);
-        // `row[at]` says whether a text fits both the rest of the own signs and `others[at..]`.
+        // Dynamic programming from the ends: `row[other_index]` says whether some text matches both
+        // `own[index..]` and `others[other_index..]`. `next` is the row for `index + 1`.
         let mut next = vec![false; others.len() + 1];
         for index in (0..=own.len()).rev() {
             let mut row = vec![false; others.len() + 1];
-            for at in (0..=others.len()).rev() {
-                row[at] = match (own.get(index), others.get(at)) {
+            for other_index in (0..=others.len()).rev() {
+                row[other_index] = match (own.get(index), others.get(other_index)) {
                     (None, None) => true,
-                    (Some(Sign::Anything), None) => next[at],
-                    (None, Some(Sign::Anything)) => row[at + 1],
-                    (Some(Sign::Anything), Some(_)) | (Some(_), Some(Sign::Anything)) => {
-                        next[at] || row[at + 1]
+                    (Some(Symbol::Anything), None) => next[other_index],
+                    (None, Some(Symbol::Anything)) => row[other_index + 1],
+                    (Some(Symbol::Anything), Some(_)) | (Some(_), Some(Symbol::Anything)) => {
+                        next[other_index] || row[other_index + 1]
                     }
-                    (Some(own), Some(other)) => own.meets(*other) && next[at + 1],
+                    (Some(own), Some(other)) => own.can_match(*other) && next[other_index + 1],
                     (None, Some(_)) | (Some(_), None) => false,
                 };
             }
@@ -76,23 +85,23 @@ impl FolderNames {
 
     /// A pattern for these names in which `*` stands for any text.
     pub(crate) fn glob(&self) -> String {
-        let plain = self.0.iter().map_while(|sign| match sign {
-            Sign::Exactly(c) if !"*?[\\".contains(*c) => Some(*c),
+        let plain = self.0.iter().map_while(|symbol| match symbol {
+            Symbol::Exactly(c) if !"*?[\\".contains(*c) => Some(*c),
             _ => None,
         });
         let plain: String = plain.collect();
         match self.0.get(plain.chars().count()) {
             None => plain,
             // Folders with text beside those of a date belong to other tables.
-            Some(Sign::Digit) if plain.is_empty() => "[0-9]*".to_owned(),
+            Some(Symbol::Digit) if plain.is_empty() => "[0-9]*".to_owned(),
             Some(_) => format!("{plain}*"),
         }
     }
 }
 
-impl Sign {
-    /// Whether both signs can stand for the same character.
-    fn meets(self, other: Self) -> bool {
+impl Symbol {
+    /// Whether both symbols can stand for the same character.
+    fn can_match(self, other: Self) -> bool {
         match (self, other) {
             (Self::Exactly(own), Self::Exactly(other)) => own == other,
             (Self::Exactly(c), Self::Digit) | (Self::Digit, Self::Exactly(c)) => c.is_ascii_digit(),

@@ -117,7 +117,7 @@ impl Keys {
 
     /// Whether all folders are named `key=value`, so that engines can derive the path by Hive's
     /// rules.
-    pub(crate) fn is_as_hive_has_it(&self) -> bool {
+    pub(crate) fn is_hive_style(&self) -> bool {
         let is_usual = |folder: &Folder| match &folder.0[..] {
             [FolderPart::Text(label), FolderPart::Key(key)] => *label == format!("{}=", key.name),
             _ => false,
@@ -174,7 +174,7 @@ enum NewPart<'a> {
 /// Splits the name of a folder into columns and the text between them.
 fn parts_of(folder: &[Part]) -> Vec<NewPart<'_>> {
     let is_field = |part: &Part| matches!(part, Part::Field(_));
-    let groups = folder.chunk_by(|one, next| !is_field(one) && !is_field(next));
+    let groups = folder.chunk_by(|part, next| !is_field(part) && !is_field(next));
     let mut parts: Vec<_> = groups.flat_map(parts_of_group).collect();
     // A folder such as `day=2026-12-18` names its column itself.
     if let [NewPart::Text(_), NewPart::Key(name, _)] = &mut parts[..]
@@ -241,7 +241,10 @@ fn split_date(folders: &[Vec<Part>]) -> Option<(KeyKind, usize)> {
     let folders = &folders[..patterns.len()];
     let is_plain = folders.iter().all(|folder| folder.len() == 1);
     // In `dt=2026-12-18/hr=05`, the first folder is a date already.
-    let is_split = is_plain || patterns.iter().all(|it| KeyKind::date(it).is_none());
+    let is_split = is_plain
+        || patterns
+            .iter()
+            .all(|pattern| KeyKind::date(pattern).is_none());
     let is_split = is_split && !folders.iter().all(|folder| is_named(folder));
     let date = KeyKind::date(&patterns.join("/")).filter(|_| patterns.len() > 1 && is_split);
     Some((date?, patterns.len()))

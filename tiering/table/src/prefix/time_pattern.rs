@@ -62,8 +62,14 @@ impl Piece {
     /// The parts of the piece between slashes.
     pub(super) fn folders(&self) -> Vec<Self> {
         match self {
-            Self::Units(units) => units.split('/').map(|it| Self::Units(it.into())).collect(),
-            Self::Text(text) => text.split('/').map(|it| Self::Text(it.into())).collect(),
+            Self::Units(units) => units
+                .split('/')
+                .map(|part| Self::Units(part.into()))
+                .collect(),
+            Self::Text(text) => text
+                .split('/')
+                .map(|part| Self::Text(part.into()))
+                .collect(),
         }
     }
 
@@ -110,7 +116,7 @@ impl TimePattern {
     }
 
     /// Whether the pattern distinguishes times within an hour.
-    pub(crate) fn is_fine(&self) -> bool {
+    pub(crate) fn is_finer_than_hours(&self) -> bool {
         self.java.contains(['m', 's'])
     }
 

@@ -27,7 +27,8 @@ pub(super) fn schema_of(values: &[&[u8]]) -> Option<String> {
     Some(schema.to_string()).filter(|text| text.len() <= BYTES_MAX)
 }
 
-/// The schema for nine in ten of the values, or text. `None` if nothing is known about them.
+/// The schema that fits at least 90 % of the values that are not null, or else that of text. `None` if
+/// there are no such values, or they are nested too deeply.
 fn of_values(values: &[&Value], depth: usize) -> Option<Value> {
     let values: Vec<_> = values
         .iter()
@@ -37,14 +38,18 @@ fn of_values(values: &[&Value], depth: usize) -> Option<Value> {
     if values.is_empty() || depth > DEPTH_MAX {
         return None;
     }
-    let usual = |is: fn(&Value) -> bool| {
-        let fitting: Vec<_> = values.iter().copied().filter(|value| is(value)).collect();
+    let dominant_values = |has_type: fn(&Value) -> bool| {
+        let fitting: Vec<_> = values
+            .iter()
+            .copied()
+            .filter(|value| has_type(value))
+            .collect();
         (fitting.len() * 10 >= values.len() * 9).then_some(fitting)
     };
-    if let Some(objects) = usual(Value::is_object) {
+    if let Some(objects) = dominant_values(Value::is_object) {
         return of_objects(&objects, depth, NAMES_MAX);
     }
-    if let Some(lists) = usual(Value::is_array) {
+    if let Some(lists) = dominant_values(Value::is_array) {
         let items: Vec<_> = lists
             .iter()
             .filter_map(|list| list.as_array())
@@ -52,27 +57,28 @@ fn of_values(values: &[&Value], depth: usize) -> Option<Value> {
             .collect();
         return Some(json!({"type": "array", "items": of_values(&items, depth + 1)?}));
     }
-    if let Some(numbers) = usual(Value::is_number) {
+    if let Some(numbers) = dominant_values(Value::is_number) {
         return Some(of_numbers(&numbers));
     }
     let is_time = |value: &Value| {
         value
             .as_str()
-            .is_some_and(|it| DateTime::parse_from_rfc3339(it).is_ok())
+            .is_some_and(|text| DateTime::parse_from_rfc3339(text).is_ok())
     };
     let is_date = |value: &Value| {
         value
             .as_str()
-            .is_some_and(|it| it.len() == 10 && it.parse::<NaiveDate>().is_ok())
+            .is_some_and(|text| text.len() == 10 && text.parse::<NaiveDate>().is_ok())
     };
-    Some(
-        match [Value::is_boolean, is_time, is_date].map(|is| usual(is).is_some()) {
-            [true, ..] => json!({"type": "boolean"}),
-            [_, true, _] => json!({"type": "string", COLUMN_TYPE: "timestamp"}),
-            [.., true] => json!({"type": "string", COLUMN_TYPE: "date"}),
-            _ => json!({"type": "string"}),
-        },
-    )
+    Some(if dominant_values(Value::is_boolean).is_some() {
+        json!({"type": "boolean"})
+    } else if dominant_values(is_time).is_some() {
+        json!({"type": "string", COLUMN_TYPE: "timestamp"})
+    } else if dominant_values(is_date).is_some() {
+        json!({"type": "string", COLUMN_TYPE: "date"})
+    } else {
+        json!({"type": "string"})
+    })
 }
 
 fn of_numbers(numbers: &[&Value]) -> Value {

@@ -33,7 +33,7 @@ const PLAIN: &[(&str, ColumnKind)] = &[
     ("binary", ColumnKind::Binary),
 ];
 
-/// Sources that are no field.
+/// The names of the sources other than fields.
 const SOURCES: &[(&str, Source)] = &[
     ("rest", Source::Rest),
     ("root", Source::Root),
@@ -54,7 +54,10 @@ impl fmt::Display for TableSchema {
                 11
             };
             schema["level"] = level.into();
-            rules = rules.in_edition(self.upgrade.map_or(Edition::Level7, |it| it.edition));
+            rules = rules.in_edition(
+                self.upgrade
+                    .map_or(Edition::Level7, |upgrade| upgrade.edition),
+            );
         }
         if let Some(upgrade) = self.upgrade {
             schema["earlier_ids"] = upgrade.next_id.into();
@@ -83,15 +86,15 @@ impl TableSchema {
         };
         let earlier_ids = schema["earlier_ids"]
             .as_i64()
-            .and_then(|it| it.try_into().ok());
+            .and_then(|number| number.try_into().ok());
         let upgrade = named.edition().zip(earlier_ids);
         Ok(Self {
             upgrade: upgrade.map(|(edition, next_id)| Upgrade { edition, next_id }),
             version: version
-                .and_then(|it| it.try_into().ok())
+                .and_then(|number| number.try_into().ok())
                 .ok_or_else(|| invalid("version"))?,
             next_id: next_id
-                .and_then(|it| it.try_into().ok())
+                .and_then(|number| number.try_into().ok())
                 .ok_or_else(|| invalid("next_id"))?,
             columns: read_columns(&schema["columns"]).ok_or_else(|| invalid("columns"))?,
             rules: match schema["level"].as_u64() {
@@ -113,7 +116,7 @@ fn write_column(column: &Column) -> Value {
     if let Source::Field(name) = &column.source {
         written["field"] = name.as_str().into();
     }
-    if let Some((name, _)) = SOURCES.iter().find(|(_, it)| *it == column.source) {
+    if let Some((name, _)) = SOURCES.iter().find(|(_, source)| *source == column.source) {
         written["holds"] = (*name).into();
     }
     written
@@ -161,10 +164,12 @@ fn read_kind(kind: &Value) -> Option<ColumnKind> {
     let (name, parts) = kind.as_object()?.iter().next()?;
     Some(match &name[..] {
         "decimal" => ColumnKind::Decimal {
-            precision: parts[0].as_u64().filter(|it| (1..=38).contains(it))? as u8,
+            precision: parts[0]
+                .as_u64()
+                .filter(|precision| (1..=38).contains(precision))? as u8,
             scale: parts[1]
                 .as_u64()
-                .filter(|it| Some(*it) <= parts[0].as_u64())? as u8,
+                .filter(|scale| Some(*scale) <= parts[0].as_u64())? as u8,
         },
         "list" => ColumnKind::List(Box::new(read_column(parts)?)),
         "map" => {

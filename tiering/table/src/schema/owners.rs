@@ -35,6 +35,7 @@ pub(super) fn candidates(
             };
             (0..columns.len()).filter(fits).collect::<Vec<_>>()
         };
+        // 1. A field uses the columns that it owns. Without any, it claims the unowned ones with its name.
         let owned = find(&|column| column.source == source);
         let name = earlier_name(&field.name, depth.reserved());
         let mut claimed = find(&|column| {
@@ -42,7 +43,8 @@ pub(super) fn candidates(
                 && column.source == Source::Unknown
                 && is_variant_of(&column.name, &name)
         });
-        // If a namesake has its column already, this field was not in the schema at that time.
+        // 2. If another field with the same column name owns a column already, this field was not in the
+        //    schema when that was decided, so the unowned columns do not hold its values.
         let is_of_namesake = |column: &Column| match &column.source {
             other if *other == source => false,
             Source::Field(other) => earlier_name(other, depth.reserved()) == name,
@@ -54,6 +56,7 @@ pub(super) fn candidates(
         own.push(owned);
         claims.push(claimed);
     }
+    // 3. Grant the claims that are not ambiguous.
     for (own, claimed) in own.iter_mut().zip(&claims) {
         if !claimed.is_empty() && !is_contested(claimed, &claims) {
             own.clone_from(claimed);

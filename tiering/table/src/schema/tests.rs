@@ -47,7 +47,7 @@ fn floating_point_columns_have_the_same_size_in_all_files() {
     let list = |kind| List(Box::new(field("element", kind)));
     let fields = |kind: ColumnKind| [field("a", kind.clone()), field("l", list(kind))];
     let mut schema = TableSchema::default().with_rules(RowRules::Lenient(Edition::Level7));
-    let fit = schema.admit(&fields(Float));
+    let conversion = schema.admit(&fields(Float));
     let value = Value::Struct(vec![
         Value::Float(0.5),
         Value::List(vec![Value::Float(1.5), Value::Null]),
@@ -56,7 +56,7 @@ fn floating_point_columns_have_the_same_size_in_all_files() {
         Value::Double(0.5),
         Value::List(vec![Value::Double(1.5), Value::Null]),
     ];
-    assert_eq!(fit.apply(value), Value::Struct(expected));
+    assert_eq!(conversion.apply(value), Value::Struct(expected));
     let version = schema.version();
     schema.admit(&fields(Double));
     assert_eq!(schema.version(), version, "there is room for both");
@@ -130,12 +130,12 @@ fn values_move_to_the_positions_of_their_columns() {
     ]);
     let x_only = ColumnKind::Struct(vec![field("x", ColumnKind::Int)]);
     let list = ColumnKind::List(Box::new(field("element", ColumnKind::Int)));
-    let fit = schema.admit(&[field("p", x_only), field("l", list)]);
+    let conversion = schema.admit(&[field("p", x_only), field("l", list)]);
     let list = Value::List(vec![Value::Int(1), Value::Null]);
     let value = Value::Struct(vec![Value::Struct(vec![Value::Int(7)]), list.clone()]);
     let point = Value::Struct(vec![Value::Null, Value::BigInt(7)]);
     assert_eq!(
-        fit.apply(value),
+        conversion.apply(value),
         Value::Struct(vec![Value::Null, point, list])
     );
 }
@@ -178,7 +178,7 @@ fn check_owners(before: &[&[&str]], after: &[&[&str]], expected: &[&str]) {
             Ok(&schema)
         );
     }
-    let Some(Fit::Struct { places, .. }) = last else {
+    let Some(Conversion::Struct { places, .. }) = last else {
         panic!("{last:?}");
     };
     let names = places

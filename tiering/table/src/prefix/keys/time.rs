@@ -120,7 +120,9 @@ impl KeyKind {
             Self::Number(unit) => unit.letters,
             Self::Field => return None,
         };
-        TimePattern::parse(pattern).ok().map(|it| it.strftime)
+        TimePattern::parse(pattern)
+            .ok()
+            .map(|parsed| parsed.strftime)
     }
 
     /// Whether the alphabetical order of the values is that of the times.

@@ -4,7 +4,7 @@ use klamm_schema::Value;
 
 /// The conversion of a value that is not null.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Fit {
+pub(crate) enum Conversion {
     Same,
     /// An `Int` in a column that was widened to `BigInt`.
     BigInt,
@@ -12,20 +12,20 @@ pub(crate) enum Fit {
     Double,
     /// The index of each field among `width` columns. The other columns are null.
     Struct {
-        places: Vec<(usize, Fit)>,
+        places: Vec<(usize, Conversion)>,
         width: usize,
     },
-    Elements(Box<Fit>),
+    Elements(Box<Conversion>),
     /// Conversion of a map's values.
-    Entries(Box<Fit>),
+    Entries(Box<Conversion>),
 }
 
-impl Fit {
+impl Conversion {
     /// The conversion of a list, from that of its elements.
     pub(super) fn of_elements(self) -> Self {
         match self {
             Self::Same => Self::Same,
-            fit => Self::Elements(Box::new(fit)),
+            conversion => Self::Elements(Box::new(conversion)),
         }
     }
 
@@ -33,17 +33,20 @@ impl Fit {
     pub(super) fn of_entries(self) -> Self {
         match self {
             Self::Same => Self::Same,
-            fit => Self::Entries(Box::new(fit)),
+            conversion => Self::Entries(Box::new(conversion)),
         }
     }
 
     /// The conversion of a struct whose fields keep their positions.
-    pub(super) fn of_fields(fits: Vec<Self>) -> Self {
-        match fits.iter().all(|fit| *fit == Self::Same) {
+    pub(super) fn of_fields(conversions: Vec<Self>) -> Self {
+        match conversions
+            .iter()
+            .all(|conversion| *conversion == Self::Same)
+        {
             true => Self::Same,
             false => Self::Struct {
-                width: fits.len(),
-                places: fits.into_iter().enumerate().collect(),
+                width: conversions.len(),
+                places: conversions.into_iter().enumerate().collect(),
             },
         }
     }
@@ -58,16 +61,19 @@ impl Fit {
             (Self::Struct { places, width }, Value::Struct(fields)) => {
                 Value::Struct(place(places, *width, fields))
             }
-            (Self::Elements(fit), Value::List(values)) => {
-                Value::List(values.into_iter().map(|value| fit.apply(value)).collect())
-            }
-            (Self::Entries(fit), Value::List(entries)) => Value::List(
-                entries
+            (Self::Elements(conversion), Value::List(values)) => Value::List(
+                values
                     .into_iter()
-                    .map(|entry| fit.apply_to_entry(entry))
+                    .map(|value| conversion.apply(value))
                     .collect(),
             ),
-            (fit, value) => panic!("{value:?} is not what {fit:?} was made for"),
+            (Self::Entries(conversion), Value::List(entries)) => Value::List(
+                entries
+                    .into_iter()
+                    .map(|entry| conversion.apply_to_entry(entry))
+                    .collect(),
+            ),
+            (conversion, value) => panic!("{value:?} is not what {conversion:?} was made for"),
         }
     }
 
@@ -83,10 +89,10 @@ impl Fit {
     }
 }
 
-fn place(places: &[(usize, Fit)], width: usize, fields: Vec<Value>) -> Vec<Value> {
+fn place(places: &[(usize, Conversion)], width: usize, fields: Vec<Value>) -> Vec<Value> {
     let mut row = vec![Value::Null; width];
-    for ((place, fit), field) in places.iter().zip(fields) {
-        row[*place] = fit.apply(field);
+    for ((place, conversion), field) in places.iter().zip(fields) {
+        row[*place] = conversion.apply(field);
     }
     row
 }

@@ -117,7 +117,7 @@ impl AvroType {
                     field.fit_decimals(rules, &columns.field(name));
                 }
             }
-            Self::Union(branches) if real_branches(branches).len() < 2 => {
+            Self::Union(branches) if non_null_branches(branches).len() < 2 => {
                 for (_, branch) in branches {
                     branch.fit_decimals(rules, columns);
                 }
@@ -182,10 +182,12 @@ impl AvroType {
                 let column = |(name, field): &(String, Self)| Column::new(0, name, field.kind());
                 ColumnKind::Struct(fields.iter().map(column).collect())
             }
-            Self::Union(branches) => match &real_branches(branches)[..] {
+            Self::Union(branches) => match &non_null_branches(branches)[..] {
                 [] => ColumnKind::Boolean,
                 [(_, only)] => only.kind(),
-                several => ColumnKind::Struct(several.iter().map(|it| branch_column(it)).collect()),
+                several => {
+                    ColumnKind::Struct(several.iter().map(|branch| branch_column(branch)).collect())
+                }
             },
         }
     }
@@ -201,9 +203,9 @@ fn short_name(name: &str) -> &str {
 }
 
 /// All branches of a union except null. Every column is nullable, so null needs no branch.
-fn real_branches(branches: &[(String, AvroType)]) -> Vec<&(String, AvroType)> {
-    let is_real = |branch: &&(String, AvroType)| branch.1 != AvroType::Null;
-    branches.iter().filter(is_real).collect()
+fn non_null_branches(branches: &[(String, AvroType)]) -> Vec<&(String, AvroType)> {
+    let is_non_null = |(_, kind): &&(String, AvroType)| *kind != AvroType::Null;
+    branches.iter().filter(is_non_null).collect()
 }
 
 #[cfg(test)]

@@ -96,7 +96,7 @@ impl Decoder {
             DecoderKind::Protobuf(schema) => {
                 let path = take_path(&mut rest).ok_or(NotDecoded::NoSchemaId)?;
                 let name = schema.name_at(&path).map_err(NotDecoded::UnusableSchema)?;
-                written(SchemaKind::Protobuf, |out| {
+                decode_with(SchemaKind::Protobuf, |out| {
                     schema.write_json(name, value.unwrap_or(rest), out)
                 })
             }
@@ -127,7 +127,7 @@ fn parse(schema: &RegisteredSchema) -> Result<DecoderKind, String> {
 }
 
 fn avro(schema: &AvroType, bytes: Bytes) -> Result<DecodedValue, NotDecoded> {
-    written(SchemaKind::Avro, |out| match schema {
+    decode_with(SchemaKind::Avro, |out| match schema {
         // For the type `bytes`, Java clients write the bytes alone, without their length.
         AvroType::Bytes => out.value(&Value::Bytes(bytes), &ColumnKind::Binary),
         schema => schema.write_json(bytes, out),
@@ -142,7 +142,7 @@ fn json(bytes: &[u8]) -> Result<DecodedValue, NotDecoded> {
     })
 }
 
-fn written(
+fn decode_with(
     kind: SchemaKind,
     write: impl FnOnce(&mut JsonText) -> Result<(), String>,
 ) -> Result<DecodedValue, NotDecoded> {

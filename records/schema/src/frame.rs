@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! 00 <id: 4 bytes>      or 01 <GUID of the schema: 16 bytes>
-//! <places: varints>     Protobuf only: the position of the message in its file
+//! <indexes: varints>    Protobuf only: the position of the message in its file
 //! ```
 //! Source: "Wire format" of Confluent's schema registry, and its `SchemaId`,
 //! `HeaderSchemaIdSerializer` and `DualSchemaIdDeserializer`.
@@ -61,17 +61,18 @@ impl Frame {
     pub fn of(record: &Record, rules: RowRules) -> Option<Self> {
         let value = record.value.as_ref()?;
         if rules == RowRules::Original {
-            return Self::before(value).filter(|frame| matches!(frame.id, SchemaId::Number(_)));
+            return Self::parse_prefix(value)
+                .filter(|frame| matches!(frame.id, SchemaId::Number(_)));
         }
         let mut headers = record.headers.iter().rev();
         let header = headers.find(|header| header.key == HEADER);
-        let header = header.and_then(|header| Self::before(header.value.as_ref()?));
+        let header = header.and_then(|header| Self::parse_prefix(header.value.as_ref()?));
         match header {
             Some(frame) => Some(Self {
                 value: Some(value.clone()),
                 ..frame
             }),
-            None => Self::before(value),
+            None => Self::parse_prefix(value),
         }
     }
 
@@ -81,7 +82,7 @@ impl Frame {
         self.value.unwrap_or(self.rest)
     }
 
-    fn before(value: &Bytes) -> Option<Self> {
+    fn parse_prefix(value: &Bytes) -> Option<Self> {
         let mut rest = value.clone();
         let id = match rest.try_get_u8().ok()? {
             0 => SchemaId::Number(rest.try_get_i32().ok()?),
@@ -93,11 +94,11 @@ impl Frame {
     }
 }
 
-/// Parses the position of a message in its Protobuf file: the number of places, followed by each
-/// place. A single zero stands for the first message.
+/// Parses the position of a message in its Protobuf file: the number of message indexes, followed by the
+/// indexes. A single zero stands for the first message.
 pub(crate) fn take_path(rest: &mut Bytes) -> Option<Vec<usize>> {
     /// The maximum depth of nested messages.
-    const PLACES_MAX: usize = 32;
+    const DEPTH_MAX: usize = 32;
     let mut take = || {
         let number = take_varint(rest).ok()?;
         // Like all numbers of this frame, this one has its sign in the lowest bit.
@@ -107,7 +108,7 @@ pub(crate) fn take_path(rest: &mut Bytes) -> Option<Vec<usize>> {
     };
     match take()? {
         0 => Some(vec![0]),
-        count if count <= PLACES_MAX => (0..count).map(|_| take()).collect(),
+        count if count <= DEPTH_MAX => (0..count).map(|_| take()).collect(),
         _ => None,
     }
 }

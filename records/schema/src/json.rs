@@ -1,8 +1,8 @@
 //! JSON with a schema. Fields that the schema describes become columns; the others are kept as text
 //! in `_rest`.
 //!
-//! Of a schema, only the parts that define types matter. A field with several possible types becomes
-//! a column of JSON text, and so does a type within itself. These keywords are Klamm's own:
+//! Only the parts of a schema that define types matter. A field with several possible types becomes a
+//! column of JSON text, and so does a recursive type. These keywords are Klamm's own:
 //!
 //! ```text
 //! "x-klamm-type": "timestamp"       the type of the column: int, decimal(P,S), date or timestamp
@@ -64,7 +64,7 @@ pub(crate) enum JsonType {
     Column(ColumnKind),
 }
 
-/// The names in values that match a field besides its own.
+/// Which spellings of a name match a field, besides the exact one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NameMatching {
     ignores_case: bool,
@@ -125,23 +125,24 @@ impl JsonType {
             return composed;
         };
         match SchemaReader::read_all(schema, rules.in_edition(edition)) {
-            earlier @ Self::Object { .. } => composed.keeping(&earlier, columns),
-            earlier => composed.keeping(&earlier, &columns.root()),
+            earlier @ Self::Object { .. } => composed.with_earlier_types(&earlier, columns),
+            earlier => composed.with_earlier_types(&earlier, &columns.root()),
         }
     }
 
-    /// This type, with the parts of its earlier reading that have columns.
-    fn keeping(mut self, earlier: &Self, columns: &EarlierColumns<'_>) -> Self {
+    /// Replaces each part of this type with the type that earlier rules gave it, if the table has a column
+    /// of that earlier type. Otherwise the field would move to a new column, and queries would find null.
+    fn with_earlier_types(mut self, earlier: &Self, columns: &EarlierColumns<'_>) -> Self {
         let keep = |part: &mut Self, earlier: &Self, columns: EarlierColumns<'_>| {
-            *part = std::mem::replace(part, Self::Any).keeping(earlier, &columns);
+            *part = std::mem::replace(part, Self::Any).with_earlier_types(earlier, &columns);
         };
         match (&mut self, earlier) {
             (Self::Array(new), Self::Array(old)) => keep(new, old, columns.elements()),
             (Self::Map(new), Self::Map(old)) => keep(new, old, columns.values()),
             (Self::Object { fields, .. }, Self::Object { fields: old, .. }) => {
                 for (name, field) in fields {
-                    if let Ok(place) = old.binary_search_by(|(other, _)| other.cmp(name)) {
-                        keep(field, &old[place].1, columns.field(name));
+                    if let Ok(index) = old.binary_search_by(|(other, _)| other.cmp(name)) {
+                        keep(field, &old[index].1, columns.field(name));
                     }
                 }
             }
@@ -242,22 +243,24 @@ pub(crate) fn check_surrogates(mut json: &[u8]) -> Result<(), NotDecoded> {
     if !json.contains(&b'\\') {
         return Ok(());
     }
-    while let Some(at) = json.iter().position(|byte| *byte == b'\\') {
-        let length = match unit(&json[at..]) {
-            Some(0xd800..0xdc00) if matches!(unit(&json[at + 6..]), Some(0xdc00..0xe000)) => 12,
+    while let Some(position) = json.iter().position(|byte| *byte == b'\\') {
+        let length = match unit(&json[position..]) {
+            Some(0xd800..0xdc00) if matches!(unit(&json[position + 6..]), Some(0xdc00..0xe000)) => {
+                12
+            }
             Some(half @ 0xd800..0xe000) => {
-                let why = format!("\\u{half:x} is half of a surrogate pair");
-                return Err(NotDecoded::NotJson(why));
+                let reason = format!("\\u{half:x} is half of a surrogate pair");
+                return Err(NotDecoded::NotJson(reason));
             }
             _ => 2,
         };
-        json = json.get(at + length..).unwrap_or_default();
+        json = json.get(position + length..).unwrap_or_default();
     }
     Ok(())
 }
 
 /// The start of a value, long enough to recognise it in an error message.
-fn short(json: &str) -> String {
+fn excerpt(json: &str) -> String {
     json.chars().take(40).collect()
 }
 

@@ -91,7 +91,9 @@ impl JsonText {
             ),
             (Value::Bytes(text), ColumnKind::Text) => self.string(text),
             (Value::Bytes(bytes), _) => self.string(BASE64_STANDARD.encode(bytes).as_bytes()),
-            (Value::Decimal(_) | Value::List(_) | Value::Struct(_), _) => Err(UNFIT.to_owned()),
+            (Value::Decimal(_) | Value::List(_) | Value::Struct(_), _) => {
+                Err(TYPE_MISMATCH.to_owned())
+            }
         }
     }
 
@@ -124,4 +126,4 @@ impl JsonText {
 }
 
 /// Descriptors can describe types that no `.proto` file can, such as a map of maps.
-pub(crate) const UNFIT: &str = "a value does not fit its type";
+pub(crate) const TYPE_MISMATCH: &str = "a value does not fit its type";

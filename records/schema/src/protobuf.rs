@@ -2,8 +2,7 @@
 //!
 //! Schema registries return the descriptors of these files or their text. Unsigned numbers get
 //! wider columns, and enums become text. The fields of a `oneof` are separate columns, of which at
-//! most one is not null. A message within itself becomes JSON text, and one that no file describes
-//! becomes bytes.
+//! most one is not null. A recursive message becomes JSON text, and one that no file describes becomes bytes.
 
 mod common;
 mod decode;
@@ -97,8 +96,14 @@ enum Kind {
     Encoded,
     /// The only field of a wrapper such as `google.protobuf.Int32Value`.
     Wrapped(Box<Kind>),
-    /// The key and the value of an entry.
-    Map(Box<(Kind, Kind)>),
+    Map(Box<MapEntry>),
+}
+
+/// The types of a map's keys and values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct MapEntry {
+    key: Kind,
+    value: Kind,
 }
 
 impl ProtobufSchema {
@@ -221,7 +226,7 @@ impl Kind {
             },
             Self::Timestamp => ColumnKind::Timestamp,
             Self::Wrapped(inner) => inner.column(),
-            Self::Map(entry) => ColumnKind::map_of(entry.1.column()),
+            Self::Map(entry) => ColumnKind::map_of(entry.value.column()),
             // Parquet has no structs without fields, so the column only says whether the message is
             // present.
             Self::Message(message) if message.fields.is_empty() => ColumnKind::Boolean,

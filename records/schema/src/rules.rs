@@ -26,8 +26,8 @@ pub enum Edition {
     /// limited, and the keywords of Klamm in JSON Schemas apply. Tables with columns from earlier
     /// editions have these rules, so that they keep the columns.
     Level7Upgraded,
-    /// In addition, all formats share the columns of the table. A type in a JSON Schema counts more
-    /// than the only choice beside it, and a type within itself is text.
+    /// In addition, all formats share the columns of the table. In a JSON Schema, `type` takes precedence
+    /// over a single choice in `oneOf`, `anyOf` or `allOf`, and a recursive type becomes text.
     Level7,
     /// In addition, each column records its field, and names keep the letters of all scripts. More
     /// types have columns of their own, except where [earlier columns](crate::EarlierColumns) exist.

@@ -81,12 +81,14 @@ pub(crate) fn decimal_text(bytes: &[u8], scale: i32) -> Result<String, String> {
         multiply_and_add(256, u32::from(if is_negative { !*byte } else { *byte }));
     }
     multiply_and_add(1, is_negative.into());
-    let places = usize::try_from(scale).ok().filter(|it| *it <= SCALE_MAX);
+    let places = usize::try_from(scale)
+        .ok()
+        .filter(|scale| *scale <= SCALE_MAX);
     digits.resize(digits.len().max(places.unwrap_or(0) + 1), 0);
     let mut text: String = digits
         .iter()
         .rev()
-        .map(|it| char::from(b'0' + it))
+        .map(|digit| char::from(b'0' + digit))
         .collect();
     match places {
         Some(0) => {}

@@ -55,9 +55,10 @@ impl RegisteredSchema {
     }
 
     fn json(&self) -> Result<Language, String> {
-        let parse = |it: &Reference| {
-            let schema = serde_json::from_str(it.text()?).map_err(|error| error.to_string())?;
-            Ok((it.name.clone(), schema))
+        let parse = |reference: &Reference| {
+            let schema =
+                serde_json::from_str(reference.text()?).map_err(|error| error.to_string())?;
+            Ok((reference.name.clone(), schema))
         };
         let references: Result<_, String> = self.references.iter().map(parse).collect();
         Ok(Language::Json(parse_schema(&self.schema)?, references?))

@@ -23,8 +23,16 @@ pub(crate) enum Decoders {
 pub(crate) struct DecodeOutcome {
     /// The schema that the value names.
     pub(crate) schema: Option<SchemaId>,
-    /// The format and the JSON, or the problem. `None` if there is nothing to decode.
-    pub(crate) result: Option<Result<(Format, String), String>>,
+    /// The decoded value, or the problem to show. `None` if there is nothing to decode.
+    pub(crate) result: Option<Result<DecodedJson, String>>,
+}
+
+/// A value that was converted to JSON.
+#[derive(Debug)]
+pub(crate) struct DecodedJson {
+    /// The format that the value had in the record.
+    pub(crate) format: Format,
+    json: String,
 }
 
 /// The format of a value.
@@ -57,7 +65,10 @@ impl Decoders {
         match self {
             Self::Offsets => DecodeOutcome {
                 schema: None,
-                result: Some(offsets::to_json(record).map(|json| (Format::Offsets, json))),
+                result: Some(offsets::to_json(record).map(|json| DecodedJson {
+                    format: Format::Offsets,
+                    json,
+                })),
             },
             Self::Registry(registry) => match FramedValue::of(record).filter(has_possible_id) {
                 None => DecodeOutcome::default(),
@@ -70,18 +81,22 @@ impl Decoders {
     }
 }
 
-/// Registries count from 1. Small numbers of 64 bits, a common binary value, seem to have the id 0.
+/// Whether a registry could have assigned the value's schema id. Registries count from 1, whereas a small
+/// 64-bit integer, which is a common binary value, looks like a value with the id 0.
 pub(crate) fn has_possible_id(value: &FramedValue) -> bool {
     !matches!(value.id(), SchemaId::Number(..=0))
 }
 
-fn with_format(decoded: DecodedValue) -> (Format, String) {
+fn with_format(decoded: DecodedValue) -> DecodedJson {
     let format = match decoded.kind {
         SchemaKind::Avro => Format::Avro,
         SchemaKind::Json => Format::Json,
         SchemaKind::Protobuf => Format::Protobuf,
     };
-    (format, decoded.json)
+    DecodedJson {
+        format,
+        json: decoded.json,
+    }
 }
 
 impl DecodeOutcome {
@@ -90,8 +105,8 @@ impl DecodeOutcome {
     }
 
     pub(crate) fn json(&self) -> Option<&str> {
-        let (_, json) = self.result.as_ref()?.as_ref().ok()?;
-        Some(json)
+        let decoded = self.result.as_ref()?.as_ref().ok()?;
+        Some(&decoded.json)
     }
 }
 
@@ -107,8 +122,8 @@ impl Format {
         match RawJson::parse(text) {
             Ok(_) => (Some(Self::Json), None),
             Err(error) => {
-                let is_meant = text.trim_start().starts_with('{');
-                let problem = is_meant.then(|| format!("the value is not JSON: {error}"));
+                let looks_like_object = text.trim_start().starts_with('{');
+                let problem = looks_like_object.then(|| format!("the value is not JSON: {error}"));
                 (Some(Self::Text), problem)
             }
         }

@@ -3,11 +3,11 @@
 /// Replaces the escapes of JSON strings with their characters. The bytes need not be valid JSON.
 pub(crate) fn unescaped(mut rest: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(rest.len());
-    while let Some(at) = rest.iter().position(|byte| *byte == b'\\') {
-        plain.extend(&rest[..at]);
-        let (character, length) = escape(&rest[at..]).unwrap_or(('\\', 1));
+    while let Some(position) = rest.iter().position(|byte| *byte == b'\\') {
+        plain.extend(&rest[..position]);
+        let (character, length) = escape(&rest[position..]).unwrap_or(('\\', 1));
         plain.extend(character.encode_utf8(&mut [0; 4]).as_bytes());
-        rest = &rest[at + length..];
+        rest = &rest[position + length..];
     }
     plain.extend(rest);
     plain

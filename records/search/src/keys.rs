@@ -1,5 +1,5 @@
-//! Converts keys to JSON if they have a schema or are integers. Others are no problem, since most
-//! keys are text.
+//! Converts keys to JSON if they have a schema or are integers. Other keys are not reported as a problem,
+//! since most keys are text.
 
 use std::sync::Arc;
 
@@ -53,7 +53,10 @@ impl KeyDecoder {
 
     fn frame(record: &Record) -> Option<FramedValue> {
         let key = record.key.as_ref()?;
-        let header = record.headers.iter().rfind(|one| one.key == KEY_HEADER);
+        let header = record
+            .headers
+            .iter()
+            .rfind(|header| header.key == KEY_HEADER);
         if header.is_none() && !matches!(key.first(), Some(0 | 1)) {
             return None;
         }

@@ -155,7 +155,7 @@ struct Details<'a> {
 impl<'a> Details<'a> {
     fn new(decoding: &'a DecodeOutcome, key: Option<&'a str>, value: Content<'_>) -> Self {
         let (format, problem) = match &decoding.result {
-            Some(Ok((format, _))) => (Some(*format), None),
+            Some(Ok(decoded)) => (Some(decoded.format), None),
             Some(Err(problem)) => (Format::of(value).0, Some(problem.clone())),
             None => Format::of(value),
         };

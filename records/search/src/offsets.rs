@@ -48,7 +48,7 @@ pub(crate) fn to_json(record: &Record) -> Result<String, String> {
             part,
             value,
         } => Object::write(&mut json, |object| {
-            modern::write(object, (group_type, &group_id), &part, value.as_ref());
+            modern::write(object, group_type, &group_id, &part, value.as_ref());
         }),
         record::Record::Unknown => {
             return Err("the record belongs to an unknown kind of group".to_owned());

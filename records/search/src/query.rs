@@ -4,7 +4,7 @@ use crate::filter::{Filter, FilterError};
 use crate::subject::Subject;
 use crate::text::Text;
 
-/// See the [crate]. The default matches every record.
+/// The conditions of a search. The default matches every record.
 #[derive(Clone, Debug, Default)]
 pub struct Query {
     key: Option<Vec<u8>>,

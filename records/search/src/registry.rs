@@ -91,9 +91,10 @@ impl Registry {
         if misses.contains(&id) {
             return Err(unknown());
         }
+        // A failed id is not requested again. After `FAILURES_MAX` failures, no id is.
         let own_failure = self.failures.iter().find(|(failed, _)| *failed == id);
-        if let Some((_, why)) = own_failure.or(self.failures.get(FAILURES_MAX - 1)) {
-            return Err(why.clone());
+        if let Some((_, reason)) = own_failure.or(self.failures.get(FAILURES_MAX - 1)) {
+            return Err(reason.clone());
         }
         if misses.len() >= misses_max {
             return Err(format!(
@@ -106,9 +107,9 @@ impl Registry {
                 misses.push(id);
                 Err(unknown())
             }
-            Err(why) => {
-                self.failures.push((id, why.clone()));
-                Err(why)
+            Err(reason) => {
+                self.failures.push((id, reason.clone()));
+                Err(reason)
             }
         }
     }

@@ -51,7 +51,7 @@ impl<'a> Subject<'a> {
         self.key_json().is_none() && (self.decoded_key)().has_failed
     }
 
-    /// The same for the value.
+    /// Whether the value names a schema, and its fields cannot be read.
     pub(crate) fn is_value_unknown(&self) -> bool {
         self.value_json().is_none() && (self.decoding)().has_failed()
     }

@@ -32,19 +32,23 @@ impl Text {
         let record = subject.record;
         let finds = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.is_in_bytes(bytes));
         let mut headers = record.headers.iter();
-        finds(
+        // Closures, so that the value is decoded only if neither the key nor a header has the text.
+        let key = || {
             subject
                 .decoded_key()
                 .map(str::as_bytes)
-                .or(record.key.as_deref()),
-        ) || headers
-            .any(|header| finds(Some(header.key.as_bytes())) || finds(header.value.as_deref()))
-            || finds(
-                subject
-                    .decoded()
-                    .map(str::as_bytes)
-                    .or(record.value.as_deref()),
-            )
+                .or(record.key.as_deref())
+        };
+        let value = || {
+            subject
+                .decoded()
+                .map(str::as_bytes)
+                .or(record.value.as_deref())
+        };
+        finds(key())
+            || headers
+                .any(|header| finds(Some(header.key.as_bytes())) || finds(header.value.as_deref()))
+            || finds(value())
     }
 
     fn is_in_bytes(&self, bytes: &[u8]) -> bool {

@@ -14,8 +14,8 @@ pub struct Description {
     pub name: String,
     /// The state, such as `Stable`.
     pub state: String,
-    /// What the members of a classic group are, such as `consumer` or `connect`. For other groups,
-    /// `klamm:` and their type.
+    /// The protocol type of a classic group, such as `consumer` or `connect`. For other groups, `klamm:`
+    /// and their type.
     pub protocol_type: String,
     /// The assignor in use.
     pub assignor: String,

@@ -28,8 +28,8 @@ pub fn fields(line: &[u8]) -> Result<Fields<'_>, String> {
 /// line in the file.
 fn problem(error: &serde_json::Error) -> String {
     let text = error.to_string();
-    let (what, _) = text.rsplit_once(" at line ").unwrap_or((&text, ""));
-    format!("{what} at column {}", error.column())
+    let (message, _) = text.rsplit_once(" at line ").unwrap_or((&text, ""));
+    format!("{message} at column {}", error.column())
 }
 
 /// The content of a JSON string, or any other value exactly as written; `None` for null.

@@ -123,14 +123,14 @@ impl Input {
         Ok(Self::parse_with_unknown(json)?.0)
     }
 
-    /// Like [`parse`](Self::parse), and names the first field that is lost, if any.
+    /// Like [`parse`](Self::parse), but also returns the name of the first unknown field, which is ignored.
     pub fn parse_with_unknown(json: &[u8]) -> Result<(Self, Option<String>), String> {
         Self::of_fields(&fields(json)?)
     }
 
-    /// The same for an object that is parsed already.
+    /// Like [`parse_with_unknown`](Self::parse_with_unknown), for an object that is parsed already.
     pub fn of_fields(object: &Fields<'_>) -> Result<(Self, Option<String>), String> {
-        let unknown = unknown_field(object, &[&OF_HEADERS, &OF_RECORDS, &OF_SEARCHES]);
+        let unknown = unknown_field(object, &[&HEADER_FIELDS, &RECORD_FIELDS, &SEARCH_FIELDS]);
         let has_value = object.contains_key("value") || object.contains_key("value_base64");
         if let Some(unknown) = unknown.as_ref().filter(|_| !has_value) {
             return Err(format!(
@@ -145,12 +145,12 @@ impl Input {
             return Err("the record is truncated: read it again without preview".to_owned());
         }
         let headers = headers(object)?;
-        let of_headers = || {
+        let unknown_in_headers = || {
             headers
                 .iter()
-                .find_map(|one| unknown_field(one, &[&OF_HEADERS]))
+                .find_map(|header| unknown_field(header, &[&HEADER_FIELDS]))
         };
-        let unknown = unknown.or_else(|| Some(format!("headers.{}", of_headers()?)));
+        let unknown = unknown.or_else(|| Some(format!("headers.{}", unknown_in_headers()?)));
         let input = Self {
             key: bytes(object, "key")?,
             value: bytes(object, "value")?,
@@ -163,8 +163,8 @@ impl Input {
 }
 
 /// The fields of a header, and those that records and the results of searches have in addition.
-const OF_HEADERS: [&str; 3] = ["key", "value", "value_base64"];
-const OF_RECORDS: [&str; 6] = [
+const HEADER_FIELDS: [&str; 3] = ["key", "value", "value_base64"];
+const RECORD_FIELDS: [&str; 6] = [
     "key_base64",
     "headers",
     "partition",
@@ -172,7 +172,7 @@ const OF_RECORDS: [&str; 6] = [
     "topic",
     "offset",
 ];
-const OF_SEARCHES: [&str; 9] = [
+const SEARCH_FIELDS: [&str; 9] = [
     "key_bytes",
     "value_bytes",
     "archived",

@@ -1,4 +1,4 @@
-//! What the response to a search has besides records: events, or an error. `docs/http-api.md`
+//! The events and errors that the response to a search contains besides records. `docs/http-api.md`
 //! describes them for other clients.
 //!
 //! Absent fields have their default and unknown ones are ignored, so that the command line works
@@ -37,7 +37,7 @@ pub struct Estimate {
     pub archived: u64,
     /// About how many requests it takes to read those.
     pub archive_requests: u64,
-    /// What is left to search; `None` if nothing is.
+    /// The cursor with which the search can be continued; `None` if nothing is left.
     pub cursor: Option<String>,
 }
 
@@ -45,7 +45,7 @@ pub struct Estimate {
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct HeldOffsets {
-    /// Their number in all partitions.
+    /// The number of these offsets in all partitions.
     pub offsets: i64,
     /// The transactions.
     pub transactions: Vec<OpenTransaction>,
@@ -89,7 +89,7 @@ pub struct Progress {
     pub deleted: u64,
     /// About how many records might match if they could be decoded.
     pub undecoded: u64,
-    /// What is left to search; `None` if nothing is.
+    /// The cursor with which the search can be continued; `None` if nothing is left.
     pub cursor: Option<String>,
     /// Why the search has ended, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]

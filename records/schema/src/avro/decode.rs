@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{AvroType, TimestampUnit, real_branches, short_name};
+use super::{AvroType, TimestampUnit, non_null_branches, short_name};
 use crate::json_text::JsonText;
 use crate::rules::RowRules;
 use crate::scalar::{self, TimeRange};
@@ -28,7 +28,7 @@ struct Input<'t> {
     times: &'t mut TimeRange,
     /// Number of values that may still be decoded. Nulls take no bytes, so a few bytes could stand
     /// for any number of them.
-    left: usize,
+    values_left: usize,
 }
 
 impl<'t> Input<'t> {
@@ -37,8 +37,12 @@ impl<'t> Input<'t> {
         times: &'t mut TimeRange,
         read: impl FnOnce(&mut Self) -> Result<T, String>,
     ) -> Result<T, String> {
-        let left = VALUES_MAX;
-        let mut input = Self { bytes, times, left };
+        let values_left = VALUES_MAX;
+        let mut input = Self {
+            bytes,
+            times,
+            values_left,
+        };
         let value = read(&mut input)?;
         match input.bytes.len() {
             0 => Ok(value),
@@ -47,8 +51,8 @@ impl<'t> Input<'t> {
     }
 
     fn count_value(&mut self) -> Result<(), String> {
-        self.left = self
-            .left
+        self.values_left = self
+            .values_left
             .checked_sub(1)
             .ok_or("it comes to too many values")?;
         Ok(())
@@ -127,7 +131,7 @@ impl<'t> Input<'t> {
             AvroType::Enum(symbols) => {
                 let symbol = usize::try_from(self.take_int()?)
                     .ok()
-                    .and_then(|it| symbols.get(it));
+                    .and_then(|index| symbols.get(index));
                 Value::Bytes(symbol.ok_or("an enum has no such symbol")?.clone())
             }
             AvroType::Decimal {
@@ -183,17 +187,17 @@ impl<'t> Input<'t> {
     fn take_union(&mut self, branches: &[(String, AvroType)]) -> Result<Value, String> {
         let (_, kind) = self.take_branch(branches)?;
         let value = self.take(kind)?;
-        let real = real_branches(branches);
-        if real.len() < 2 || *kind == AvroType::Null {
+        let non_null = non_null_branches(branches);
+        if non_null.len() < 2 || *kind == AvroType::Null {
             return Ok(value);
         }
-        let is_this = |other: &&(String, AvroType)| std::ptr::eq(&other.1, kind);
-        let place = real
+        let is_chosen = |other: &&(String, AvroType)| std::ptr::eq(&other.1, kind);
+        let position = non_null
             .iter()
-            .position(is_this)
+            .position(is_chosen)
             .expect("the branch is not null");
-        let mut fields = vec![Value::Null; real.len()];
-        fields[place] = value;
+        let mut fields = vec![Value::Null; non_null.len()];
+        fields[position] = value;
         Ok(Value::Struct(fields))
     }
 
@@ -202,7 +206,7 @@ impl<'t> Input<'t> {
         branches: &'a [(String, AvroType)],
     ) -> Result<&'a (String, AvroType), String> {
         let index = usize::try_from(self.take_long()?).ok();
-        let branch = index.and_then(|it| branches.get(it));
+        let branch = index.and_then(|index| branches.get(index));
         branch.ok_or_else(|| "a union has no such branch".to_owned())
     }
 
@@ -269,8 +273,8 @@ impl<'t> Input<'t> {
     }
 }
 
-/// The name under which a branch of a union is shown. `None` if the JSON of the value tells the
-/// branch from the others. Numbers mean the same in all branches.
+/// The name under which a branch of a union is shown. `None` if the value's JSON type already identifies
+/// the branch. Numbers need no label, because they mean the same in all branches.
 fn label<'a>(branches: &[(String, AvroType)], name: &'a str, branch: &AvroType) -> Option<&'a str> {
     use AvroType::{
         Bytes, Date, Enum, Fixed, Map, Record, Text, TimeMicros, TimeMillis, Timestamp, Uuid,
@@ -283,10 +287,10 @@ fn label<'a>(branches: &[(String, AvroType)], name: &'a str, branch: &AvroType) 
     let is_alike = |other: &AvroType| {
         is_object(branch) && is_object(other) || is_string(branch) && is_string(other)
     };
-    branches
-        .iter()
-        .filter(|(_, other)| is_alike(other))
-        .nth(1)?;
+    let is_ambiguous = branches.iter().filter(|(_, other)| is_alike(other)).count() > 1;
+    if !is_ambiguous {
+        return None;
+    }
     let short = short_name(name);
     let mut namesakes = branches
         .iter()

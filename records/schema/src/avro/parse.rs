@@ -16,18 +16,27 @@ pub(super) fn parse(schema: &str, references: &[&str]) -> Result<AvroType, Strin
         names.parse_text(reference)?;
     }
     Ok(match names.parse_text(schema)? {
-        // Some clients write such a value with its length and some without, so it has no certain
-        // number.
+        // Some clients write a top-level `bytes` value with its length and some without, so it cannot be
+        // decoded reliably as a number.
         AvroType::WideDecimal { size: None, .. } | AvroType::BigDecimal => AvroType::Bytes,
         other => other,
     })
 }
 
-/// Named types by full name. `None` stands for a type whose definition is not complete yet.
+/// The named types of a schema.
 #[derive(Default)]
 struct Names {
-    types: BTreeMap<String, Option<(AvroType, usize)>>,
+    /// By full name. `None` stands for a type whose definition is still being parsed.
+    types: BTreeMap<String, Option<NamedType>>,
+    /// The number of types so far, which [`TYPES_MAX`] limits.
     count: usize,
+}
+
+#[derive(Clone)]
+struct NamedType {
+    definition: AvroType,
+    /// The number of types that each use of the name expands to.
+    type_count: usize,
 }
 
 impl Names {
@@ -50,9 +59,9 @@ impl Names {
     fn parse(&mut self, schema: &Json, namespace: &str) -> Result<AvroType, String> {
         self.count(1)?;
         match schema {
-            Json::String(name) => self.named(name, namespace),
+            Json::String(name) => self.resolve_name(name, namespace),
             Json::Array(branches) => self.union(branches, namespace),
-            Json::Object(_) => self.described(schema, namespace),
+            Json::Object(_) => self.parse_object(schema, namespace),
             other => Err(format!("{other} is no type")),
         }
     }
@@ -65,19 +74,19 @@ impl Names {
         }
     }
 
-    fn named(&mut self, name: &str, namespace: &str) -> Result<AvroType, String> {
+    fn resolve_name(&mut self, name: &str, namespace: &str) -> Result<AvroType, String> {
         if let Some(primitive) = primitive(name) {
             return Ok(primitive);
         }
         let full = full_name(name, namespace);
         let known = self.types.get(&full).or_else(|| self.types.get(name));
-        let (known, size) = match known {
+        let named = match known {
             Some(Some(known)) => known.clone(),
             Some(None) => return Err(format!("{full} contains itself")),
             None => return Err(format!("there is no type {full}")),
         };
-        self.count(size)?;
-        Ok(known)
+        self.count(named.type_count)?;
+        Ok(named.definition)
     }
 
     fn union(&mut self, branches: &[Json], namespace: &str) -> Result<AvroType, String> {
@@ -96,7 +105,7 @@ impl Names {
         Ok(AvroType::Union(branches?))
     }
 
-    fn described(&mut self, schema: &Json, namespace: &str) -> Result<AvroType, String> {
+    fn parse_object(&mut self, schema: &Json, namespace: &str) -> Result<AvroType, String> {
         let Some(kind) = schema["type"].as_str() else {
             return self.parse(&schema["type"], namespace);
         };
@@ -108,7 +117,10 @@ impl Names {
                 self.parse(&schema["values"], namespace)?,
             ))),
             "record" | "error" | "enum" | "fixed" => self.define(kind, schema, namespace),
-            _ => Ok(logical(schema, self.named(kind, namespace)?)),
+            _ => Ok(with_logical_type(
+                schema,
+                self.resolve_name(kind, namespace)?,
+            )),
         }
     }
 
@@ -129,15 +141,18 @@ impl Names {
                 let size = schema["size"]
                     .as_u64()
                     .and_then(|size| size.try_into().ok());
-                logical(
+                with_logical_type(
                     schema,
                     AvroType::Fixed(size.ok_or("a fixed type has no size")?),
                 )
             }
             _ => self.fields(schema, &inner)?,
         };
-        let size = self.count - before + 1;
-        self.types.insert(full, Some((defined.clone(), size)));
+        let named = NamedType {
+            definition: defined.clone(),
+            type_count: self.count - before + 1,
+        };
+        self.types.insert(full, Some(named));
         Ok(defined)
     }
 
@@ -186,7 +201,7 @@ fn symbols(schema: &Json) -> Result<AvroType, String> {
 
 /// Applies the logical type of a schema. An unknown or invalid one is ignored, as the specification
 /// says.
-fn logical(schema: &Json, plain: AvroType) -> AvroType {
+fn with_logical_type(schema: &Json, plain: AvroType) -> AvroType {
     let meaning = schema["logicalType"].as_str().unwrap_or_default();
     match (meaning, &plain) {
         ("decimal", AvroType::Bytes) => decimal(schema, None).unwrap_or(plain),
@@ -210,8 +225,10 @@ fn logical(schema: &Json, plain: AvroType) -> AvroType {
 }
 
 fn decimal(schema: &Json, size: Option<usize>) -> Option<AvroType> {
-    let precision = schema["precision"].as_u64().filter(|it| *it > 0)?;
-    let scale = Some(schema["scale"].as_u64().unwrap_or(0)).filter(|it| *it <= precision)?;
+    let precision = schema["precision"]
+        .as_u64()
+        .filter(|precision| *precision > 0)?;
+    let scale = Some(schema["scale"].as_u64().unwrap_or(0)).filter(|scale| *scale <= precision)?;
     Some(if precision <= DIGITS_MAX.into() {
         AvroType::Decimal {
             precision: precision as u8,

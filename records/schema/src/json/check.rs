@@ -39,8 +39,8 @@ fn collect(schema: &Json, unknown: &mut Vec<String>) {
         Json::Array(names) => &names[..],
         name => std::slice::from_ref(name),
     };
-    let strange = names.iter().filter(|name| !is_known(name));
-    unknown.extend(strange.map(Json::to_string));
+    let unknown_names = names.iter().filter(|name| !is_known(name));
+    unknown.extend(unknown_names.map(Json::to_string));
     let column = Some(&schema[COLUMN_TYPE]).filter(|name| !name.is_null());
     let is_column = |name: &&Json| name.as_str().and_then(column_value::parse_kind).is_some();
     unknown.extend(column.filter(|name| !is_column(name)).map(Json::to_string));
@@ -48,7 +48,9 @@ fn collect(schema: &Json, unknown: &mut Vec<String>) {
     let is_unit = |name: &&Json| name.as_str().and_then(TimeUnit::parse).is_some();
     unknown.extend(unit.filter(|name| !is_unit(name)).map(Json::to_string));
 
-    let named = NAMED.iter().filter_map(|it| schema[*it].as_object());
+    let named = NAMED
+        .iter()
+        .filter_map(|keyword| schema[*keyword].as_object());
     let nested = NESTED.iter().flat_map(|keyword| match &schema[*keyword] {
         Json::Array(schemas) => &schemas[..],
         schema => std::slice::from_ref(schema),

@@ -85,12 +85,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Adds a schema and its parts. Returns `false` if it is within itself or too large.
+    /// Adds a schema and its parts. Returns `false` if it is recursive or too large.
     fn collect(&mut self, part: Part<'a>) -> bool {
-        let around = std::iter::successors(part.parent, |index| self.parts[*index].parent);
-        let mut around = around.map(|index| self.parts[index].schema).enumerate();
-        let is_too_deep =
-            around.any(|(depth, it)| depth == DEPTH_MAX || std::ptr::eq(it, part.schema));
+        let ancestors = std::iter::successors(part.parent, |index| self.parts[*index].parent);
+        let mut ancestors = ancestors.map(|index| self.parts[index].schema).enumerate();
+        let is_too_deep = ancestors
+            .any(|(depth, ancestor)| depth == DEPTH_MAX || std::ptr::eq(ancestor, part.schema));
         if is_too_deep || self.parts.len() == PARTS_MAX {
             return false;
         }
@@ -152,7 +152,7 @@ impl<'a> Reader<'a> {
     fn nested(&mut self, parts: &[usize], keyword: &str) -> Option<Box<JsonType>> {
         let schemas = parts
             .iter()
-            .map(|it| self.within(*it, &self.parts[*it].schema[keyword]));
+            .map(|index| self.within(*index, &self.parts[*index].schema[keyword]));
         let schemas: Vec<_> = schemas.filter(|part| part.schema.is_object()).collect();
         (!schemas.is_empty()).then(|| Box::new(self.read(&schemas)))
     }
@@ -198,8 +198,8 @@ fn list(schemas: &Json) -> &[Json] {
 
 /// The only schema in a list besides null, if there is exactly one.
 fn only_choice(choices: &Json) -> Option<&Json> {
-    let mut real = list(choices)
+    let mut non_null = list(choices)
         .iter()
         .filter(|choice| choice["type"] != "null");
-    real.next().filter(|_| real.next().is_none())
+    non_null.next().filter(|_| non_null.next().is_none())
 }

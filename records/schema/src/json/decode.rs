@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::number::{integer, is_number};
 use super::raw::{RawJson, RawKind};
-use super::{JsonType, NameMatching, column_value, short};
+use super::{JsonType, NameMatching, column_value, excerpt};
 use crate::rules::{Edition, RowRules};
 use crate::value::{VALUES_MAX, Value};
 
@@ -27,7 +27,7 @@ pub(super) fn decode(
         bytes,
         is_lenient: matches!(rules, RowRules::Lenient(_)),
         rounds_whole_numbers: !rules.include(Edition::Level16),
-        left: VALUES_MAX,
+        values_left: VALUES_MAX,
         mismatches: 0,
     };
     match reader.value(schema, json) {
@@ -44,7 +44,7 @@ struct Reader<'a> {
     rounds_whole_numbers: bool,
     /// Number of values that may still be decoded. A few bytes can stand for an object with many
     /// fields.
-    left: usize,
+    values_left: usize,
     mismatches: u64,
 }
 
@@ -95,8 +95,8 @@ impl Reader<'_> {
                 },
                 RawKind::Object,
             ) => {
-                let place_of = |name: &str| place_of(fields, name, *matching);
-                Some(self.object(fields, place_of, *is_open, json)?)
+                let field_index = |name: &str| field_index(fields, name, *matching);
+                Some(self.object(fields, field_index, *is_open, json)?)
             }
             (JsonType::Timestamp(unit), _) => column_value::timestamp(json, *unit),
             (JsonType::Column(kind), _) => column_value::convert(kind, json, self.is_lenient),
@@ -127,25 +127,25 @@ impl Reader<'_> {
     fn object(
         &mut self,
         fields: &[(String, JsonType)],
-        place_of: impl Fn(&str) -> Option<usize>,
+        field_index: impl Fn(&str) -> Option<usize>,
         is_open: bool,
         json: RawJson<'_>,
     ) -> Result<Value, DecodeError> {
-        self.left = self
-            .left
+        self.values_left = self
+            .values_left
             .checked_sub(fields.len())
             .ok_or(DecodeError::TooMany)?;
         let mut found = vec![None; fields.len()];
         let mut rest = Rest::default();
         for entry in json.entries() {
             let name = entry.0.text();
-            match name.and_then(|name| place_of(&name)) {
+            match name.and_then(|name| field_index(&name)) {
                 // The last value of a repeated name becomes the column; earlier ones go to the
                 // rest.
-                Some(place) => rest.extend(found[place].replace(entry)),
+                Some(index) => rest.extend(found[index].replace(entry)),
                 None if is_open => rest.extend([entry]),
                 None => {
-                    let name = short(entry.0.as_str());
+                    let name = excerpt(entry.0.as_str());
                     return Err(DecodeError::Mismatch(format!(
                         "the schema has no field {name}"
                     )));
@@ -208,21 +208,21 @@ impl Rest {
 }
 
 fn mismatch(schema: &JsonType, json: RawJson<'_>) -> DecodeError {
-    let value = short(json.as_str());
+    let value = excerpt(json.as_str());
     DecodeError::Mismatch(format!("{value} is not of the type {}", schema.name()))
 }
 
 /// The index of the field with this name.
-fn place_of(fields: &[(String, JsonType)], name: &str, matching: NameMatching) -> Option<usize> {
+fn field_index(fields: &[(String, JsonType)], name: &str, matching: NameMatching) -> Option<usize> {
     let exact = fields.binary_search_by(|(field, _)| field.as_str().cmp(name));
     let is_same = |(field, _): &(String, JsonType)| match name.is_ascii() {
         true => field.eq_ignore_ascii_case(name),
         false => field.to_lowercase() == name.to_lowercase(),
     };
     match exact {
-        Ok(place) => Some(place),
+        Ok(index) => Some(index),
         Err(_) if matching.has_dots_as_underscores && name.contains('.') => {
-            place_of(fields, &name.replace('.', "_"), matching)
+            field_index(fields, &name.replace('.', "_"), matching)
         }
         Err(_) if matching.ignores_case => fields.iter().position(is_same),
         Err(_) => None,

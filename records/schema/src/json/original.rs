@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value as Json};
 
-use super::{JsonType, short};
+use super::{JsonType, excerpt};
 use crate::value::{VALUES_MAX, Value};
 
 pub(super) fn decode(schema: &JsonType, bytes: &[u8]) -> Result<Value, String> {
@@ -11,9 +11,9 @@ pub(super) fn decode(schema: &JsonType, bytes: &[u8]) -> Result<Value, String> {
     value(schema, json, &mut { VALUES_MAX })
 }
 
-/// Decodes one value. `left` is the number of values that may still be decoded, because a few bytes
+/// Decodes one value. `values_left` is the number of values that may still be decoded, because a few bytes
 /// can stand for an object with many fields.
-fn value(schema: &JsonType, json: Json, left: &mut usize) -> Result<Value, String> {
+fn value(schema: &JsonType, json: Json, values_left: &mut usize) -> Result<Value, String> {
     Ok(match (schema, json) {
         (_, Json::Null) => Value::Null,
         (JsonType::Any, json) => Value::Bytes(json.to_string().into()),
@@ -21,8 +21,8 @@ fn value(schema: &JsonType, json: Json, left: &mut usize) -> Result<Value, Strin
         (JsonType::Integer, Json::Number(value)) => {
             let whole = value
                 .as_f64()
-                .filter(|it| it.fract() == 0.0 && it.abs() < 9e15);
-            let value = value.as_i64().or(whole.map(|it| it as i64));
+                .filter(|number| number.fract() == 0.0 && number.abs() < 9e15);
+            let value = value.as_i64().or(whole.map(|number| number as i64));
             Value::BigInt(value.ok_or("a number is no integer of 64 bits")?)
         }
         (JsonType::Number, Json::Number(value)) => {
@@ -30,14 +30,16 @@ fn value(schema: &JsonType, json: Json, left: &mut usize) -> Result<Value, Strin
         }
         (JsonType::Text, Json::String(value)) => Value::Bytes(value.into()),
         (JsonType::Array(element), Json::Array(values)) => {
-            let values = values.into_iter().map(|json| value(element, json, left));
+            let values = values
+                .into_iter()
+                .map(|json| value(element, json, values_left));
             Value::List(values.collect::<Result<_, _>>()?)
         }
         (JsonType::Map(kind), Json::Object(entries)) => {
             let entries = entries.into_iter().map(|(name, json)| {
                 Ok(Value::Struct(vec![
                     Value::Bytes(name.into()),
-                    value(kind, json, left)?,
+                    value(kind, json, values_left)?,
                 ]))
             });
             Value::List(entries.collect::<Result<_, String>>()?)
@@ -47,9 +49,9 @@ fn value(schema: &JsonType, json: Json, left: &mut usize) -> Result<Value, Strin
                 fields, is_open, ..
             },
             Json::Object(object),
-        ) => struct_value(fields, *is_open, object, left)?,
+        ) => struct_value(fields, *is_open, object, values_left)?,
         (kind, json) => {
-            let json = short(&json.to_string());
+            let json = excerpt(&json.to_string());
             return Err(format!("{json} is not of the type {}", kind.name()));
         }
     })
@@ -59,14 +61,14 @@ fn struct_value(
     fields: &[(String, JsonType)],
     is_open: bool,
     mut object: Map<String, Json>,
-    left: &mut usize,
+    values_left: &mut usize,
 ) -> Result<Value, String> {
-    *left = left
+    *values_left = values_left
         .checked_sub(fields.len())
         .ok_or("it comes to too many values")?;
     let mut values = Vec::with_capacity(fields.len() + 1);
     for (name, kind) in fields {
-        let value = value(kind, object.remove(name).unwrap_or_default(), left);
+        let value = value(kind, object.remove(name).unwrap_or_default(), values_left);
         values.push(value.map_err(|error| format!("{name}: {error}"))?);
     }
     match (is_open, object.keys().next()) {

@@ -100,34 +100,34 @@ impl<'a> Rest<'a> {
 /// The length of the first value in `json`, which must be valid.
 fn length(json: &[u8]) -> usize {
     let mut depth = 0;
-    let mut at = 0;
-    while let Some(byte) = json.get(at) {
+    let mut position = 0;
+    while let Some(byte) = json.get(position) {
         match byte {
             b'"' => {
-                at += text_length(&json[at..]);
+                position += text_length(&json[position..]);
                 if depth == 0 {
-                    return at;
+                    return position;
                 }
                 continue;
             }
             b'[' | b'{' => depth += 1,
-            b']' | b'}' if depth == 1 => return at + 1,
+            b']' | b'}' if depth == 1 => return position + 1,
             b']' | b'}' => depth -= 1,
-            b',' | b' ' | b'\t' | b'\n' | b'\r' if depth == 0 => return at,
+            b',' | b' ' | b'\t' | b'\n' | b'\r' if depth == 0 => return position,
             _ => {}
         }
-        at += 1;
+        position += 1;
     }
-    at
+    position
 }
 
 /// The length of a string with both quotes.
 fn text_length(json: &[u8]) -> usize {
-    let mut at = 1;
-    while json[at] != b'"' {
-        at += if json[at] == b'\\' { 2 } else { 1 };
+    let mut position = 1;
+    while json[position] != b'"' {
+        position += if json[position] == b'\\' { 2 } else { 1 };
     }
-    at + 1
+    position + 1
 }
 
 fn is_space(c: char) -> bool {

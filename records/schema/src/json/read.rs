@@ -18,9 +18,9 @@ pub(super) struct SchemaReader<'a> {
     root: &'a Json,
     rules: RowRules,
     /// The schemas around the current one, from the outside in.
-    around: Vec<&'a Json>,
+    ancestors: Vec<&'a Json>,
     /// Number of types that may still be read.
-    left: usize,
+    types_left: usize,
 }
 
 impl<'a> SchemaReader<'a> {
@@ -29,8 +29,8 @@ impl<'a> SchemaReader<'a> {
         let mut reader = Self {
             root,
             rules,
-            around: Vec::new(),
-            left: TYPES_MAX,
+            ancestors: Vec::new(),
+            types_left: TYPES_MAX,
         };
         reader.read(root)
     }
@@ -41,47 +41,50 @@ impl<'a> SchemaReader<'a> {
         if let Some(kind) = column.and_then(column_value::parse_kind) {
             return JsonType::Column(kind);
         }
-        if self.around.len() == DEPTH_MAX || self.left == 0 {
+        if self.ancestors.len() == DEPTH_MAX || self.types_left == 0 {
             return JsonType::Any;
         }
-        self.left -= 1;
-        self.around.push(schema);
+        self.types_left -= 1;
+        self.ancestors.push(schema);
         let found = match schema["$ref"].as_str() {
-            Some(reference) => self.referred(reference),
-            None => self.chosen(schema),
+            Some(reference) => self.read_reference(reference),
+            None => self.read_type_or_choice(schema),
         };
-        self.around.pop();
+        self.ancestors.pop();
         found
     }
 
     /// The type that a reference leads to.
-    fn referred(&mut self, reference: &str) -> JsonType {
+    fn read_reference(&mut self, reference: &str) -> JsonType {
         let path = reference.strip_prefix('#');
         let Some(target) = path.and_then(|path| self.root.pointer(path)) else {
             return JsonType::Any;
         };
-        let is_within_itself = self.around.iter().any(|it| std::ptr::eq(*it, target));
-        match is_within_itself && self.rules.include(Edition::Level7) {
+        let is_recursive = self
+            .ancestors
+            .iter()
+            .any(|ancestor| std::ptr::eq(*ancestor, target));
+        match is_recursive && self.rules.include(Edition::Level7) {
             true => JsonType::Any,
             false => self.read(target),
         }
     }
 
     /// The type that a schema describes itself or, if it describes none, that of its only choice.
-    fn chosen(&mut self, schema: &'a Json) -> JsonType {
+    fn read_type_or_choice(&mut self, schema: &'a Json) -> JsonType {
         let Some(only) = only_choice(schema) else {
-            return self.described(schema);
+            return self.read_own_type(schema);
         };
         if self.rules.include(Edition::Level7) {
-            let described = self.described(schema);
-            if described != JsonType::Any {
-                return described;
+            let read_own_type = self.read_own_type(schema);
+            if read_own_type != JsonType::Any {
+                return read_own_type;
             }
         }
         self.read(only)
     }
 
-    fn described(&mut self, schema: &'a Json) -> JsonType {
+    fn read_own_type(&mut self, schema: &'a Json) -> JsonType {
         match type_name(schema) {
             Some("boolean") => JsonType::Boolean,
             Some("integer") => JsonType::Integer,
@@ -97,7 +100,9 @@ impl<'a> SchemaReader<'a> {
 
     fn object(&mut self, schema: &'a Json) -> JsonType {
         let others = &schema["additionalProperties"];
-        let properties = schema["properties"].as_object().filter(|it| !it.is_empty());
+        let properties = schema["properties"]
+            .as_object()
+            .filter(|fields| !fields.is_empty());
         match properties {
             Some(properties) => {
                 let fields = properties.iter();
@@ -127,8 +132,8 @@ fn only_choice(schema: &Json) -> Option<&Json> {
     let choices = ["oneOf", "anyOf", "allOf"]
         .iter()
         .find_map(|name| schema[*name].as_array())?;
-    let mut real = choices.iter().filter(|choice| choice["type"] != "null");
-    real.next().filter(|_| real.next().is_none())
+    let mut non_null = choices.iter().filter(|choice| choice["type"] != "null");
+    non_null.next().filter(|_| non_null.next().is_none())
 }
 
 /// The only type besides null, if there is exactly one.
@@ -136,11 +141,11 @@ pub(super) fn type_name(schema: &Json) -> Option<&str> {
     match &schema["type"] {
         Json::String(name) => Some(name),
         Json::Array(names) => {
-            let mut real = names
+            let mut non_null = names
                 .iter()
                 .filter_map(Json::as_str)
                 .filter(|name| *name != "null");
-            real.next().filter(|_| real.next().is_none())
+            non_null.next().filter(|_| non_null.next().is_none())
         }
         _ => schema["properties"].is_object().then_some("object"),
     }

@@ -65,14 +65,14 @@ fn calendar_digits(number: &str) -> Option<i64> {
     if !matches!(number.len(), 8 | 14) || !number.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
-    let two = |at: usize| {
+    let two_digits = |position: usize| {
         number
-            .get(at..at + 2)
-            .and_then(|it| it.parse().ok())
+            .get(position..position + 2)
+            .and_then(|digits| digits.parse().ok())
             .unwrap_or(0)
     };
-    let date = NaiveDate::from_ymd_opt(number[..4].parse().ok()?, two(4), two(6));
+    let date = NaiveDate::from_ymd_opt(number[..4].parse().ok()?, two_digits(4), two_digits(6));
     let date = date.filter(|date| (1900..2200).contains(&date.year()))?;
-    let time = date.and_hms_opt(two(8), two(10), two(12))?;
+    let time = date.and_hms_opt(two_digits(8), two_digits(10), two_digits(12))?;
     Some(time.and_utc().timestamp_micros())
 }

@@ -5,7 +5,7 @@ use std::mem;
 use bytes::Bytes;
 
 use super::wire::{Wire, take_array, take_field, take_varint};
-use super::{Field, Kind, Message, ShallowMessages};
+use super::{Field, Kind, MapEntry, Message, ShallowMessages};
 use crate::json_text::JsonText;
 use crate::scalar::{self, TimeRange};
 use crate::value::{VALUES_MAX, Value};
@@ -13,8 +13,8 @@ use crate::value::{VALUES_MAX, Value};
 /// Decodes the value of one record.
 pub(super) struct Reader<'a> {
     pub(super) shallow: &'a ShallowMessages,
-    /// Number of messages around the current one that are being written as JSON. Within them,
-    /// messages that are converted stay bytes, for the writer.
+    /// The number of enclosing messages that are being written as JSON. Inside them, timestamps, durations
+    /// and other converted messages are returned as bytes, and the JSON writer decodes them.
     pub(super) json_depth: usize,
     /// Number of fields that may still be decoded. A few bytes can stand for a message with many.
     fields_left: usize,
@@ -48,12 +48,13 @@ impl<'a> Reader<'a> {
         let fields = &message.fields;
         spend(&mut self.fields_left, fields.len())?;
         let mut values: Vec<_> = fields.iter().map(absent).collect();
+        // 1. Read the fields. A nested message is only collected here, as a `Struct` of its encoded parts.
         while let Some((number, wire)) = take_field(&mut bytes)? {
             // Fields unknown to this schema were added by a newer one.
-            let Some(place) = fields.iter().position(|field| field.number == number) else {
+            let Some(index) = fields.iter().position(|field| field.number == number) else {
                 continue;
             };
-            let field = &fields[place];
+            let field = &fields[index];
             if field.oneof.is_some() {
                 // Only the last field of a `oneof` counts.
                 for (other, value) in fields.iter().zip(&mut values) {
@@ -62,9 +63,9 @@ impl<'a> Reader<'a> {
                     }
                 }
             }
-            match (&mut values[place], wire) {
+            match (&mut values[index], wire) {
                 (Value::List(values), wire) => self.element(field, wire, values)?,
-                // A message that occurs several times is the sum of its parts.
+                // Protobuf merges the occurrences of a message, which equals concatenating their bytes.
                 (Value::Struct(parts), Wire::Sized(part)) => parts.push(Value::Bytes(part)),
                 (value, Wire::Sized(part)) if field.kind.is_message() => {
                     *value = Value::Struct(vec![Value::Bytes(part)]);
@@ -72,6 +73,7 @@ impl<'a> Reader<'a> {
                 (value, wire) => *value = self.value(field, &field.kind, wire)?,
             }
         }
+        // 2. Decode the nested messages, which are complete by this point, and remove repeated map keys.
         for (field, value) in fields.iter().zip(&mut values) {
             match value {
                 Value::Struct(parts) => {
@@ -163,18 +165,13 @@ impl<'a> Reader<'a> {
     }
 
     /// Decodes an entry of a map. Its key becomes text, whatever its type.
-    fn entry(
-        &mut self,
-        field: &Field,
-        entry: &(Kind, Kind),
-        bytes: Bytes,
-    ) -> Result<Value, String> {
+    fn entry(&mut self, field: &Field, entry: &MapEntry, bytes: Bytes) -> Result<Value, String> {
         let [key, value] = last_fields(bytes)?;
         let mut part = |kind, wire| match wire {
             Some(wire) => self.value(field, kind, wire),
             None => Ok(default_of(kind)),
         };
-        let key = match part(&entry.0, key)? {
+        let key = match part(&entry.key, key)? {
             Value::Int(key) => Value::Bytes(key.to_string().into()),
             Value::BigInt(key) => Value::Bytes(key.to_string().into()),
             Value::Decimal(key) => Value::Bytes(key.to_string().into()),
@@ -182,7 +179,7 @@ impl<'a> Reader<'a> {
             Value::Bytes(key) => scalar::text(key)?,
             _ => return Err("a key of a map is neither text nor a number".to_owned()),
         };
-        Ok(Value::Struct(vec![key, part(&entry.1, value)?]))
+        Ok(Value::Struct(vec![key, part(&entry.value, value)?]))
     }
 }
 

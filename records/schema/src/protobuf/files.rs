@@ -117,7 +117,8 @@ impl Files {
         for declared in enums {
             // If a number has two names, the first is the main one.
             let symbols = declared.value.iter().rev();
-            let symbols = symbols.map(|it| (it.number(), Bytes::from(it.name().to_owned())));
+            let symbols =
+                symbols.map(|symbol| (symbol.number(), Bytes::from(symbol.name().to_owned())));
             let name = format!("{scope}.{}", declared.name());
             self.enums.insert(name, Arc::new(symbols.collect()));
         }
@@ -165,17 +166,20 @@ impl Files {
 
 /// Whether a message is the entry of a map.
 fn is_entry(message: &DescriptorProto) -> bool {
-    message.options.as_ref().is_some_and(|it| it.map_entry())
+    message
+        .options
+        .as_ref()
+        .is_some_and(|options| options.map_entry())
 }
 
 /// Whether text declares the entry of a map itself, as that of a generated class does.
 fn is_declared_entry(message: &DescriptorProto) -> bool {
-    let says_so = |option: &UninterpretedOption| {
+    let is_map_entry_option = |option: &UninterpretedOption| {
         matches!(&option.name[..], [name] if name.name_part == "map_entry")
             && option.identifier_value() == "true"
     };
     let mut options = message.options.iter();
-    options.any(|options| options.uninterpreted_option.iter().any(says_so))
+    options.any(|options| options.uninterpreted_option.iter().any(is_map_entry_option))
 }
 
 fn parse_text(text: &str) -> Result<FileDescriptorProto, String> {
@@ -203,7 +207,12 @@ fn without_edition(text: &str) -> Cow<'_, str> {
         (begins_line && is_edition).then_some(start..start + word.len() + value.len())
     });
     match statement {
-        Some(at) => format!("{}syntax = 'proto3'{}", &text[..at.start], &text[at.end..]).into(),
+        Some(span) => format!(
+            "{}syntax = 'proto3'{}",
+            &text[..span.start],
+            &text[span.end..]
+        )
+        .into(),
         None => text.into(),
     }
 }

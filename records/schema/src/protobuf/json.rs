@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::decode::{Reader, decimal_text, nanoseconds, timestamp};
 use super::{Field, Kind, common};
 use crate::column::ColumnKind;
-use crate::json_text::{JsonText, UNFIT};
+use crate::json_text::{JsonText, TYPE_MISMATCH};
 use crate::scalar;
 use crate::value::Value;
 
@@ -57,7 +57,7 @@ impl Reader<'_> {
         match (kind, value) {
             (Kind::Map(entry), Value::List(entries)) => out.object(|out| {
                 let mut entries = entries.iter();
-                entries.try_for_each(|pair| self.write_entry(&entry.1, pair, out))
+                entries.try_for_each(|pair| self.write_entry(&entry.value, pair, out))
             }),
             (_, Value::List(values)) => out.array(|out| {
                 let mut values = values.iter();
@@ -81,10 +81,10 @@ impl Reader<'_> {
 
     fn write_entry(&mut self, kind: &Kind, entry: &Value, out: &mut JsonText) -> WriteResult {
         let Value::Struct(entry) = entry else {
-            return Err(UNFIT.to_owned());
+            return Err(TYPE_MISMATCH.to_owned());
         };
         let [Value::Bytes(key), value] = &entry[..] else {
-            return Err(UNFIT.to_owned());
+            return Err(TYPE_MISMATCH.to_owned());
         };
         out.name(key)?;
         self.write(kind, value, out)

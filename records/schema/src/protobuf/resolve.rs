@@ -4,7 +4,7 @@ use prost_types::FieldDescriptorProto;
 use prost_types::field_descriptor_proto::{Label, Type};
 
 use super::files::Files;
-use super::{Field, Kind, Message, common};
+use super::{Field, Kind, MapEntry, Message, common};
 use crate::column::{Column, ColumnKind};
 use crate::earlier::EarlierColumns;
 use crate::rules::{Edition, RowRules};
@@ -22,7 +22,7 @@ pub(super) struct Resolver<'a> {
     /// Whether nested messages are left to be looked up by name.
     is_shallow: bool,
     /// The messages around the current field.
-    around: Vec<&'a str>,
+    ancestors: Vec<&'a str>,
     fields: usize,
 }
 
@@ -34,27 +34,31 @@ impl<'a> Resolver<'a> {
         rules: RowRules,
         columns: &EarlierColumns<'_>,
     ) -> Result<Message, String> {
-        Self::new(files, rules.include(Edition::Level11), false).message(name, columns)
+        let mut resolver = Self {
+            files,
+            has_level_11: rules.include(Edition::Level11),
+            is_shallow: false,
+            ancestors: Vec::new(),
+            fields: 0,
+        };
+        resolver.message(name, columns)
     }
 
     /// Resolves a message without those nested in it.
     pub(super) fn shallow(files: &'a Files, name: &'a str) -> Result<Message, String> {
-        Self::new(files, true, true).message(name, &EarlierColumns::default())
-    }
-
-    fn new(files: &'a Files, has_level_11: bool, is_shallow: bool) -> Self {
-        Self {
+        let mut resolver = Self {
             files,
-            has_level_11,
-            is_shallow,
-            around: Vec::new(),
+            has_level_11: true,
+            is_shallow: true,
+            ancestors: Vec::new(),
             fields: 0,
-        }
+        };
+        resolver.message(name, &EarlierColumns::default())
     }
 
     fn message(&mut self, name: &'a str, columns: &EarlierColumns<'_>) -> Result<Message, String> {
         let declared = &self.files.messages[name];
-        self.around.push(name);
+        self.ancestors.push(name);
         let mut fields = Vec::new();
         for field in &declared.fields {
             self.fields += 1;
@@ -72,7 +76,7 @@ impl<'a> Resolver<'a> {
                 kind,
             });
         }
-        self.around.pop();
+        self.ancestors.pop();
         Ok(Message { fields })
     }
 
@@ -118,6 +122,7 @@ impl<'a> Resolver<'a> {
         let Some(declared) = self.files.messages.get(name) else {
             return Ok(common::timestamp_or_wrapper(name).unwrap_or(Kind::Encoded));
         };
+        // A field that already has a column of a list, of bytes or of a struct keeps that type.
         let list = ColumnKind::List(Box::new(Column::new(0, "", ColumnKind::Binary)));
         let is_map = declared.is_entry && !columns.has(&list);
         let columns = match field.label() {
@@ -131,7 +136,7 @@ impl<'a> Resolver<'a> {
         if let Some(kind) = common::single_value(name).filter(|_| !is_split) {
             return Ok(kind);
         }
-        if self.around.contains(&name) || self.around.len() >= DEPTH_MAX {
+        if self.ancestors.contains(&name) || self.ancestors.len() >= DEPTH_MAX {
             let json = self.has_level_11.then(|| Kind::Json(name.to_owned()));
             return Ok(json.unwrap_or(Kind::Encoded));
         }
@@ -140,7 +145,10 @@ impl<'a> Resolver<'a> {
         }
         let message = self.message(name, columns)?;
         Ok(match &message.fields[..] {
-            [key, value] if is_map => Kind::Map(Box::new((key.kind.clone(), value.kind.clone()))),
+            [key, value] if is_map => Kind::Map(Box::new(MapEntry {
+                key: key.kind.clone(),
+                value: value.kind.clone(),
+            })),
             _ if self.is_shallow => Kind::Json(name.to_owned()),
             _ => Kind::Message(message),
         })

@@ -23,17 +23,17 @@ pub(super) fn take_field(input: &mut Bytes) -> Result<Option<(u32, Wire)>, Strin
     let number = u32::try_from(tag >> 3).map_err(|_| "a field has no such number")?;
     let value = match tag & 7 {
         GROUP_START => Wire::Sized(take_group(input)?),
-        shape => take_value(shape, input)?,
+        wire_type => take_value(wire_type, input)?,
     };
     Ok(Some((number, value)))
 }
 
-/// The shapes of the tags around a group, which is a message without a length.
+/// The wire types of the tags around a group, which is a message without a length.
 const GROUP_START: u64 = 3;
 const GROUP_END: u64 = 4;
 
-fn take_value(shape: u64, input: &mut Bytes) -> Result<Wire, String> {
-    Ok(match shape {
+fn take_value(wire_type: u64, input: &mut Bytes) -> Result<Wire, String> {
+    Ok(match wire_type {
         0 => Wire::Varint(take_varint(input)?),
         1 => Wire::Fixed64(take_array(input)?),
         2 => {
@@ -55,7 +55,7 @@ fn take_group(input: &mut Bytes) -> Result<Bytes, String> {
             GROUP_END if depth == 0 => return Ok(all.slice(..size)),
             GROUP_END => depth -= 1,
             GROUP_START => depth += 1,
-            shape => drop(take_value(shape, input)?),
+            wire_type => drop(take_value(wire_type, input)?),
         }
     }
 }

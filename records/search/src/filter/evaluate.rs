@@ -22,7 +22,8 @@ impl Condition {
     }
 }
 
-/// Returns `decisive` if any of the conditions has this result, and the opposite if none can have it.
+/// Combines conditions in three-valued logic. `decisive` is the result that decides on its own: `true` for
+/// `||`, and `false` for `&&`. Without such a result, one unknown condition makes the whole unknown.
 fn combine(conditions: &[Condition], decisive: bool, subject: &Subject<'_>) -> Option<bool> {
     let mut combined = Some(!decisive);
     for condition in conditions {
@@ -192,12 +193,12 @@ impl<'a> Operand<'a> {
 
 /// Compares two texts such as `2026-11-25T10:00:00.5Z`. Their bytes are not in the order of time if their
 /// fractions or zones differ.
-fn compare_times(one: &[u8], other: &[u8]) -> Option<Ordering> {
-    Some(moment(one)?.cmp(&moment(other)?))
+fn compare_times(left: &[u8], right: &[u8]) -> Option<Ordering> {
+    Some(parse_time(left)?.cmp(&parse_time(right)?))
 }
 
-/// The milliseconds since 1970, and the further digits.
-fn moment(text: &[u8]) -> Option<(i64, &str)> {
+/// Parses a time into milliseconds since 1970 and the digits of the fraction beyond milliseconds.
+fn parse_time(text: &[u8]) -> Option<(i64, &str)> {
     const TO_SECONDS: usize = "2026-11-25T10:00:00".len();
     if text.len() <= TO_SECONDS || text[10] != b'T' {
         return None;
@@ -207,7 +208,9 @@ fn moment(text: &[u8]) -> Option<(i64, &str)> {
         .get(TO_SECONDS..)?
         .strip_prefix('.')
         .unwrap_or_default();
-    let digits = fraction.split(|one: char| !one.is_ascii_digit()).next()?;
+    let digits = fraction
+        .split(|character: char| !character.is_ascii_digit())
+        .next()?;
     let further = digits.get(3..).unwrap_or_default().trim_end_matches('0');
     Some((klamm_view::time::parse(text).ok()?, further))
 }

@@ -27,7 +27,7 @@ pub(super) enum Kind<'a> {
 #[derive(Clone, Debug)]
 pub(super) struct Tokens<'a> {
     filter: &'a str,
-    at: usize,
+    position: usize,
 }
 
 /// Symbols of several characters, each before its prefixes. Some are operators of other languages,
@@ -38,7 +38,10 @@ const LONG_SYMBOLS: [&str; 11] = [
 
 impl<'a> Tokens<'a> {
     pub(super) fn new(filter: &'a str) -> Self {
-        Self { filter, at: 0 }
+        Self {
+            filter,
+            position: 0,
+        }
     }
 
     pub(super) fn next(&mut self) -> Result<Token<'a>, FilterError> {
@@ -73,7 +76,7 @@ impl<'a> Tokens<'a> {
         &mut self,
         is_in_word: fn(char) -> bool,
     ) -> Result<Token<'a>, FilterError> {
-        let rest = self.filter[self.at..].trim_start();
+        let rest = self.filter[self.position..].trim_start();
         let start = self.filter.len() - rest.len();
         let (kind, length) = match rest.chars().next() {
             None => (Kind::End, 0),
@@ -97,30 +100,34 @@ impl<'a> Tokens<'a> {
                 (Kind::Symbol(&rest[..length]), length)
             }
         };
-        self.at = start + length;
-        let span = start..self.at;
+        self.position = start + length;
+        let span = start..self.position;
         Ok(Token { kind, span })
     }
 
     /// Reads the string whose opening quote is at `start`. Returns it with its length in the filter.
     fn string(&self, start: usize) -> Result<(Kind<'a>, usize), FilterError> {
         let mut text = String::new();
-        let mut at = start + 1;
+        let mut position = start + 1;
         loop {
-            let rest = &self.filter[at..];
+            let rest = &self.filter[position..];
             let (character, length) = match rest.chars().next() {
-                None => return Err(self.error(start..at, r#"expected " at the end of the string"#)),
-                Some('"') => return Ok((Kind::Text(text), at + 1 - start)),
+                None => {
+                    return Err(
+                        self.error(start..position, r#"expected " at the end of the string"#)
+                    );
+                }
+                Some('"') => return Ok((Kind::Text(text), position + 1 - start)),
                 Some('\\') => escape(rest.as_bytes()).ok_or_else(|| {
-                    let end = at + rest.ceil_char_boundary(2);
+                    let end = position + rest.ceil_char_boundary(2);
                     let message =
                         r#"expected an escape such as \n, \" or \u00fc; write \\ for a backslash"#;
-                    self.error(at..end, message)
+                    self.error(position..end, message)
                 })?,
                 Some(character) => (character, character.len_utf8()),
             };
             text.push(character);
-            at += length;
+            position += length;
         }
     }
 }

@@ -8,7 +8,8 @@ use klamm_view::json::Object;
 
 pub(super) fn write(
     object: &mut Object<'_>,
-    (group_type, group): (GroupType, &str),
+    group_type: GroupType,
+    group: &str,
     part: &Part,
     value: Option<&PartValue>,
 ) {
@@ -80,7 +81,7 @@ fn write_profile(object: &mut Object<'_>, profile: &MemberProfile) {
     object.value("classic", profile.classic.is_some());
 }
 
-/// The records have only the ids of topics.
+/// Formats partitions as `topic id:number`, because the records do not contain the names of topics.
 fn names<'a>(partitions: impl Iterator<Item = &'a (TopicId, i32)>) -> Vec<String> {
     let names = partitions.map(|(topic, number)| format!("{topic}:{number}"));
     names.collect()

@@ -164,8 +164,9 @@ fn check_that_acls_are_visible(cluster: &Cluster) -> Result<(), CliError> {
     let settings = config::entries(cluster, &Resource::Broker(broker.id())).unwrap_or_default();
     let authorizer = settings
         .iter()
-        .find(|one| one.name == "authorizer.class.name");
-    match authorizer.is_some_and(|one| one.value.as_deref().unwrap_or_default().is_empty()) {
+        .find(|setting| setting.name == "authorizer.class.name");
+    match authorizer.is_some_and(|setting| setting.value.as_deref().unwrap_or_default().is_empty())
+    {
         true => {
             refused("the cluster has no authorizer (authorizer.class.name), so ACLs have no effect")
         }

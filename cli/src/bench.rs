@@ -178,8 +178,8 @@ fn merge(paths: &[PathBuf]) -> Result<Outcome, CliError> {
         return Err(CliError::Usage("there is nothing to merge".to_owned()));
     };
     let mut merged = first?;
-    for one in all {
-        if !merged.add(&one?) {
+    for outcome in all {
+        if !merged.add(&outcome?) {
             note("the results come from different loads: interpret the sum with care");
         }
     }

@@ -148,7 +148,11 @@ impl Cluster {
 
     /// The partition numbers of a topic, in order.
     pub(crate) fn partitions(topic: &MetadataTopic) -> Vec<i32> {
-        let mut ids: Vec<_> = topic.partitions().iter().map(|one| one.id()).collect();
+        let mut ids: Vec<_> = topic
+            .partitions()
+            .iter()
+            .map(|partition| partition.id())
+            .collect();
         ids.sort_unstable();
         ids
     }
@@ -240,7 +244,7 @@ impl Cluster {
     pub(crate) fn known_bounds(&self, partitions: &[Partition]) -> BTreeMap<Partition, Bounds> {
         let all = self.metadata.topics().iter().flat_map(|topic| {
             let partitions = topic.partitions().iter();
-            partitions.map(|one| ((topic.name(), one.id()), one.leader()))
+            partitions.map(|partition| ((topic.name(), partition.id()), partition.leader()))
         });
         let leaders: BTreeMap<_, _> = all.filter(|(_, leader)| *leader >= 0).collect();
         let mut led: BTreeMap<i32, Vec<Partition>> = BTreeMap::new();

@@ -252,15 +252,18 @@ pub(crate) const HIDDEN: &str =
     "the cluster does not show them; that needs the permission describe-configs";
 
 /// All settings of a topic or broker, sorted by name.
-pub(crate) fn entries(cluster: &Cluster, of: &Resource) -> Result<Vec<ConfigEntry>, CliError> {
-    let specifier = match of {
+pub(crate) fn entries(
+    cluster: &Cluster,
+    resource: &Resource,
+) -> Result<Vec<ConfigEntry>, CliError> {
+    let specifier = match resource {
         Resource::Topic(name) => ResourceSpecifier::Topic(name),
         Resource::Broker(id) => ResourceSpecifier::Broker(*id),
     };
-    let what = || format!("settings of {of}");
+    let what = || format!("settings of {resource}");
     // A broker's settings can be requested only from that broker.
     let mut options = cluster.admin_options();
-    if let Resource::Broker(id) = of {
+    if let Resource::Broker(id) = resource {
         if !cluster
             .metadata
             .brokers()

@@ -288,7 +288,7 @@ impl<'a> ReadProgress<'a> {
             .map_err(|error| self.cluster.failed("partitions", &error))?;
         let assigned = assigned.elements();
         let at_end = |partition| self.at_end.contains(&partition);
-        Ok(!assigned.is_empty() && assigned.iter().all(|one| at_end(one.partition())))
+        Ok(!assigned.is_empty() && assigned.iter().all(|element| at_end(element.partition())))
     }
 
     /// Ignores errors that the client recovers from, such as an unreachable broker. Returns all

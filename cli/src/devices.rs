@@ -16,12 +16,12 @@ pub struct Devices {
 }
 
 const COLUMNS: &[TypedColumn<DevicePort>] = &[
-    ("BROKER", |it| cell(it.broker)),
-    ("ADDRESS", |it| cell(it.urls.join(" "))),
-    ("CONNECTIONS", |it| cell(it.connections)),
-    ("RECORDS", |it| cell(it.records)),
-    ("REFUSED", |it| {
-        let counts = it
+    ("BROKER", |port| cell(port.broker)),
+    ("ADDRESS", |port| cell(port.urls.join(" "))),
+    ("CONNECTIONS", |port| cell(port.connections)),
+    ("RECORDS", |port| cell(port.records)),
+    ("REFUSED", |port| {
+        let counts = port
             .refusals
             .iter()
             .map(|(reason, count)| format!("{count} {reason}"));

@@ -80,13 +80,13 @@ const LIST: &[Column] = &[
     ("TYPE", "type"),
 ];
 const LAGS: &[TypedColumn<PartitionLag>] = &[
-    ("TOPIC", |it| cell(&it.topic)),
-    ("PARTITION", |it| cell(it.partition)),
-    ("COMMITTED", |it| cell(it.committed)),
-    ("END", |it| cell(it.end)),
-    ("LAG", |it| cell(it.lag)),
-    ("SECONDS", |it| cell(it.lag_seconds)),
-    ("MEMBER", |it| cell(&it.member)),
+    ("TOPIC", |row| cell(&row.topic)),
+    ("PARTITION", |row| cell(row.partition)),
+    ("COMMITTED", |row| cell(row.committed)),
+    ("END", |row| cell(row.end)),
+    ("LAG", |row| cell(row.lag)),
+    ("SECONDS", |row| cell(row.lag_seconds)),
+    ("MEMBER", |row| cell(&row.member)),
 ];
 const MEMBERS: &[Column] = &[
     ("MEMBER", "member"),
@@ -120,7 +120,7 @@ impl Group {
 
 fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
     let mut groups = fetch(cluster, None).map_err(|error| silent(ANY.to_owned(), error))?;
-    groups.sort_by(|one, other| one.name.cmp(&other.name));
+    groups.sort_by(|group, other| group.name.cmp(&other.name));
     let lags = groups.iter().zip(totals(cluster, &groups));
     let rows = lags.map(|(group, lag)| {
         let mut row = group.summary();
@@ -185,7 +185,10 @@ fn without_coordinator(cluster: &Cluster) -> usize {
     let mut topics = cluster.topics();
     let offsets = topics.find(|topic| topic.name() == OFFSETS);
     let partitions = offsets.map_or(&[][..], |topic| topic.partitions());
-    partitions.iter().filter(|one| one.leader() < 0).count()
+    partitions
+        .iter()
+        .filter(|partition| partition.leader() < 0)
+        .count()
 }
 
 /// Fetches the groups from all brokers: each lists those that it coordinates.
@@ -383,7 +386,7 @@ fn partitions(
         .metadata
         .topics()
         .iter()
-        .filter(|one| topics.contains(one.name()));
+        .filter(|topic| topics.contains(topic.name()));
     let all = topics.flat_map(|topic| {
         let ids = Cluster::partitions(topic).into_iter();
         ids.map(|id| (topic.name().to_owned(), id))
@@ -400,9 +403,12 @@ fn total(
     committed: &BTreeMap<Partition, i64>,
     bounds: &BTreeMap<Partition, Bounds>,
 ) -> Total {
-    let unread = partitions
-        .iter()
-        .map(|one| unread(committed.get(one).copied(), bounds.get(one).copied()));
+    let unread = partitions.iter().map(|partition| {
+        unread(
+            committed.get(partition).copied(),
+            bounds.get(partition).copied(),
+        )
+    });
     match committed.is_empty() {
         true => Total::UNKNOWN,
         false => Total::of(unread, i64::saturating_add),

@@ -47,7 +47,8 @@ pub(crate) fn held(
     let all = ends(Isolation::ReadUncommitted)?;
     let stable = ends(Isolation::ReadCommitted)?;
     let ranges = partitions.iter().zip(stable.into_iter().zip(all));
-    let ranges = ranges.filter_map(|(one, (stable, all))| Some((one.clone(), stable?..all?)));
+    let ranges =
+        ranges.filter_map(|(partition, (stable, end))| Some((partition.clone(), stable?..end?)));
     Ok(ranges.filter(|(_, range)| !range.is_empty()).collect())
 }
 

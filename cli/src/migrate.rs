@@ -85,7 +85,12 @@ impl Migrate {
             }
             findings.extend(found);
         }
-        let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
+        let count = |verdict| {
+            findings
+                .iter()
+                .filter(|finding| finding.verdict == verdict)
+                .count()
+        };
         match (count(Verdict::Blocks), count(Verdict::Unknown)) {
             (0, 0) => Ok(()),
             (0, unknown) => Err(CliError::rejected(

@@ -198,9 +198,9 @@ fn text_of(value: &Value) -> String {
 /// Escapes line breaks and other control characters, so that a name cannot change the table or the
 /// terminal.
 pub(crate) fn printable(text: &str) -> String {
-    let escaped = text.chars().map(|one| match one.is_control() {
-        true => one.escape_default().to_string(),
-        false => one.to_string(),
+    let escaped = text.chars().map(|character| match character.is_control() {
+        true => character.escape_default().to_string(),
+        false => character.to_string(),
     });
     escaped.collect()
 }

@@ -146,7 +146,7 @@ mod tests {
             assert_eq!(text.parse().ok(), expected, "{text}");
             let again = expected
                 .as_ref()
-                .and_then(|one| one.to_string().parse().ok());
+                .and_then(|position| position.to_string().parse().ok());
             assert_eq!(again, expected, "{text}");
         };
         check("beginning", Some(Position::Beginning));

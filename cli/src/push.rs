@@ -121,16 +121,16 @@ struct Change {
 }
 
 const COLUMNS: &[TypedColumn<Subscription>] = &[
-    ("NAME", |it| cell(&it.name)),
-    ("TOPIC", |it| cell(&it.options["topic"])),
-    ("TO", |it| cell(&it.options["to"])),
-    ("STATE", |it| cell(&it.state)),
-    ("DELIVERED", |it| cell(it.progress.delivered)),
-    ("DEAD", |it| cell(it.progress.dead)),
-    ("MEAN MS", |it| cell(it.delay_mean_ms)),
-    ("P99 MS", |it| cell(it.delay_p99_ms)),
-    ("OLDEST S", |it| cell(it.progress.oldest_ms / 1_000)),
-    ("TROUBLE", |it| cell(&it.reason)),
+    ("NAME", |push| cell(&push.name)),
+    ("TOPIC", |push| cell(&push.options["topic"])),
+    ("TO", |push| cell(&push.options["to"])),
+    ("STATE", |push| cell(&push.state)),
+    ("DELIVERED", |push| cell(push.progress.delivered)),
+    ("DEAD", |push| cell(push.progress.dead)),
+    ("MEAN MS", |push| cell(push.delay_mean_ms)),
+    ("P99 MS", |push| cell(push.delay_p99_ms)),
+    ("OLDEST S", |push| cell(push.progress.oldest_ms / 1_000)),
+    ("TROUBLE", |push| cell(&push.reason)),
 ];
 
 impl Push {

@@ -87,12 +87,12 @@ fn topic(name: &str) -> Result<String, String> {
 const PATH: &str = "/cluster/reassignments";
 
 const COLUMNS: &[TypedColumn<Reassignment>] = &[
-    ("TOPIC", |it| cell(&it.topic)),
-    ("PARTITION", |it| cell(it.partition)),
-    ("FROM", |it| cell(&it.from)),
-    ("TO", |it| cell(&it.to)),
-    ("LEFT", |it| cell(size(it.bytes_left))),
-    ("WAITS BECAUSE", |it| cell(&it.waits_because)),
+    ("TOPIC", |row| cell(&row.topic)),
+    ("PARTITION", |row| cell(row.partition)),
+    ("FROM", |row| cell(&row.from)),
+    ("TO", |row| cell(&row.to)),
+    ("LEFT", |row| cell(size(row.bytes_left))),
+    ("WAITS BECAUSE", |row| cell(&row.waits_because)),
 ];
 
 /// The reassignments in progress, each with its JSON.
@@ -114,8 +114,13 @@ impl Reassign {
                 let query = topic.as_ref().map(|name| format!("?topic={name}"));
                 let path = PATH.to_owned() + &query.unwrap_or_default();
                 let before = admin.query::<State>(PATH)?;
-                let mut topics = before.reassignments.iter().map(|one| &one.topic);
-                let sentence = if topics.any(|one| topic.as_ref().is_none_or(|name| name == one)) {
+                let mut topics = before
+                    .reassignments
+                    .iter()
+                    .map(|reassignment| &reassignment.topic);
+                let sentence = if topics
+                    .any(|moving| topic.as_ref().is_none_or(|name| name == moving))
+                {
                     "cancelled: the partitions return to their earlier replicas. Drains and repairs continue"
                 } else {
                     "no such reassignment was in progress"
@@ -159,20 +164,25 @@ impl Reassign {
             note(TWO_REPLICAS);
         }
         let named = items(&request["partitions"]).iter().chain([request]);
-        let topics: BTreeSet<_> = named.filter_map(|one| one["topic"].as_str()).collect();
+        let topics: BTreeSet<_> = named.filter_map(|entry| entry["topic"].as_str()).collect();
         let judge = |state: &State| {
             let all = state.reassignments.iter();
-            let ours = Vec::from_iter(all.filter(|one| match self.from_factor {
-                Some(factor) => one.from.len() == usize::from(factor),
-                None => topics.contains(one.topic.as_str()),
+            let ours = Vec::from_iter(all.filter(|reassignment| match self.from_factor {
+                Some(factor) => reassignment.from.len() == usize::from(factor),
+                None => topics.contains(reassignment.topic.as_str()),
             }));
             if ours.is_empty() {
                 return Ok(Step::Done);
             }
-            let causes = ours.iter().filter_map(|one| one.waits_because.clone());
+            let causes = ours
+                .iter()
+                .filter_map(|reassignment| reassignment.waits_because.clone());
             Ok(Step::Left {
                 partitions: ours.len() as u64,
-                bytes: ours.iter().map(|one| one.bytes_left).sum(),
+                bytes: ours
+                    .iter()
+                    .map(|reassignment| reassignment.bytes_left)
+                    .sum(),
                 causes: causes.collect(),
             })
         };

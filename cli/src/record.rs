@@ -5,7 +5,10 @@ use rdkafka::message::{Headers as _, Message};
 
 /// A record as one line of JSON.
 pub(crate) fn json_line(message: &impl Message) -> Vec<u8> {
-    let headers = message.headers().into_iter().flat_map(|all| all.iter());
+    let headers = message
+        .headers()
+        .into_iter()
+        .flat_map(|headers| headers.iter());
     let headers = headers.map(|header| (header.key, Content::of(header.value)));
     let line = Line {
         topic: message.topic(),

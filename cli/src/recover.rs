@@ -100,13 +100,13 @@ const COLUMNS: &[Column] = &[
 ];
 
 const DELETED: &[TypedColumn<DeletedTopic>] = &[
-    ("TOPIC", |it| cell(&it.topic)),
-    ("ID", |it| cell(&it.id)),
-    ("DELETED", |it| cell(time_of(it.deleted))),
-    ("PARTITIONS", |it| cell(it.partitions)),
-    ("RECORDS", |it| cell(it.records)),
-    ("NEWEST RECORD", |it| cell(time_of(it.newest))),
-    ("KEPT UNTIL", |it| cell(time_of(it.kept_until))),
+    ("TOPIC", |topic| cell(&topic.topic)),
+    ("ID", |topic| cell(&topic.id)),
+    ("DELETED", |topic| cell(time_of(topic.deleted))),
+    ("PARTITIONS", |topic| cell(topic.partitions)),
+    ("RECORDS", |topic| cell(topic.records)),
+    ("NEWEST RECORD", |topic| cell(time_of(topic.newest))),
+    ("KEPT UNTIL", |topic| cell(time_of(topic.kept_until))),
 ];
 
 impl Recover {
@@ -322,16 +322,17 @@ fn loss(report: &RecoveryReport) -> Option<String> {
     let archived = report.topics.iter().filter(|topic| topic.archived);
     let partitions = archived.flat_map(|topic| &topic.partitions);
     // An unknown time is less than any other.
-    Some(match partitions.map(|it| it.complete_until).min()? {
-        complete @ Some(_) => format!(
-            "archived topics are complete up to {}; later records are missing if they had not \
+    Some(
+        match partitions.map(|partition| partition.complete_until).min()? {
+            complete @ Some(_) => format!(
+                "archived topics are complete up to {}; later records are missing if they had not \
             been archived",
-            time_of(complete)?
-        ),
-        None => {
-            "records written after the newest archived record of a partition are missing".to_owned()
-        }
-    })
+                time_of(complete)?
+            ),
+            None => "records written after the newest archived record of a partition are missing"
+                .to_owned(),
+        },
+    )
 }
 
 /// A time in ms since 1970, in a readable format.

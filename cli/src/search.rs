@@ -122,7 +122,7 @@ impl Search {
         let partitions = Some(partitions.join(",")).filter(|list| !list.is_empty());
         let limit = self.limit.map(|limit| limit.to_string());
         let [from, until] =
-            [&self.from, &self.until].map(|one| one.as_ref().map(Position::to_string));
+            [&self.from, &self.until].map(|position| position.as_ref().map(Position::to_string));
         let is_new = |_: &&str| self.cursor.is_none();
         let reads_uncommitted = self.isolation == Isolation::ReadUncommitted;
         let parameters = [

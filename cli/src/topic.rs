@@ -124,11 +124,11 @@ struct Create {
 }
 
 const LIST: &[TypedColumn<Summary>] = &[
-    ("TOPIC", |it| cell(&it.topic)),
-    ("PARTITIONS", |it| cell(it.partitions)),
-    ("REPLICATION", |it| cell(it.replication)),
-    ("UNDER-REPLICATED", |it| cell(it.under_replicated)),
-    ("WITHOUT LEADER", |it| cell(it.without_leader)),
+    ("TOPIC", |row| cell(&row.topic)),
+    ("PARTITIONS", |row| cell(row.partitions)),
+    ("REPLICATION", |row| cell(row.replication)),
+    ("UNDER-REPLICATED", |row| cell(row.under_replicated)),
+    ("WITHOUT LEADER", |row| cell(row.without_leader)),
 ];
 const PARTITIONS: &[Column] = &[
     ("PARTITION", "partition"),
@@ -203,13 +203,19 @@ fn summary(topic: &MetadataTopic) -> Summary {
     let partitions = topic.partitions();
     let behind = partitions
         .iter()
-        .filter(|one| one.isr().len() < one.replicas().len());
+        .filter(|partition| partition.isr().len() < partition.replicas().len());
     Summary {
         topic: topic.name().to_owned(),
         partitions: partitions.len(),
-        replication: partitions.iter().map(|one| one.replicas().len()).max(),
+        replication: partitions
+            .iter()
+            .map(|partition| partition.replicas().len())
+            .max(),
         under_replicated: behind.count(),
-        without_leader: partitions.iter().filter(|one| one.leader() < 0).count(),
+        without_leader: partitions
+            .iter()
+            .filter(|partition| partition.leader() < 0)
+            .count(),
         internal: is_internal(topic.name()),
     }
 }
@@ -251,18 +257,18 @@ fn describe(cluster: &Cluster, topics: &[String], printer: &mut Printer) -> Resu
 
 fn partitions(cluster: &Cluster, topic: &MetadataTopic) -> Vec<Value> {
     let mut partitions: Vec<_> = topic.partitions().iter().collect();
-    partitions.sort_by_key(|one| one.id());
+    partitions.sort_by_key(|partition| partition.id());
     let named = partitions.iter();
-    let named = named.map(|one| (topic.name().to_owned(), one.id()));
+    let named = named.map(|partition| (topic.name().to_owned(), partition.id()));
     let named: Vec<Partition> = named.collect();
     let known = cluster.known_bounds(&named);
-    let rows = partitions.into_iter().zip(named).map(|(one, name)| {
+    let rows = partitions.into_iter().zip(named).map(|(partition, name)| {
         let bounds = known.get(&name);
         json!({
-            "partition": one.id(),
-            "leader": (one.leader() >= 0).then(|| one.leader()),
-            "replicas": one.replicas(),
-            "isr": one.isr(),
+            "partition": partition.id(),
+            "leader": (partition.leader() >= 0).then(|| partition.leader()),
+            "replicas": partition.replicas(),
+            "isr": partition.isr(),
             "begin": bounds.map(|(begin, _)| begin),
             "end": bounds.map(|(_, end)| end),
         })

@@ -102,10 +102,10 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
     for user in users {
         match user {
             Ok(user) => rows.extend(user.credentials.iter().map(|(mechanism, iterations)| {
-                let mechanism = mechanism.and_then(|one| one.to_possible_value());
+                let mechanism = mechanism.and_then(|mechanism| mechanism.to_possible_value());
                 json!({
                     "user": user.name,
-                    "mechanism": mechanism.map(|one| one.get_name().to_owned()),
+                    "mechanism": mechanism.map(|value| value.get_name().to_owned()),
                     "iterations": iterations,
                 })
             })),
@@ -146,13 +146,13 @@ fn delete(cluster: &Cluster, users: &[String], printer: &mut Printer) -> Result<
         }
     }
     for mechanism in Mechanism::value_variants() {
-        let has_it = |user: &&users::User| {
+        let has_mechanism = |user: &&users::User| {
             let mut credentials = user.credentials.iter();
-            credentials.any(|(one, _)| *one == Some(*mechanism))
+            credentials.any(|(stored, _)| *stored == Some(*mechanism))
         };
         let users: Vec<_> = found
             .iter()
-            .filter(has_it)
+            .filter(has_mechanism)
             .map(|user| user.name.as_str())
             .collect();
         if !users.is_empty() {

@@ -122,7 +122,7 @@ fn report(outcomes: &Outcomes, dry_run: bool, printer: &mut Printer) -> Result<(
     let rows: Vec<_> = outcomes.iter().map(row).collect();
     printer.rows(&columns, &rows, "neither cluster has ACLs")?;
 
-    let count = |outcome| outcomes.values().filter(|one| **one == outcome).count();
+    let count = |outcome| outcomes.values().filter(|found| **found == outcome).count();
     let (new, exist) = (count(Outcome::New), count(Outcome::Exists));
     let (only, done) = (
         count(Outcome::TargetOnly),

@@ -23,7 +23,7 @@ pub(super) fn check(acls: &[Binding]) -> Result<BTreeSet<String>, CliError> {
         let user = acl
             .principal
             .as_deref()
-            .and_then(|one| one.strip_prefix("User:"));
+            .and_then(|principal| principal.strip_prefix("User:"));
         warnings.extend(user.and_then(|user| Some(literal("user", user, of_user(user)?))));
         let (Some(resource), Some(name)) = (acl.resource, acl.name.as_deref()) else {
             continue;

@@ -87,7 +87,7 @@ impl Refusals {
         let Some(line) = object.and_then(|text| serde_json::from_str::<Value>(text).ok()) else {
             return;
         };
-        self.omitted += AuditOmission::deserialize(&line).map_or(0, |it| it.omitted);
+        self.omitted += AuditOmission::deserialize(&line).map_or(0, |omission| omission.omitted);
         // A failed login has no resource.
         let Ok(AuditEntry {
             allowed: Some(false),

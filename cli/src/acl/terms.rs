@@ -153,11 +153,11 @@ impl Terms {
         let allowed = self
             .allow
             .iter()
-            .map(|one| (Some(Permission::Allow), Some(*one)));
+            .map(|operation| (Some(Permission::Allow), Some(*operation)));
         let denied = self
             .deny
             .iter()
-            .map(|one| (Some(Permission::Deny), Some(*one)));
+            .map(|operation| (Some(Permission::Deny), Some(*operation)));
         allowed.chain(denied).collect()
     }
 
@@ -182,7 +182,7 @@ impl Terms {
         let consumer = consumer.iter().filter(|_| self.consumer);
         let operations = producer.chain(consumer);
         let rules: Vec<_> = operations
-            .map(|one| (Some(Permission::Allow), Some(*one)))
+            .map(|operation| (Some(Permission::Allow), Some(*operation)))
             .collect();
         match (rules.is_empty(), resource) {
             (true, Some(resource)) => Err(CliError::Usage(format!(

@@ -69,7 +69,7 @@ fn addressed<'a>(
         let is_at = |ip| {
             named
                 .iter()
-                .any(|one| (one.ip(), one.port().into()) == (ip, broker.port()))
+                .any(|address| (address.ip(), address.port().into()) == (ip, broker.port()))
         };
         resolve(broker.host()).into_iter().any(is_at)
     };
@@ -91,7 +91,7 @@ fn describe(
     let (admin, resource) = (cluster.admin()?, ResourceSpecifier::Topic(RESOURCE));
     let options = brokers
         .iter()
-        .map(|one| cluster.admin_options().broker_id(one.id()));
+        .map(|broker| cluster.admin_options().broker_id(broker.id()));
     let options: Vec<_> = options.collect();
     let ask = |options| (Box::pin(admin.describe_configs([&resource], options)), None);
     let mut asked: Vec<_> = options.iter().map(ask).collect();

@@ -13,17 +13,17 @@ use crate::error::CliError;
 use crate::output::{Column, Printer, TypedColumn, cell};
 
 const COLUMNS: &[TypedColumn<PartitionStatus>] = &[
-    ("TOPIC", |it| cell(&it.topic)),
-    ("PARTITION", |it| cell(it.partition)),
-    ("FROM", |it| cell(it.start)),
-    ("ON DISK FROM", |it| cell(it.local_start)),
-    ("ARCHIVED TO", |it| cell(it.log.end)),
-    ("ROWS TO", |it| {
-        cell(it.table.as_ref().map(|it| it.task.end))
+    ("TOPIC", |status| cell(&status.topic)),
+    ("PARTITION", |status| cell(status.partition)),
+    ("FROM", |status| cell(status.start)),
+    ("ON DISK FROM", |status| cell(status.local_start)),
+    ("ARCHIVED TO", |status| cell(status.log.end)),
+    ("ROWS TO", |status| {
+        cell(status.table.as_ref().map(|table| table.task.end))
     }),
-    ("END", |it| cell(it.log_end)),
-    ("WAITS", |it| cell(delay(it))),
-    ("TROUBLE", |it| cell(trouble(it))),
+    ("END", |status| cell(status.log_end)),
+    ("WAITS", |status| cell(delay(status))),
+    ("TROUBLE", |status| cell(trouble(status))),
 ];
 
 const TABLES: &[Column] = &[
@@ -88,7 +88,7 @@ pub(super) fn run(admin: &Admin, topics: &[String]) -> Result<(), CliError> {
 
 /// Removes the partitions and costs of all other topics. Fields about the whole broker stay.
 fn leave_out_others(status: &mut Value, topics: &[String]) {
-    let is_wanted = |of: &Value| topics.iter().any(|topic| of["topic"] == topic.as_str());
+    let is_wanted = |entry: &Value| topics.iter().any(|topic| entry["topic"] == topic.as_str());
     for list in ["partitions", "topics"] {
         if let Some(list) = status[list].as_array_mut() {
             list.retain(is_wanted);
@@ -164,16 +164,17 @@ fn tables(partitions: &[PartitionStatus], has_all: bool) -> Vec<Value> {
     let row = |(topic, parts): (&String, Vec<(i32, &RowCounts)>)| {
         let is_complete = has_all && parts.iter().all(|(_, counts)| counts.is_complete);
         let doubt = if is_complete { "" } else { "at least " };
-        let sum = |of: fn(&RowCounts) -> u64| {
-            let sum: u64 = parts.iter().map(|(_, counts)| of(counts)).sum();
+        let sum = |count_of: fn(&RowCounts) -> u64| {
+            let sum: u64 = parts.iter().map(|(_, counts)| count_of(counts)).sum();
             format!("{doubt}{sum}")
         };
         let errors = parts.iter();
         let errors = errors.filter_map(|(at, counts)| Some((at, counts.last_error.as_ref()?)));
         let last = errors.max_by_key(|(_, error)| error.timestamp);
-        let last =
-            last.map(|(at, it)| format!("partition {at}, offset {}: {}", it.offset, it.message));
-        json!({"topic": topic, "rows": sum(|it| it.rows), "errors": sum(|it| it.errors), "last_error": last})
+        let last = last.map(|(at, error)| {
+            format!("partition {at}, offset {}: {}", error.offset, error.message)
+        });
+        json!({"topic": topic, "rows": sum(|counts| counts.rows), "errors": sum(|counts| counts.errors), "last_error": last})
     };
     topics.into_iter().map(row).collect()
 }

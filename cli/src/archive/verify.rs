@@ -10,12 +10,12 @@ use crate::output::{Printer, TypedColumn, cell, note};
 type Row = PartitionResult<Verification>;
 
 const COLUMNS: &[TypedColumn<Row>] = &[
-    ("PARTITION", |it| cell(it.partition)),
-    ("FROM", |it| cell(it.result.start)),
-    ("TO", |it| cell(it.result.end)),
-    ("BYTES", |it| cell(it.result.bytes)),
-    ("TABLE", |it| cell(&it.result.table)),
-    ("DAMAGES", |it| cell(it.result.damages.len())),
+    ("PARTITION", |row| cell(row.partition)),
+    ("FROM", |row| cell(row.result.start)),
+    ("TO", |row| cell(row.result.end)),
+    ("BYTES", |row| cell(row.result.bytes)),
+    ("TABLE", |row| cell(&row.result.table)),
+    ("DAMAGES", |row| cell(row.result.damages.len())),
 ];
 
 pub(super) fn run(admin: &Admin, topic: &str) -> Result<(), CliError> {

@@ -149,15 +149,15 @@ impl Outcome {
 
     /// The result as a JSON document, with everything that [`Self::from_json`] needs.
     pub(super) fn to_json(&self) -> Value {
-        let each = |of: &dyn Fn(&Latencies) -> Value| {
-            let legs = Leg::ALL.map(|leg| (leg.name().to_owned(), of(self.of(leg))));
+        let per_leg = |convert: &dyn Fn(&Latencies) -> Value| {
+            let legs = Leg::ALL.map(|leg| (leg.name().to_owned(), convert(self.of(leg))));
             Value::Object(legs.into_iter().collect())
         };
         let mut document = json!(self);
         document["format"] = json!(FORMAT);
         document["klamm_version"] = json!(env!("CARGO_PKG_VERSION"));
-        document["latency_ms"] = each(&Latencies::summary);
-        document["histograms_us"] = each(&|latencies| json!(latencies.encode()));
+        document["latency_ms"] = per_leg(&Latencies::summary);
+        document["histograms_us"] = per_leg(&|latencies| json!(latencies.encode()));
         document
     }
 
@@ -185,9 +185,17 @@ impl Parameters {
     /// Adds the parameters of a process that ran at the same time: rates and numbers of clients are
     /// summed. Returns whether the other parameters are the same.
     fn add(&mut self, other: &Self) -> bool {
-        let kind = |all: &Self| {
-            let texts = [all.acks.clone(), all.compression.clone()];
-            ([all.size, all.linger_ms, all.seconds, all.warm_up], texts)
+        let kind = |parameters: &Self| {
+            let texts = [parameters.acks.clone(), parameters.compression.clone()];
+            (
+                [
+                    parameters.size,
+                    parameters.linger_ms,
+                    parameters.seconds,
+                    parameters.warm_up,
+                ],
+                texts,
+            )
         };
         let alike = kind(self) == kind(other);
         self.rate += other.rate;

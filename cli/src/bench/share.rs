@@ -65,12 +65,15 @@ mod tests {
         for (parts, producers, consumers) in [(1, 1, 1), (2, 3, 2), (3, 2, 7), (5, 1, 4)] {
             let shares = (0..parts).map(|part| Share::new(part, parts, producers, consumers));
             let shares: Vec<_> = shares.collect();
-            let check = |of: &dyn Fn(&Share) -> Numbers, all: u64| {
-                let mut numbers: Vec<_> = shares.iter().flat_map(|one| of(one).iter()).collect();
+            let check = |clients_of: &dyn Fn(&Share) -> Numbers, total: u64| {
+                let mut numbers: Vec<_> = shares
+                    .iter()
+                    .flat_map(|share| clients_of(share).iter())
+                    .collect();
                 numbers.sort_unstable();
-                assert_eq!(numbers, (0..all).collect::<Vec<_>>());
-                let counts = shares.iter().map(|one| of(one).count());
-                assert_eq!(counts.sum::<u64>(), all);
+                assert_eq!(numbers, (0..total).collect::<Vec<_>>());
+                let counts = shares.iter().map(|share| clients_of(share).count());
+                assert_eq!(counts.sum::<u64>(), total);
             };
             check(&|share| share.producers, producers);
             check(&|share| share.consumers, consumers);
@@ -80,7 +83,7 @@ mod tests {
     #[test]
     fn producers_and_consumers_may_run_in_different_processes() {
         let shares = [Share::new(0, 2, 1, 1), Share::new(1, 2, 1, 1)];
-        let counts = shares.map(|one| (one.producers.count(), one.consumers.count()));
+        let counts = shares.map(|share| (share.producers.count(), share.consumers.count()));
         assert_eq!(counts, [(1, 0), (0, 1)]);
     }
 }

@@ -56,11 +56,15 @@ impl Topic {
         wanted.min(self.ends.len() as u64)
     }
 
-    /// The partitions of consumer `one` out of `of`, with their start offsets.
-    pub(super) fn share(&self, one: u64, of: u64) -> Result<TopicPartitionList, CliError> {
+    /// The partitions that one of the consumers reads, with their start offsets.
+    pub(super) fn share(
+        &self,
+        consumer: u64,
+        consumer_count: u64,
+    ) -> Result<TopicPartitionList, CliError> {
         let mut share = TopicPartitionList::new();
         for (partition, end) in (self.ends.iter().zip(0..))
-            .filter(|(_, nth)| nth % of == one)
+            .filter(|(_, nth)| nth % consumer_count == consumer)
             .map(|(end, _)| end)
         {
             share
@@ -110,7 +114,12 @@ pub(super) fn await_leaders(cluster: &Cluster, name: &str) -> Result<Vec<(i32, i
         let topic = metadata.topics().first();
         let ids = topic.map(Cluster::partitions).unwrap_or_default();
         let all: Vec<Partition> = ids.iter().map(|id| (name.to_owned(), *id)).collect();
-        let led = topic.is_some_and(|topic| topic.partitions().iter().all(|one| one.leader() >= 0));
+        let led = topic.is_some_and(|topic| {
+            topic
+                .partitions()
+                .iter()
+                .all(|partition| partition.leader() >= 0)
+        });
         if led && !all.is_empty() {
             let ends = cluster.known_offsets(&all, END)?;
             let ends: Option<Vec<_>> = ids

@@ -23,7 +23,7 @@ pub(crate) fn convert(properties: &Properties) -> Result<(SourceAccess, SourceSe
         .map(|address| address.trim().rsplit("://").next().unwrap_or_default());
     let mut access = SourceAccess {
         bootstrap: addresses
-            .filter(|one| !one.is_empty())
+            .filter(|address| !address.is_empty())
             .map(str::to_owned)
             .collect(),
         ..SourceAccess::default()

@@ -89,7 +89,10 @@ pub(super) fn convert(properties: &mut Properties) -> Result<(), String> {
             set(KEYSTORE, text(path));
             set(
                 "ssl.keystore.password",
-                password.as_ref().map_or("", |one| one.expose()).to_owned(),
+                password
+                    .as_ref()
+                    .map_or("", |password| password.expose())
+                    .to_owned(),
             );
         }
         (Err(error), _) => return Err(error.to_string()),
@@ -111,7 +114,7 @@ fn is_unusual_pem(error: &StoreError) -> bool {
 fn certificates(certificates: &[CertificateDer<'_>]) -> String {
     certificates
         .iter()
-        .map(|one| pem("CERTIFICATE", one))
+        .map(|certificate| pem("CERTIFICATE", certificate))
         .collect()
 }
 

@@ -95,7 +95,10 @@ impl Template {
 
 /// Writes headers as `key=value`, separated by commas.
 fn headers(message: &impl Message, out: &mut Vec<u8>) {
-    let all = message.headers().into_iter().flat_map(|all| all.iter());
+    let all = message
+        .headers()
+        .into_iter()
+        .flat_map(|headers| headers.iter());
     for (index, header) in all.enumerate() {
         if index > 0 {
             out.push(b',');

@@ -175,7 +175,9 @@ impl Brokers {
         let metadata = metadata(cluster, topic);
         let topics = metadata.iter().flat_map(|metadata| metadata.topics());
         let mut partitions = topics.flat_map(|topic| topic.partitions()).peekable();
-        let is_in_sync = |one: &MetadataPartition| one.leader() >= 0 && one.isr().len() == BROKERS;
+        let is_in_sync = |partition: &MetadataPartition| {
+            partition.leader() >= 0 && partition.isr().len() == BROKERS
+        };
         partitions.peek().is_some() && partitions.all(is_in_sync)
     }
 }
@@ -258,10 +260,18 @@ fn metadata(cluster: &Cluster, topic: &str) -> Option<Metadata> {
 fn leader(metadata: &Option<Metadata>) -> Option<(u16, Victim)> {
     let metadata = metadata.as_ref()?;
     let partitions = metadata.topics().first()?.partitions();
-    let leader = partitions.iter().find(|one| one.id() == 0)?.leader();
-    let broker = metadata.brokers().iter().find(|one| one.id() == leader)?;
-    let led = partitions.iter().filter(|one| one.leader() == leader);
-    let mut led: Vec<_> = led.map(|one| one.id()).collect();
+    let leader = partitions
+        .iter()
+        .find(|partition| partition.id() == 0)?
+        .leader();
+    let broker = metadata
+        .brokers()
+        .iter()
+        .find(|broker| broker.id() == leader)?;
+    let led = partitions
+        .iter()
+        .filter(|partition| partition.leader() == leader);
+    let mut led: Vec<_> = led.map(|partition| partition.id()).collect();
     led.sort_unstable();
     let victim = Victim {
         name: format!(

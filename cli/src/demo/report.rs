@@ -38,12 +38,17 @@ impl Results {
             None => &[],
         };
         let pause = |of_led: bool| {
-            let mut partitions: Vec<_> = acknowledged.iter().map(|one| one.partition).collect();
+            let mut partitions: Vec<_> = acknowledged
+                .iter()
+                .map(|message| message.partition)
+                .collect();
             partitions.sort_unstable();
             partitions.dedup();
-            let those = partitions.iter().filter(|one| led.contains(one) == of_led);
-            those
-                .filter_map(|one| longest_pause(&acknowledged, *one))
+            let selected = partitions
+                .iter()
+                .filter(|partition| led.contains(partition) == of_led);
+            selected
+                .filter_map(|partition| longest_pause(&acknowledged, *partition))
                 .max()
         };
         let caught_up_after = script.caught_up.zip(script.started);
@@ -124,8 +129,10 @@ fn ms(duration: Option<Duration>) -> String {
 
 /// The longest time between two acknowledgements of a partition.
 fn longest_pause(acknowledged: &[AcknowledgedMessage], partition: i32) -> Option<Duration> {
-    let of_it = acknowledged.iter().filter(|one| one.partition == partition);
-    let times: Vec<_> = of_it.map(|one| one.at).collect();
+    let messages = acknowledged
+        .iter()
+        .filter(|message| message.partition == partition);
+    let times: Vec<_> = messages.map(|message| message.at).collect();
     let pauses = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0]));
     pauses.max()
 }

@@ -11,7 +11,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<(i32, i64)>, String> {
         .unwrap_or_default();
     let delimiter = [b',', b';', b'\t', b'|']
         .into_iter()
-        .find(|it| first.as_bytes().contains(it));
+        .find(|delimiter| first.as_bytes().contains(delimiter));
     let mut builder = csv::ReaderBuilder::new();
     builder
         .has_headers(false)
@@ -26,7 +26,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<(i32, i64)>, String> {
         }
         let find = |name: &str| {
             row.iter()
-                .position(|it| it.to_lowercase().trim_start_matches("kafka_") == name)
+                .position(|heading| heading.to_lowercase().trim_start_matches("kafka_") == name)
         };
         if let (None, Some(named)) = (columns, find("partition").zip(find("offset"))) {
             (columns, width) = (Some(named), row.len());
@@ -41,7 +41,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<(i32, i64)>, String> {
                 ))
             });
         let line = row.position().map_or(0, csv::Position::line);
-        records.push(record.filter(|it: &(i32, i64)| it.0 >= 0 && it.1 >= 0).ok_or_else(|| {
+        records.push(record.filter(|record: &(i32, i64)| record.0 >= 0 && record.1 >= 0).ok_or_else(|| {
             format!("line {line} is not a partition and an offset, or a header with kafka_partition and kafka_offset")
         })?);
         if records.len() > ErasureRequest::RECORDS_MAX {

@@ -189,25 +189,25 @@ fn confirm_force(admin: &Admin, name: &str, command: &MirrorCommand) -> Result<(
 
 /// What each partition may lack.
 fn losses(topic: &TopicStatus) -> String {
-    let lines = topic.partitions.iter().map(|one| {
-        let end = one.promoted_at.unwrap_or_default();
-        let complete = one
+    let lines = topic.partitions.iter().map(|partition| {
+        let end = partition.promoted_at.unwrap_or_default();
+        let complete = partition
             .complete_at
             .map_or("its leader has never seen it complete".to_owned(), |at| {
                 format!("it was last complete at {}", time(at))
             });
-        let behind = one
+        let behind = partition
             .source_end
             .filter(|known| *known > end)
             .map_or(String::new(), |known| {
                 format!("; at least {} offsets are missing", known - end)
             });
-        let aborted = one.aborted.iter().map(|(producer, first)| {
+        let aborted = partition.aborted.iter().map(|(producer, first)| {
             format!("; the transaction of producer {producer} from offset {first} is aborted")
         });
         format!(
             "\n  partition {} continues at offset {end}; {complete}{behind}{}",
-            one.partition,
+            partition.partition,
             aborted.collect::<String>()
         )
     });

@@ -27,31 +27,34 @@ pub(super) struct Status {
 }
 
 const MIRRORS: &[TypedColumn<MirrorStatus>] = &[
-    ("NAME", |it| cell(&it.name)),
-    ("SOURCE", |it| cell(&it.source)),
-    ("TOPICS", |it| cell(it.topics.len())),
-    ("PROMOTED", |it| {
+    ("NAME", |mirror| cell(&mirror.name)),
+    ("SOURCE", |mirror| cell(&mirror.source)),
+    ("TOPICS", |mirror| cell(mirror.topics.len())),
+    ("PROMOTED", |mirror| {
         cell(
-            it.topics
+            mirror
+                .topics
                 .iter()
                 .filter(|topic| topic.state == TopicState::Promoted)
                 .count(),
         )
     }),
-    ("LAG S", |it| {
+    ("LAG S", |mirror| {
         seconds(
-            it.topics
+            mirror
+                .topics
                 .iter()
                 .filter_map(|topic| topic.lag_seconds)
                 .reduce(f64::max),
         )
     }),
-    ("FORWARD", |it| cell(it.forward)),
-    ("PAUSED", |it| cell(it.is_paused)),
-    ("PROBLEMS", |it| {
+    ("FORWARD", |mirror| cell(mirror.forward)),
+    ("PAUSED", |mirror| cell(mirror.is_paused)),
+    ("PROBLEMS", |mirror| {
         cell(
-            it.problems.len()
-                + it.topics
+            mirror.problems.len()
+                + mirror
+                    .topics
                     .iter()
                     .filter(|topic| trouble(topic).is_some())
                     .count(),
@@ -60,31 +63,33 @@ const MIRRORS: &[TypedColumn<MirrorStatus>] = &[
 ];
 
 const TOPICS: &[TypedColumn<TopicStatus>] = &[
-    ("TOPIC", |it| cell(&it.name)),
-    ("STATE", |it| cell(&it.state)),
-    ("LAG", |it| cell(it.lag_records)),
-    ("LAG S", |it| seconds(it.lag_seconds)),
-    ("FORWARDED", |it| cell(it.forwarded_records)),
-    ("FOREIGN", |it| cell(it.foreign_records)),
-    ("FENCE", |it| cell(&it.fence)),
-    ("NOTE", |it| cell(trouble(it).or_else(|| readiness(it)))),
+    ("TOPIC", |topic| cell(&topic.name)),
+    ("STATE", |topic| cell(&topic.state)),
+    ("LAG", |topic| cell(topic.lag_records)),
+    ("LAG S", |topic| seconds(topic.lag_seconds)),
+    ("FORWARDED", |topic| cell(topic.forwarded_records)),
+    ("FOREIGN", |topic| cell(topic.foreign_records)),
+    ("FENCE", |topic| cell(&topic.fence)),
+    ("NOTE", |topic| {
+        cell(trouble(topic).or_else(|| readiness(topic)))
+    }),
 ];
 
 const PARTITIONS: &[TypedColumn<PartitionStatus>] = &[
-    ("PARTITION", |it| cell(it.partition)),
-    ("END", |it| cell(it.end)),
-    ("SOURCE END", |it| cell(it.source_end)),
-    ("PROMOTED AT", |it| cell(it.promoted_at)),
-    ("LAST COMPLETE", |it| cell(it.complete_at.map(time))),
-    ("TROUBLE", |it| cell(&it.reason)),
+    ("PARTITION", |status| cell(status.partition)),
+    ("END", |status| cell(status.end)),
+    ("SOURCE END", |status| cell(status.source_end)),
+    ("PROMOTED AT", |status| cell(status.promoted_at)),
+    ("LAST COMPLETE", |status| cell(status.complete_at.map(time))),
+    ("TROUBLE", |status| cell(&status.reason)),
 ];
 
 const GROUPS: &[TypedColumn<GroupStatus>] = &[
-    ("GROUP", |it| cell(&it.name)),
-    ("STATE", |it| cell(&it.state)),
-    ("TOPICS", |it| cell(&it.topics)),
-    ("OFFSETS AGE S", |it| seconds(it.offsets_age_seconds)),
-    ("WAITS BECAUSE", |it| cell(&it.reason)),
+    ("GROUP", |group| cell(&group.name)),
+    ("STATE", |group| cell(&group.state)),
+    ("TOPICS", |group| cell(&group.topics)),
+    ("OFFSETS AGE S", |group| seconds(group.offsets_age_seconds)),
+    ("WAITS BECAUSE", |group| cell(&group.reason)),
 ];
 
 fn seconds(seconds: Option<f64>) -> serde_json::Value {
@@ -125,11 +130,11 @@ fn of_mirror(admin: &Admin, name: &str) -> Result<(MirrorStatus, Mirrors), CliEr
 }
 
 fn note_unreachable(all: &Mirrors) {
-    for one in &all.unreachable {
+    for unreachable in &all.unreachable {
         note(&format!(
             "broker {} has not reported: {}",
-            one.broker,
-            printable(&one.reason)
+            unreachable.broker,
+            printable(&unreachable.reason)
         ));
     }
 }
@@ -242,13 +247,13 @@ pub(super) fn await_topics(admin: &Admin, name: &str, topics: &[String]) -> Resu
 type ComparedPartition = PartitionResult<MirrorVerification>;
 
 const COMPARED: &[TypedColumn<ComparedPartition>] = &[
-    ("TOPIC", |it| cell(&it.result.topic)),
-    ("PARTITION", |it| cell(it.partition)),
-    ("FROM", |it| cell(it.result.start)),
-    ("TO", |it| cell(it.result.end)),
-    ("RECORDS", |it| cell(it.result.records)),
-    ("RESULT", |it| {
-        cell(it.result.difference.as_deref().unwrap_or("equal"))
+    ("TOPIC", |row| cell(&row.result.topic)),
+    ("PARTITION", |row| cell(row.partition)),
+    ("FROM", |row| cell(row.result.start)),
+    ("TO", |row| cell(row.result.end)),
+    ("RECORDS", |row| cell(row.result.records)),
+    ("RESULT", |row| {
+        cell(row.result.difference.as_deref().unwrap_or("equal"))
     }),
 ];
 

@@ -127,18 +127,21 @@ unsafe fn binding(acl: *const native::rd_kafka_AclBinding_t) -> Binding {
         let permission = native::rd_kafka_AclBinding_permission_type(acl);
         Binding {
             principal: Some(words(native::rd_kafka_AclBinding_principal(acl))),
-            resource: known(|one| native_resource(Some(one)) == resource),
+            resource: known(|variant| native_resource(Some(variant)) == resource),
             name: Some(words(native::rd_kafka_AclBinding_name(acl))),
-            pattern: known(|one| native_pattern(Some(one)) == pattern),
-            permission: known(|one| native_permission(Some(one)) == permission),
-            operation: known(|one| native_operation(Some(one)) == operation),
+            pattern: known(|variant| native_pattern(Some(variant)) == pattern),
+            permission: known(|variant| native_permission(Some(variant)) == permission),
+            operation: known(|variant| native_operation(Some(variant)) == operation),
             host: Some(words(native::rd_kafka_AclBinding_host(acl))),
         }
     }
 }
 
-fn known<T: ValueEnum + Copy>(is_it: impl Fn(T) -> bool) -> Option<T> {
-    T::value_variants().iter().copied().find(|one| is_it(*one))
+fn known<T: ValueEnum + Copy>(matches: impl Fn(T) -> bool) -> Option<T> {
+    T::value_variants()
+        .iter()
+        .copied()
+        .find(|variant| matches(*variant))
 }
 
 /// An ACL or a filter in librdkafka's form.

@@ -65,17 +65,17 @@ pub(crate) fn read(cluster: &Cluster, group: &str) -> Result<GroupOffsets, CliEr
             let Some(list) = native::rd_kafka_group_result_partitions(group).as_ref() else {
                 continue;
             };
-            let all =
+            let elements =
                 (0..usize::try_from(list.cnt).unwrap_or(0)).map(|index| &*list.elems.add(index));
-            for one in all.filter(|one| one.offset >= 0) {
-                let metadata = match one.metadata.is_null() {
+            for element in elements.filter(|element| element.offset >= 0) {
+                let metadata = match element.metadata.is_null() {
                     true => &[][..],
-                    false => slice::from_raw_parts(one.metadata.cast(), one.metadata_size),
+                    false => slice::from_raw_parts(element.metadata.cast(), element.metadata_size),
                 };
-                let oldest = oldest_unconsumed(one.offset, &String::from_utf8_lossy(metadata));
-                let partition = (words(one.topic), one.partition);
+                let oldest = oldest_unconsumed(element.offset, &String::from_utf8_lossy(metadata));
+                let partition = (words(element.topic), element.partition);
                 offsets.oldest.insert(partition.clone(), oldest);
-                offsets.committed.insert(partition, one.offset);
+                offsets.committed.insert(partition, element.offset);
             }
         }
     }

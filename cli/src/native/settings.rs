@@ -100,11 +100,11 @@ unsafe fn refusal(
         let resources =
             native::rd_kafka_IncrementalAlterConfigs_result_resources(result, &mut count);
         let all = (0..count).map(|index| *resources.add(index));
-        all.map(|one| {
-            let code = RDKafkaErrorCode::from(native::rd_kafka_ConfigResource_error(one));
+        all.map(|resource| {
+            let code = RDKafkaErrorCode::from(native::rd_kafka_ConfigResource_error(resource));
             (
                 code,
-                words(native::rd_kafka_ConfigResource_error_string(one)),
+                words(native::rd_kafka_ConfigResource_error_string(resource)),
             )
         })
         .find(|(code, _)| *code != RDKafkaErrorCode::NoError)

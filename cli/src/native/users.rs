@@ -159,7 +159,7 @@ unsafe fn user(
             (
                 known
                     .clone()
-                    .find(|one| native_mechanism(*one) == mechanism),
+                    .find(|variant| native_mechanism(*variant) == mechanism),
                 native::rd_kafka_ScramCredentialInfo_iterations(credential),
             )
         });

@@ -48,12 +48,12 @@ struct Sides {
 
 impl Sides {
     fn of(brokers: Vec<Broker>, hosts: &[String]) -> Result<Self, CliError> {
-        let is_named = |host: &String| hosts.iter().any(|one| one.eq_ignore_ascii_case(host));
+        let is_named = |host: &String| hosts.iter().any(|named| named.eq_ignore_ascii_case(host));
         // A broker whose host is unknown may be one of those named.
         let stays = |broker: &Broker| broker.machine.as_ref().is_none_or(is_named);
         let (staying, going): (Vec<_>, Vec<_>) = brokers.into_iter().partition(stays);
         if staying.is_empty() {
-            let known = going.iter().filter_map(|one| one.machine.as_deref());
+            let known = going.iter().filter_map(|broker| broker.machine.as_deref());
             let known = Vec::from_iter(known.map(printable).collect::<BTreeSet<_>>()).join(", ");
             let text = format!("no broker is on any of these hosts: name some of {known}");
             return Err(CliError::rejected(FAILED, text));
@@ -66,7 +66,7 @@ impl Keep {
     pub(super) fn run(self, admin: &Admin, printer: &mut Printer) -> Result<(), CliError> {
         let deadline = self.wait.map(Deadline::after);
         let sides = patiently(admin, || self.sides(admin))?;
-        let ids: Vec<_> = sides.going.iter().map(|one| one.broker).collect();
+        let ids: Vec<_> = sides.going.iter().map(|broker| broker.broker).collect();
         if !self.remove {
             self.set_duties(admin, &sides)?;
         }
@@ -116,7 +116,11 @@ impl Keep {
             order(broker, &Duty::Full, "")?;
             note(&format!("broker {} has its full duty", broker.broker));
         }
-        let going: Vec<_> = sides.going.iter().filter(|one| !drains(one)).collect();
+        let going: Vec<_> = sides
+            .going
+            .iter()
+            .filter(|broker| !drains(broker))
+            .collect();
         for (count, broker) in going.iter().enumerate() {
             if let Err(refusal) = order(broker, &Duty::Drains, REASON) {
                 for earlier in &going[..count] {
@@ -189,7 +193,9 @@ mod tests {
             let all = machines.map(|(host, id)| broker(json!({"broker": id, "machine": host})));
             let hosts = Vec::from_iter(hosts.iter().map(|host| (*host).to_owned()));
             let sides = Sides::of(all.collect(), &hosts).map_err(|error| error.to_string())?;
-            Ok::<_, String>(Vec::from_iter(sides.going.iter().map(|one| one.broker)))
+            Ok::<_, String>(Vec::from_iter(
+                sides.going.iter().map(|broker| broker.broker),
+            ))
         };
         assert_eq!(going(&["K-1", "k-2"]), Ok(vec![2]));
         assert_eq!(going(&["k-10"]), Ok(vec![1, 3]));

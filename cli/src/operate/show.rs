@@ -14,18 +14,22 @@ use crate::error::CliError;
 use crate::output::{Printer, TypedColumn, cell, printable};
 
 const BROKERS: &[TypedColumn<Broker>] = &[
-    ("BROKER", |it| cell(it.broker)),
-    ("DUTY", |it| cell(&it.duty)),
-    ("STATE", |it| cell(&it.state)),
-    ("ADDRESS", |it| cell(&it.address)),
-    ("RACK", |it| cell(&it.rack)),
-    ("VERSION", |it| cell(&it.version)),
-    ("LEADS", |it| cell(it.leads)),
-    ("REPLICAS", |it| cell(it.replicas)),
-    ("FREE", |it| cell(space(it))),
-    ("10-MIN IN", |it| cell(it.in_bytes_per_second.map(rate))),
-    ("10-MIN OUT", |it| cell(it.out_bytes_per_second.map(rate))),
-    ("NOTE", |it| cell(notes(it))),
+    ("BROKER", |broker| cell(broker.broker)),
+    ("DUTY", |broker| cell(&broker.duty)),
+    ("STATE", |broker| cell(&broker.state)),
+    ("ADDRESS", |broker| cell(&broker.address)),
+    ("RACK", |broker| cell(&broker.rack)),
+    ("VERSION", |broker| cell(&broker.version)),
+    ("LEADS", |broker| cell(broker.leads)),
+    ("REPLICAS", |broker| cell(broker.replicas)),
+    ("FREE", |broker| cell(space(broker))),
+    ("10-MIN IN", |broker| {
+        cell(broker.in_bytes_per_second.map(rate))
+    }),
+    ("10-MIN OUT", |broker| {
+        cell(broker.out_bytes_per_second.map(rate))
+    }),
+    ("NOTE", |broker| cell(notes(broker))),
 ];
 
 fn line(printer: &mut Printer, line: &str) -> Result<(), CliError> {
@@ -86,7 +90,8 @@ pub(super) fn status(
     if printer.is_json() {
         return printer.say(&status.json, "");
     }
-    let is_reached = |it: &&Broker| !matches!(it.state, BrokerState::Away | BrokerState::Lost);
+    let is_reached =
+        |broker: &&Broker| !matches!(broker.state, BrokerState::Away | BrokerState::Lost);
     let controller = match status.controller {
         Some(id) => format!("controller {id}"),
         None => "no controller".to_owned(),
@@ -135,11 +140,11 @@ pub(super) fn plan(
     plan: &BrokerResponse<BalancePlan>,
 ) -> Result<(), CliError> {
     const COLUMNS: &[TypedColumn<PlannedMove>] = &[
-        ("PARTITION", |it| cell(&it.partition)),
-        ("FROM", |it| cell(&it.from)),
-        ("TO", |it| cell(&it.to)),
-        ("COPIES", |it| cell(size(it.bytes))),
-        ("REASON", |it| cell(&it.goal)),
+        ("PARTITION", |planned| cell(&planned.partition)),
+        ("FROM", |planned| cell(&planned.from)),
+        ("TO", |planned| cell(&planned.to)),
+        ("COPIES", |planned| cell(size(planned.bytes))),
+        ("REASON", |planned| cell(&planned.goal)),
     ];
     if printer.is_json() {
         return printer.say(&plan.json, "");
@@ -157,9 +162,9 @@ pub(super) fn version(
     version: &BrokerResponse<Version>,
 ) -> Result<(), CliError> {
     const COLUMNS: &[TypedColumn<BrokerVersion>] = &[
-        ("BROKER", |it| cell(it.broker)),
-        ("VERSION", |it| cell(&it.version)),
-        ("SUPPORTS", |it| cell(it.level)),
+        ("BROKER", |broker| cell(broker.broker)),
+        ("VERSION", |broker| cell(&broker.version)),
+        ("SUPPORTS", |broker| cell(broker.level)),
     ];
     if printer.is_json() {
         return printer.say(&version.json, "");

@@ -63,7 +63,11 @@ impl Step {
         Self::Left {
             partitions: left.replicas_left.unwrap_or(0),
             bytes: left.bytes_left,
-            causes: left.waiting.iter().map(|one| one.reason.clone()).collect(),
+            causes: left
+                .waiting
+                .iter()
+                .map(|partition| partition.reason.clone())
+                .collect(),
         }
     }
 }

@@ -178,7 +178,9 @@ impl<'a> Session<'a> {
     /// A search that follows hears of the same transactions again and again, but names them once.
     fn name_transactions(&mut self, held: HeldOffsets) {
         let (offsets, all) = (held.offsets, held.transactions);
-        let places = all.iter().map(|one| (one.partition, one.first_offset));
+        let places = all
+            .iter()
+            .map(|transaction| (transaction.partition, transaction.first_offset));
         let named = std::mem::replace(&mut self.transactions, places.collect());
         if offsets == 0 || (!named.is_empty() && named == self.transactions) {
             return;
@@ -187,14 +189,16 @@ impl<'a> Session<'a> {
             "{offsets} offsets are not searched, because they wait behind open transactions; \
              --isolation read_uncommitted includes them"
         ));
-        for one in all {
-            let name = match &one.transactional_id {
+        for transaction in all {
+            let name = match &transaction.transactional_id {
                 Some(id) => format!("the transaction {}", printable(id)),
                 None => "a transaction".to_owned(),
             };
-            let age = one.seconds.map(|seconds| format!(" for {seconds} s"));
+            let age = transaction
+                .seconds
+                .map(|seconds| format!(" for {seconds} s"));
             let age = age.unwrap_or_default();
-            let (partition, offset) = (one.partition, one.first_offset);
+            let (partition, offset) = (transaction.partition, transaction.first_offset);
             self.note(&format!(
                 "partition {partition}, from offset {offset}: {name} has been open{age}"
             ));

@@ -255,7 +255,7 @@ impl Broker {
                 settings,
             });
         }
-        brokers.sort_by(|one, other| one.name.cmp(&other.name));
+        brokers.sort_by(|broker, other| broker.name.cmp(&other.name));
         match brokers.is_empty() {
             true => Err(unusable(
                 dir,

@@ -182,8 +182,8 @@ impl Members {
     }
 
     /// Joins something of all brokers with commas.
-    pub(super) fn list(&self, of: impl Fn(&Member) -> String) -> String {
-        let all: Vec<_> = self.0.iter().map(of).collect();
+    pub(super) fn list(&self, describe: impl Fn(&Member) -> String) -> String {
+        let all: Vec<_> = self.0.iter().map(describe).collect();
         all.join(",")
     }
 }

@@ -44,8 +44,8 @@ pub(super) struct Create {
 const ENABLE: &str = "klamm.table.enable";
 
 const COLUMNS: &[TypedColumn<ProposedColumn>] = &[
-    ("COLUMN", |it| cell(&it.name)),
-    ("TYPE", |it| cell(&it.kind)),
+    ("COLUMN", |column| cell(&column.name)),
+    ("TYPE", |column| cell(&column.kind)),
 ];
 
 impl Create {
@@ -56,8 +56,8 @@ impl Create {
         let cluster = Cluster::connect(&admin.options.connection())?;
         let (topic, resource) = (&self.topic, Resource::Topic(self.topic.clone()));
         let sample = json!(sample(&cluster, topic)?).to_string();
-        let is_enabled = |it: &rdkafka::admin::ConfigEntry| {
-            it.name == ENABLE && it.value.as_deref() == Some("true")
+        let is_enabled = |setting: &rdkafka::admin::ConfigEntry| {
+            setting.name == ENABLE && setting.value.as_deref() == Some("true")
         };
         if config::entries(&cluster, &resource)?.iter().any(is_enabled) {
             return Err(CliError::Refused {

@@ -76,10 +76,10 @@ fn only_line(text: &str) -> Result<String, CliError> {
     let password = text.strip_suffix('\n').unwrap_or(text);
     match password {
         "" => Err(CliError::Usage("the password is empty".to_owned())),
-        one if one.contains('\n') => Err(CliError::Usage(
+        line if line.contains('\n') => Err(CliError::Usage(
             "the password must be a single line, and nothing else may follow".to_owned(),
         )),
-        one => Ok(one.to_owned()),
+        line => Ok(line.to_owned()),
     }
 }
 

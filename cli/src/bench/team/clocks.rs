@@ -71,7 +71,7 @@ pub(super) fn share_readings(clocks: &mut [Clock]) {
         let same = clocks
             .iter()
             .filter(|other| other.boot.as_ref() == Some(&boot));
-        let best = same.fold(clocks[index].reading, |best, one| best.or(one.reading));
+        let best = same.fold(clocks[index].reading, |best, clock| best.or(clock.reading));
         clocks[index].reading = best;
     }
 }
@@ -91,11 +91,11 @@ pub(super) fn report(names: &[String], clocks: &[Clock]) -> Clocks {
 
 /// The largest possible error of a latency between two parts with different clocks.
 fn pair_error_us(clocks: &[Clock]) -> u64 {
-    let pairs = clocks.iter().enumerate().flat_map(|(index, one)| {
+    let pairs = clocks.iter().enumerate().flat_map(|(index, clock)| {
         let others = clocks[..index].iter();
         others
-            .filter(|other| one.boot.is_none() || other.boot != one.boot)
-            .map(|other| one.reading.error_us() + other.reading.error_us())
+            .filter(|other| clock.boot.is_none() || other.boot != clock.boot)
+            .map(|other| clock.reading.error_us() + other.reading.error_us())
     });
     pairs.max().unwrap_or(0)
 }

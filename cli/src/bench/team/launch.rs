@@ -156,10 +156,10 @@ mod tests {
             let members = members(words).expect("valid").expect("several");
             let found: Vec<_> = members
                 .iter()
-                .map(|one| {
+                .map(|member| {
                     (
-                        one.name.as_str(),
-                        one.command.iter().map(String::as_str).collect(),
+                        member.name.as_str(),
+                        member.command.iter().map(String::as_str).collect(),
                     )
                 })
                 .collect();
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(
             members(&["--processes=3"])
                 .expect("valid")
-                .map(|all| all.len()),
+                .map(|members| members.len()),
             Some(3)
         );
     }

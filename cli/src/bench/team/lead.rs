@@ -53,7 +53,7 @@ pub(in crate::bench) fn lead(
     };
     let clocks = leader.meet()?;
     leader.links.tell_all(&Order::Plan(Box::new(task)));
-    leader.each(&leader.step("it got no answer from the cluster"), ready)?;
+    leader.await_reports(&leader.step("it got no answer from the cluster"), ready)?;
     leader.hand_out(clients)?;
     let origin = leader.begin(&clocks);
     let interrupted = leader.follow(plan, origin)?;
@@ -89,7 +89,7 @@ fn task(plan: &Plan, connection: &Connection) -> Result<Task, CliError> {
     let source = plan.source()?;
     if let Some(source) = source
         .as_ref()
-        .filter(|one| one.bytes.len() > SOURCE_BYTES_MAX)
+        .filter(|source| source.bytes.len() > SOURCE_BYTES_MAX)
     {
         return Err(CliError::Refused {
             what: source.path.clone(),
@@ -131,7 +131,7 @@ struct Leader {
 impl Leader {
     /// Waits until each part has sent a report that `wanted` accepts. Returns one value for each
     /// part.
-    fn each<T>(
+    fn await_reports<T>(
         &mut self,
         step: &Step,
         wanted: impl Fn(Report) -> Option<T>,
@@ -152,8 +152,8 @@ impl Leader {
         Ok(found.into_iter().flatten().collect())
     }
 
-    /// Like [`Self::each`], but for one part, while the others have nothing to report.
-    fn one<T>(
+    /// Like [`Self::await_reports`], but for one part, while the others have nothing to report.
+    fn await_report<T>(
         &mut self,
         part: usize,
         step: &Step,
@@ -204,7 +204,7 @@ impl Leader {
             limit: START_LIMIT,
             ..self.step("it does not answer")
         };
-        let hellos = self.each(&step, hello)?;
+        let hellos = self.await_reports(&step, hello)?;
         let own = files::boot();
         let mut clocks = Vec::new();
         for (part, (format, version, boot)) in hellos.into_iter().enumerate() {
@@ -232,7 +232,7 @@ impl Leader {
         for _ in 0..CLOCK_ROUNDS {
             let asked = clock::unix_us();
             self.links.tell(part, &Order::Clock);
-            let said = self.one(part, &self.step("it did not report its time"), time)?;
+            let said = self.await_report(part, &self.step("it did not report its time"), time)?;
             let reading = ClockSample::of(asked, said, clock::unix_us());
             best = Some(best.map_or(reading, |best| best.or(reading)));
         }
@@ -247,7 +247,7 @@ impl Leader {
             _ => None,
         };
         let step = self.step("the topic was not ready");
-        let (topic, ends) = self.one(0, &step, topic)?;
+        let (topic, ends) = self.await_report(0, &step, topic)?;
         let parts = self.links.len() as u64;
         // Any more consumers than partitions would have nothing to do.
         let consumers = clients.consumers.min(ends.len() as u64);
@@ -263,7 +263,7 @@ impl Leader {
             };
             self.links.tell(usize::try_from(part).unwrap_or(0), &order);
         }
-        self.each(&self.step("its clients were not ready"), ready)?;
+        self.await_reports(&self.step("its clients were not ready"), ready)?;
         Ok(())
     }
 
@@ -290,19 +290,19 @@ impl Leader {
             ..Totals::default()
         };
         let mut heard = vec![clock::now(); self.links.len()];
-        let mut each = vec![unknown; self.links.len()];
+        let mut part_totals = vec![unknown; self.links.len()];
         let mut stopped = false;
         loop {
             if let Some((part, Report::Totals(totals))) = self.links.next(POLL_INTERVAL)? {
-                let worst_us = each[part].worst_us.max(totals.worst_us);
-                each[part] = Totals { worst_us, ..totals };
+                let worst_us = part_totals[part].worst_us.max(totals.worst_us);
+                part_totals[part] = Totals { worst_us, ..totals };
                 heard[part] = clock::now();
             }
             self.miss_silent(&heard)?;
             let mut all = Totals::default();
-            for one in &mut each {
-                all.add(one);
-                one.worst_us = 0;
+            for totals in &mut part_totals {
+                all.add(totals);
+                totals.worst_us = 0;
             }
             all.at = clock::now().saturating_duration_since(origin);
             progress.show(&all);
@@ -337,9 +337,9 @@ impl Leader {
             can_be_interrupted: false,
             ..self.step("it did not report its result")
         };
-        let mut outcomes = self.each(&step, outcome)?.into_iter();
+        let mut outcomes = self.await_reports(&step, outcome)?.into_iter();
         let mut sum = outcomes.next().expect("there is a part");
-        outcomes.for_each(|one| sum.add_measured(&one));
+        outcomes.for_each(|outcome| sum.add_measured(&outcome));
         Ok(sum)
     }
 }

@@ -48,13 +48,13 @@ pub(super) struct Change {
 }
 
 const COLUMNS: &[TypedColumn<Replay>] = &[
-    ("NAME", |it| cell(&it.name)),
-    ("TOPIC", |it| cell(&it.request["topic"])),
-    ("TO", |it| cell(&it.request["to"])),
-    ("STATE", |it| cell(&it.state)),
-    ("LOOKED AT", |it| cell(percent(it))),
-    ("COPIED", |it| cell(records(it))),
-    ("TROUBLE", |it| cell(&it.reason)),
+    ("NAME", |replay| cell(&replay.name)),
+    ("TOPIC", |replay| cell(&replay.request["topic"])),
+    ("TO", |replay| cell(&replay.request["to"])),
+    ("STATE", |replay| cell(&replay.state)),
+    ("LOOKED AT", |replay| cell(percent(replay))),
+    ("COPIED", |replay| cell(records(replay))),
+    ("TROUBLE", |replay| cell(&replay.reason)),
 ];
 
 impl Create {
@@ -138,7 +138,7 @@ impl Status {
                 ReplayState::Done => {
                     bar.finish_and_clear();
                     let mut sentence = format!("{name} is done");
-                    sentence.extend(records(&replay).map(|all| format!(": {all} copied")));
+                    sentence.extend(records(&replay).map(|count| format!(": {count} copied")));
                     sentence.extend(replay.reason.as_ref().map(|text| format!("; {text}")));
                     return Printer::new(self.admin.options.output).say(&replay.json, &sentence);
                 }

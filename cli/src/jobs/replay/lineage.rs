@@ -36,7 +36,7 @@ impl Lineage {
         // Other clients may add headers, and a copy of a copy has those of both replays.
         let ours = headers
             .iter()
-            .filter(|one| [SOURCE, COUNT].contains(&one.key));
+            .filter(|header| [SOURCE, COUNT].contains(&header.key));
         let has_count = ours.last()?.key == COUNT;
         Some(Self {
             count: last(COUNT)
@@ -52,7 +52,11 @@ impl Lineage {
     /// The original headers of `message`, followed by those of the lineage.
     pub(super) fn behind(&self, message: &impl Message) -> OwnedHeaders {
         let mut headers = OwnedHeaders::new();
-        for header in message.headers().into_iter().flat_map(|all| all.iter()) {
+        for header in message
+            .headers()
+            .into_iter()
+            .flat_map(|headers| headers.iter())
+        {
             headers = headers.insert(header);
         }
         let source = format!("{}:{}:{}", self.topic, self.partition, self.offset);

@@ -213,7 +213,10 @@ impl Selection {
 
 impl HeaderFilter {
     fn is_met_by(&self, message: &BorrowedMessage<'_>) -> bool {
-        let headers = message.headers().into_iter().flat_map(|all| all.iter());
+        let headers = message
+            .headers()
+            .into_iter()
+            .flat_map(|headers| headers.iter());
         let mut named = headers.filter(|header| header.key == self.name);
         named.any(|header| self.value.is_match(header.value.unwrap_or_default()))
     }

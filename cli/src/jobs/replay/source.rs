@@ -40,8 +40,10 @@ pub(super) fn cut_short(connection: &Connection, topic: &str, spans: &[Span]) ->
         Err(error) => return Some(format!("cannot check for open transactions: {error}")),
     };
     let mut ranges = spans.iter().zip(&partitions);
-    let (span, _) =
-        ranges.find(|(span, one)| held.get(one).is_some_and(|held| held.start == span.to))?;
+    let (span, _) = ranges.find(|(span, partition)| {
+        held.get(partition)
+            .is_some_and(|held| held.start == span.to)
+    })?;
     Some(format!(
         "{topic}-{} has an open transaction at offset {}, and later records were not looked at",
         span.partition, span.to

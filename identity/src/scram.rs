@@ -108,7 +108,7 @@ impl Challenge {
             return false;
         }
         let bytes = signature.iter().zip(proof);
-        let client_key: Vec<u8> = bytes.map(|(one, other)| one ^ other).collect();
+        let client_key: Vec<u8> = bytes.map(|(mask, byte)| mask ^ byte).collect();
         let stored_key = hash(self.mechanism, &client_key);
         verify_slices_are_equal(&stored_key, &self.credential.stored_key).is_ok()
     }

@@ -38,7 +38,9 @@ impl ClusterSecrets {
         if secrets.iter().any(|secret| bits(secret) < BITS_MIN) {
             return Err(SecretError::Weak);
         }
-        let secrets = secrets.into_iter().map(|one| Secret::new(one.to_owned()));
+        let secrets = secrets
+            .into_iter()
+            .map(|secret| Secret::new(secret.to_owned()));
         Ok(Self(secrets.collect()))
     }
 

@@ -197,7 +197,7 @@ impl OwnCertificates {
 impl ResolvesServerCert for OwnCertificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let trusted = hello.certificate_authorities().unwrap_or_default();
-        self.choose(|issuer| trusted.iter().any(|one| one.as_ref() == issuer))
+        self.choose(|issuer| trusted.iter().any(|name| name.as_ref() == issuer))
     }
 }
 

@@ -68,13 +68,13 @@ impl Source<'_> {
     }
 
     fn next_in_line(&mut self) -> Option<char> {
-        self.chars.next_if(|one| !matches!(one, '\n' | '\r'))
+        self.chars.next_if(|c| !matches!(c, '\n' | '\r'))
     }
 
     /// Skips white space and comments. A single slash starts a comment, too, even in a word: the
     /// password in `user_alice=a/b` is `a`.
     fn skip_blanks(&mut self) {
-        while let Some(next) = self.chars.next_if(|one| matches!(one, '\0'..=' ' | '/')) {
+        while let Some(next) = self.chars.next_if(|c| matches!(c, '\0'..=' ' | '/')) {
             match next {
                 '/' if self.chars.next_if_eq(&'*').is_some() => self.skip_block_comment(),
                 '/' => while self.next_in_line().is_some() {},
@@ -98,7 +98,7 @@ impl Source<'_> {
             quote @ ('"' | '\'') => Token::Text(self.quoted(quote)),
             first if starts_word(first) => {
                 let mut word = String::from(first);
-                while let Some(next) = self.chars.next_if(|one| continues_word(*one)) {
+                while let Some(next) = self.chars.next_if(|c| continues_word(*c)) {
                     word.push(next);
                 }
                 Token::Text(word)
@@ -128,7 +128,7 @@ impl Source<'_> {
                 let more_digits_max = if first <= '3' { 2 } else { 1 };
                 let mut code = first.to_digit(8)?;
                 for _ in 0..more_digits_max {
-                    let Some(digit) = self.chars.next_if(|one| one.is_digit(8)) else {
+                    let Some(digit) = self.chars.next_if(|c| c.is_digit(8)) else {
                         break;
                     };
                     code = code * 8 + digit.to_digit(8)?;

@@ -36,7 +36,7 @@ pub(super) fn read_trusted(
 ) -> Result<Vec<CertificateDer<'static>>, KeyStoreError> {
     let store = open(store, password)?;
     // Java marks trusted certificates; OpenSSL before 3.2 cannot.
-    let marked = store.certs.iter().filter(|one| one.trusted);
+    let marked = store.certs.iter().filter(|bag| bag.trusted);
     let of_keys = store
         .keys
         .iter()
@@ -109,7 +109,7 @@ fn own_certificate<'a>(
     match &key.local_key_id {
         Some(id) => certificates
             .iter()
-            .find(|one| one.local_key_id.as_deref() == Some(id.as_ref())),
+            .find(|bag| bag.local_key_id.as_deref() == Some(id.as_ref())),
         None => certificates.first(),
     }
 }
@@ -118,12 +118,12 @@ fn own_certificate<'a>(
 fn chain(key: &PrivateKeyBag, certificates: &[CertificateBag]) -> Vec<CertificateDer<'static>> {
     let mut chain: Vec<CertificateDer<'static>> = Vec::new();
     let mut next = own_certificate(key, certificates).map(der);
-    while let Some(certificate) = next.filter(|one| !chain.contains(one)) {
+    while let Some(certificate) = next.filter(|certificate| !chain.contains(certificate)) {
         let issuer = certificate::parse(&certificate).ok().and_then(|issued| {
             let mut others = certificates.iter().map(der);
-            others.find(|one| {
-                certificate::parse(one)
-                    .is_ok_and(|one| one.subject().as_raw() == issued.issuer().as_raw())
+            others.find(|candidate| {
+                certificate::parse(candidate)
+                    .is_ok_and(|parsed| parsed.subject().as_raw() == issued.issuer().as_raw())
             })
         });
         chain.push(certificate);

@@ -40,8 +40,8 @@ fn summary(keys: Result<Vec<KeyEntry>, KeyStoreError>) -> Vec<String> {
 }
 
 fn subjects(certificates: &[CertificateDer<'_>]) -> Vec<String> {
-    let subject = |one| {
-        Certificate::parse(one)
+    let subject = |der| {
+        Certificate::parse(der)
             .expect("the certificate is valid")
             .subject
     };

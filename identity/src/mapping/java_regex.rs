@@ -112,7 +112,7 @@ fn posix_class(text: &str) -> Option<(&'static str, &str)> {
         ("Space", "[:space:]"),
     ];
     let (name, after) = text.strip_prefix('{')?.split_once('}')?;
-    let (_, class) = CLASSES.iter().find(|(one, _)| *one == name)?;
+    let (_, class) = CLASSES.iter().find(|(java_name, _)| *java_name == name)?;
     Some((class, after))
 }
 

@@ -29,7 +29,9 @@ impl Replacement {
                     Some('{') => {
                         let (name, after) = rest.as_str()[1..].split_once('}').unwrap_or_default();
                         rest = after.chars();
-                        let group = pattern.capture_names().position(|one| one == Some(name));
+                        let group = pattern
+                            .capture_names()
+                            .position(|group_name| group_name == Some(name));
                         Piece::Group(group.ok_or_else(|| format!("there is no group {name:?}"))?)
                     }
                     Some('0'..='9') => match group(&mut rest, groups) {

@@ -93,7 +93,7 @@ impl ExpectedClaim {
         let Self::OneOf(expected) = self else {
             return true;
         };
-        let is_expected = |value: &Value| expected.iter().any(|one| value == one);
+        let is_expected = |value: &Value| expected.iter().any(|allowed| value == allowed);
         values.iter().any(is_expected)
     }
 }

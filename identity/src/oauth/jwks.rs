@@ -106,7 +106,9 @@ impl Jwks {
         let text = |name| header.get(name).and_then(Value::as_str);
         let name = text("alg").unwrap_or_default();
         let not_allowed = || InvalidToken::Algorithm(ClaimedName::new(name));
-        let algorithm = ALGORITHMS.iter().find(|(one, _)| *one == name);
+        let algorithm = ALGORITHMS
+            .iter()
+            .find(|(known_name, _)| *known_name == name);
         let (_, algorithm) = algorithm.ok_or_else(not_allowed)?;
         let id = text("kid");
         let mut error = InvalidToken::UnknownKey(ClaimedName::new(id.unwrap_or_default()));
@@ -114,7 +116,10 @@ impl Jwks {
             if id.is_some() && key.id.as_deref() != id {
                 continue;
             }
-            let allows = key.algorithm.as_deref().is_none_or(|one| one == name);
+            let allows = key
+                .algorithm
+                .as_deref()
+                .is_none_or(|key_algorithm| key_algorithm == name);
             let key = allows.then_some(&key.public);
             match key.and_then(|key| key.check_signature(*algorithm, signed, signature)) {
                 Some(true) => return Ok(()),
@@ -196,7 +201,9 @@ impl PublicKey {
             (Self::Rsa { n, e }, Algorithm::Rsa(parameters)) => {
                 RsaPublicKeyComponents { n, e }.verify(parameters, signed, signature)
             }
-            (Self::Point { curve, bytes }, Algorithm::Point(one, algorithm)) if *curve == one => {
+            (Self::Point { curve, bytes }, Algorithm::Point(expected, algorithm))
+                if *curve == expected =>
+            {
                 UnparsedPublicKey::new(algorithm, bytes).verify(signed, signature)
             }
             _ => return None,

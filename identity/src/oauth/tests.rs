@@ -215,7 +215,12 @@ fn claims_have_the_same_results_as_in_kafka() {
         let claims = CLAIMS.replacen(part, other, 1);
         let found = check_now(&sign(HEADER, &claims), &keys());
         let found = found.as_ref().ok();
-        let found = found.map(|one| (one.subject.as_str(), one.expires_at.millis() - NOW * 1000));
+        let found = found.map(|valid| {
+            (
+                valid.subject.as_str(),
+                valid.expires_at.millis() - NOW * 1000,
+            )
+        });
         assert_eq!(found, expected, "{claims}");
     };
     let valid = Some(("alice", 300_000));
@@ -390,7 +395,7 @@ fn mutated_keys_accept_no_signature_of_others() {
         let mutated = mutate(&mut dice, document.as_bytes());
         let is_same_key = [X, Y].iter().all(|part| {
             let mut parts = mutated.windows(part.len());
-            parts.any(|one| one == part.as_bytes())
+            parts.any(|window| window == part.as_bytes())
         });
         if let Ok(keys) = Jwks::parse(&mutated) {
             assert!(is_same_key || check_now(&token, &keys).is_err());
@@ -405,7 +410,7 @@ fn first_messages_are_read_as_in_kafka() {
         let found = Message::parse(message.replace('|', "\u{1}").as_bytes());
         let found = found
             .as_ref()
-            .map(|one| (one.token.as_str(), one.authzid.as_str()));
+            .map(|parsed| (parsed.token.as_str(), parsed.authzid.as_str()));
         assert_eq!(found, expected, "{message}");
     };
     check("n,,|auth=Bearer a.b.c||", Some(("a.b.c", "")));

@@ -40,9 +40,9 @@ impl Job {
                 credentials,
             } => {
                 // Checks all of them, so that the duration does not reveal which one fits.
-                let fitting = credentials
-                    .iter()
-                    .filter(|(mechanism, one)| is_password(*mechanism, one, &password));
+                let fitting = credentials.iter().filter(|(mechanism, credential)| {
+                    is_password(*mechanism, credential, &password)
+                });
                 Outcome::IsPassword(fitting.count() > 0)
             }
             Task::DeriveCredential {

@@ -49,7 +49,9 @@ impl Mechanism {
 
     /// The mechanism with this name.
     pub fn from_name(name: &str) -> Result<Self, UnsupportedMechanism> {
-        let found = Self::ALL.into_iter().find(|one| one.name() == name);
+        let found = Self::ALL
+            .into_iter()
+            .find(|mechanism| mechanism.name() == name);
         found.ok_or_else(|| match name {
             "GSSAPI" => UnsupportedMechanism::Gssapi,
             "AWS_MSK_IAM" => UnsupportedMechanism::MskIam,

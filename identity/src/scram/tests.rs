@@ -13,7 +13,9 @@ pub(crate) fn client_final(
 ) -> String {
     let attribute = |name: &str| {
         let mut attributes = challenge.split(',');
-        attributes.find_map(|one| one.strip_prefix(name)).unwrap()
+        attributes
+            .find_map(|attribute| attribute.strip_prefix(name))
+            .unwrap()
     };
     let salt = BASE64.decode(attribute("s=")).unwrap();
     let iterations = attribute("i=").parse().unwrap();
@@ -120,7 +122,9 @@ fn first_messages_that_kafka_refuses_are_refused() {
 fn last_messages_are_read_as_in_kafka() {
     let check = |message: &str, expected: Option<(&str, &[u8])>| {
         let found = ClientFinal::parse(message.as_bytes());
-        let found = found.as_ref().map(|one| (one.nonce, one.proof.as_slice()));
+        let found = found
+            .as_ref()
+            .map(|parsed| (parsed.nonce, parsed.proof.as_slice()));
         assert_eq!(found, expected, "{message}");
     };
     check("c=biws,r=abc,p=AAAA", Some(("abc", &[0; 3])));

@@ -104,10 +104,10 @@ impl Chains {
         lists: &[CertificateRevocationListDer<'static>],
         algorithms: WebPkiSupportedAlgorithms,
     ) -> Self {
-        let is_root = |one: &&CertificateDer<'_>| {
+        let is_root = |der: &&CertificateDer<'_>| {
             // Java's rule: X.509 v1 has no extensions that could forbid it.
-            certificate::parse(one)
-                .is_ok_and(|one| one.version() == X509Version::V1 || is_authority(&one))
+            certificate::parse(der)
+                .is_ok_and(|parsed| parsed.version() == X509Version::V1 || is_authority(&parsed))
         };
         let parsed = lists.iter().filter_map(RevocationList::parse);
         Self {
@@ -145,7 +145,7 @@ impl Chains {
 fn parse_all<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<X509Certificate<'a>> {
     certificates
         .iter()
-        .filter_map(|one| certificate::parse(one).ok())
+        .filter_map(|der| certificate::parse(der).ok())
         .collect()
 }
 
@@ -163,9 +163,10 @@ impl<'a> Search<'a> {
     /// Tries all issuers of the last certificate of a path.
     fn complete(&self, path: &[&'a X509Certificate<'a>]) -> Result<(), Reason> {
         let name = path[path.len() - 1].issuer().as_raw();
-        let is_issuer = |one: &&X509Certificate<'_>| one.subject().as_raw() == name;
-        let is_new =
-            |one: &&X509Certificate<'_>| path.iter().all(|old| old.as_raw() != one.as_raw());
+        let is_issuer = |candidate: &&X509Certificate<'_>| candidate.subject().as_raw() == name;
+        let is_new = |candidate: &&X509Certificate<'_>| {
+            path.iter().all(|old| old.as_raw() != candidate.as_raw())
+        };
         let ended = self.roots.iter().filter(is_issuer);
         let ended = ended.map(|root| self.check_path(&[path, &[root]].concat()));
         let longer = self.issuers.iter().filter(is_issuer).filter(is_new);
@@ -333,7 +334,10 @@ fn check_authority(
     }
     let constraints = certificate.basic_constraints().ok().flatten();
     let limit = constraints.and_then(|found| found.value.path_len_constraint);
-    let count = below.iter().filter(|one| !is_self_issued(one)).count();
+    let count = below
+        .iter()
+        .filter(|authority| !is_self_issued(authority))
+        .count();
     match limit.is_some_and(|limit| count as u64 > u64::from(limit)) {
         true => Err(Reason::PathLength),
         false => Ok(()),

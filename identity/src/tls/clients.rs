@@ -126,7 +126,7 @@ impl ClientCertVerifier for ClientCertificates {
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.verify(certificate, issuers, now);
         verified.map_err(|reason| {
-            let subject = Certificate::parse(certificate).map(|one| one.subject);
+            let subject = Certificate::parse(certificate).map(|parsed| parsed.subject);
             let rejected = RejectedClient {
                 reason,
                 subject: subject.unwrap_or_default(),

@@ -58,7 +58,7 @@ fn names<'a>(certificate: &'a X509Certificate<'a>) -> Result<Vec<GeneralName<'a>
                 .map(GeneralName::DNSName),
         );
     }
-    let addresses = subject.iter_email().filter_map(|one| one.as_str().ok());
+    let addresses = subject.iter_email().filter_map(|email| email.as_str().ok());
     names.extend(addresses.map(GeneralName::RFC822Name));
     if subject.iter().next().is_some() {
         names.push(GeneralName::DirectoryName(subject.clone()));

@@ -23,18 +23,18 @@ impl RevocationList {
     /// `None` if the list is damaged.
     pub(super) fn parse(der: &CertificateRevocationListDer<'static>) -> Option<Self> {
         let (_, list) = CertificateRevocationList::from_der(der).ok()?;
-        let scope = list
-            .extensions()
-            .iter()
-            .find_map(|one| match one.parsed_extension() {
-                ParsedExtension::IssuingDistributionPoint(scope) => Some(scope),
-                _ => None,
-            });
+        let scope =
+            list.extensions()
+                .iter()
+                .find_map(|extension| match extension.parsed_extension() {
+                    ParsedExtension::IssuingDistributionPoint(scope) => Some(scope),
+                    _ => None,
+                });
         let revoked = list.iter_revoked_certificates();
         Some(Self {
             der: der.clone(),
             issuer: list.issuer().as_raw().to_vec(),
-            serials: revoked.map(|one| one.raw_serial().to_vec()).collect(),
+            serials: revoked.map(|entry| entry.raw_serial().to_vec()).collect(),
             is_for_authorities: scope
                 .filter(|scope| scope.only_contains_ca_certs || scope.only_contains_user_certs)
                 .map(|scope| scope.only_contains_ca_certs),
@@ -48,12 +48,12 @@ impl RevocationList {
 
     /// Whether the issuer would add the certificate to this list.
     pub(super) fn covers(&self, certificate: &X509Certificate<'_>) -> bool {
-        let points = certificate
-            .iter_extensions()
-            .flat_map(|one| match one.parsed_extension() {
+        let points = certificate.iter_extensions().flat_map(|extension| {
+            match extension.parsed_extension() {
                 ParsedExtension::CRLDistributionPoints(points) => points.points.as_slice(),
                 _ => &[],
-            });
+            }
+        });
         let named = points.flat_map(|point| addresses(point.distribution_point.as_ref()));
         let named: Vec<_> = named.collect();
         let is_named = self.addresses.is_empty()
@@ -62,7 +62,7 @@ impl RevocationList {
         is_named
             && self
                 .is_for_authorities
-                .is_none_or(|is| is == certificate.is_ca())
+                .is_none_or(|is_for_authorities| is_for_authorities == certificate.is_ca())
     }
 }
 

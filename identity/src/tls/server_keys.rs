@@ -51,7 +51,8 @@ impl ResolvesServerCert for ServerKeys {
 
 fn is_issued_for(key: &CertifiedKey, name: &ServerName<'_>) -> bool {
     let certificate = key.cert.first().map(ParsedCertificate::try_from);
-    certificate.is_some_and(|parsed| parsed.is_ok_and(|one| verify_server_name(&one, name).is_ok()))
+    certificate
+        .is_some_and(|parsed| parsed.is_ok_and(|parsed| verify_server_name(&parsed, name).is_ok()))
 }
 
 /// Does what `CertifiedKey::from_der` does, but also for X.509 v1 certificates. Many guides to Kafka

@@ -170,7 +170,7 @@ fn is_issued_for(certificate: &X509Certificate<'_>, host: &ServerName<'_>) -> bo
         };
         return names
             .iter()
-            .any(|name| matches!(name, GeneralName::IPAddress(one) if *one == bytes));
+            .any(|name| matches!(name, GeneralName::IPAddress(address) if *address == bytes));
     }
     let patterns = names.iter().filter_map(|name| match name {
         GeneralName::DNSName(pattern) => Some(*pattern),

@@ -75,7 +75,8 @@ pub(super) fn is_signed_with(
         })?;
         let name = AnyRef::from_der(algorithm)?;
         let candidates = algorithms.all.iter().copied();
-        let candidates = candidates.filter(|one| *one.signature_alg_id() == *name.value());
+        let candidates =
+            candidates.filter(|candidate| *candidate.signature_alg_id() == *name.value());
         let candidates: Vec<_> = candidates.collect();
         match candidates.is_empty() || key.algorithm.algorithm.to_id_string() == RSA_PSS {
             true => Ok(verify_pss(algorithm, key, content, signature) == Some(true)),
@@ -99,9 +100,10 @@ fn is_valid(
     })?;
     let mut fitting = candidates
         .iter()
-        .filter(|one| *one.public_key_alg_id() == *algorithm.value());
-    Ok(fitting.any(|one| {
-        one.verify_signature(key.raw_bytes(), message, signature)
+        .filter(|candidate| *candidate.public_key_alg_id() == *algorithm.value());
+    Ok(fitting.any(|candidate| {
+        candidate
+            .verify_signature(key.raw_bytes(), message, signature)
             .is_ok()
     }))
 }

@@ -59,8 +59,8 @@ fn connect(listener: &ServerTls, client: &Client<'_>) -> Result<String, String> 
     let chain = connection.peer_certificates().unwrap_or_default();
     let certificate = chain
         .first()
-        .map(|one| Certificate::parse(one).expect("it was verified"));
-    Ok(certificate.map(|one| one.subject).unwrap_or_default())
+        .map(|der| Certificate::parse(der).expect("it was verified"));
+    Ok(certificate.map(|parsed| parsed.subject).unwrap_or_default())
 }
 
 fn rejected(reason: &str, subject: &str) -> Result<String, String> {

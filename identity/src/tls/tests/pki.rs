@@ -213,7 +213,7 @@ impl<'a> Client<'a> {
     pub(super) fn config(&self) -> Arc<ClientConfig> {
         let mut provider = aws_lc_rs::default_provider();
         let suites = &mut provider.cipher_suites;
-        suites.retain(|one| self.suite.is_none_or(|suite| suite == one.suite()));
+        suites.retain(|supported| self.suite.is_none_or(|suite| suite == supported.suite()));
         let config = ClientConfig::builder_with_provider(provider.into())
             .with_protocol_versions(&[self.version])
             .expect("the suite fits the version")

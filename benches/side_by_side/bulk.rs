@@ -35,7 +35,8 @@ pub(crate) fn replicate(contestant: Contestant, setting: &Setting) -> Result<Fig
     let before = cpu_times()?;
     let took = write_and_read(&cluster, TOPIC)?;
     let after = cpu_times()?;
-    let [all, data_planes] = [0, 1].map(|of| (after[of] - before[of]).as_secs_f64() * 1e3 / MIB);
+    let [all, data_planes] =
+        [0, 1].map(|index| (after[index] - before[index]).as_secs_f64() * 1e3 / MIB);
     let name = |what: &str| format!("TLS, RF 3, {READERS} readers: {what}");
     let mut figures = vec![
         (name("MiB/s produced"), MIB / took.as_secs_f64()),

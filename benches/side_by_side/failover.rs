@@ -123,14 +123,14 @@ fn kill_leader(
 ) -> Result<Kill, String> {
     let watcher = cluster.watcher()?;
     let partitions = watcher.partitions(TOPIC);
-    let leader = partitions.iter().find(|one| one.id == partition);
-    let leader = leader.map_or(-1, |one| one.leader);
+    let leader = partitions.iter().find(|state| state.id == partition);
+    let leader = leader.map_or(-1, |state| state.leader);
     let port = watcher.brokers().get(&leader).copied();
     let node = port
         .and_then(|port| cluster.node_at(port))
         .ok_or(format!("{TOPIC}-{partition} has no leader"))?;
-    let led = partitions.iter().filter(|one| one.leader == leader);
-    let led: Vec<_> = led.map(|one| one.id).collect();
+    let led = partitions.iter().filter(|state| state.leader == leader);
+    let led: Vec<_> = led.map(|state| state.id).collect();
 
     let at = origin.elapsed();
     cluster.kill(node);

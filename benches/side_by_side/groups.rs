@@ -57,16 +57,16 @@ fn joins(broker: &Cluster) -> Result<(String, f64)> {
     for round in 0..JOINS {
         let mut members = Members::connect(broker)?;
         (0..GROUP_SIZE).for_each(|_| members.add(&format!("joined-{round}")));
-        members.run_until(|all| {
-            all.iter().map(|one| one.owned).sum::<usize>() == PARTITIONS as usize
-                && all.iter().all(|one| one.owned >= 2)
+        members.run_until(|members| {
+            members.iter().map(|member| member.owned).sum::<usize>() == PARTITIONS as usize
+                && members.iter().all(|member| member.owned >= 2)
         })?;
         // The new member comes at another point of the others' intervals each time.
         let later = Instant::now() + Duration::from_millis(2_000 + 1_130 * round as u64);
         members.run_for(later)?;
         let begun = Instant::now();
         members.add(&format!("joined-{round}"));
-        members.run_until(|all| all[GROUP_SIZE].owned == 2)?;
+        members.run_until(|members| members[GROUP_SIZE].owned == 2)?;
         times.push(begun.elapsed().as_secs_f64() * 1e3);
     }
     Ok((
@@ -89,7 +89,7 @@ fn crowd(broker: &Cluster) -> Result<Figures> {
     let mut figures = p99(&format!("{RATE}/s alone"))?;
     let mut members = Members::connect(broker)?;
     (0..CROWD).for_each(|number| members.add(&format!("crowd-{}", number / GROUP_SIZE)));
-    members.run_until(|all| all.iter().rev().all(|one| one.owned >= 2))?;
+    members.run_until(|members| members.iter().rev().all(|member| member.owned >= 2))?;
     members.run_for(Instant::now() + MEASURED / 2)?;
     let cpu_time = || machine::cpu_time(broker.pid()).map_err(Error::other);
     let before = cpu_time()?;
@@ -184,13 +184,13 @@ impl Members {
         if let Some(assignment) = response.assignment {
             let topics = assignment.topic_partitions.into_iter();
             let topics: Vec<_> = topics
-                .map(|one| {
+                .map(|topic| {
                     TopicPartitions::default()
-                        .with_topic_id(one.topic_id)
-                        .with_partitions(one.partitions)
+                        .with_topic_id(topic.topic_id)
+                        .with_partitions(topic.partitions)
                 })
                 .collect();
-            member.owned = topics.iter().map(|one| one.partitions.len()).sum();
+            member.owned = topics.iter().map(|topic| topic.partitions.len()).sum();
             (member.next.topic_partitions, pause) = (Some(topics), Duration::ZERO);
         }
         self.due.push(Reverse((Instant::now() + pause, place)));

@@ -263,20 +263,21 @@ pub(crate) fn run(
             .map_err(|error| format!("{}: {error}", load.topic))?,
     };
     let (before, after) = (before?, cpu_times()?);
-    let [cpu, clients_cpu] = [0, 1].map(|of| after[of] - before[of]);
+    let [cpu, clients_cpu] = [0, 1].map(|index| after[index] - before[index]);
     let instructions = counting.stop();
     let disturbed = watch.disturbed_seconds();
     let counts = |second: &u64| *second >= schedule.warm_up && !disturbed.contains(second);
     let all = timeline.arrivals.iter().zip(0_u64..);
     let counted = all.filter_map(|(arrival, nth)| counts(&(nth / load.rate)).then_some(*arrival));
-    let quiet = |time: fn(Arrival) -> Duration| counted.clone().map(move |one| one.map(time));
+    let quiet =
+        |time: fn(Arrival) -> Duration| counted.clone().map(move |arrival| arrival.map(time));
     let messages = schedule.total() as f64;
     let seconds = schedule.warm_up + schedule.seconds;
     let available = Duration::from_secs(seconds * machine::cores() as u64);
     Ok(Outcome {
-        latencies: Latencies::new(quiet(|one| one.took)),
-        from_sending: Latencies::new(quiet(|one| one.took.saturating_sub(one.late))),
-        lateness: Latencies::new(quiet(|one| one.late).filter(Option::is_some)),
+        latencies: Latencies::new(quiet(|arrival| arrival.took)),
+        from_sending: Latencies::new(quiet(|arrival| arrival.took.saturating_sub(arrival.late))),
+        lateness: Latencies::new(quiet(|arrival| arrival.late).filter(Option::is_some)),
         cpu_per_message: cpu.div_f64(messages),
         instructions_per_message: instructions.map(|count| count as f64 / messages),
         idle_share: 1.0 - (cpu + clients_cpu).div_duration_f64(available),

@@ -74,7 +74,10 @@ fn assign_to_all(
     watcher: &Watcher,
     throttle_mib: Option<u64>,
 ) -> Result<(), String> {
-    let leader = watcher.partitions(TOPIC).first().map(|one| one.leader);
+    let leader = watcher
+        .partitions(TOPIC)
+        .first()
+        .map(|partition| partition.leader);
     let leader = leader.ok_or(format!("{TOPIC} has no leader"))?;
     let others = watcher.brokers().into_keys().filter(|id| *id != leader);
     let replicas: Vec<_> = std::iter::once(leader).chain(others).collect();

@@ -82,12 +82,14 @@ impl Report {
 
     /// The median of a result over all pairs.
     pub(crate) fn median(&self, contestant: Contestant, name: &str) -> f64 {
-        let of_name = |one: &&Measurement| one.contestant == contestant && one.name == name;
+        let of_name = |measurement: &&Measurement| {
+            measurement.contestant == contestant && measurement.name == name
+        };
         let values: Vec<_> = self
             .measurements
             .iter()
             .filter(of_name)
-            .map(|one| one.value)
+            .map(|measurement| measurement.value)
             .collect();
         median(&values)
     }

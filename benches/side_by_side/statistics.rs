@@ -13,7 +13,7 @@ impl Latencies {
     pub(crate) fn new(all: impl Iterator<Item = Option<Duration>>) -> Self {
         let mut missing = 0;
         let mut sorted: Vec<_> = all
-            .inspect(|one| missing += usize::from(one.is_none()))
+            .inspect(|sample| missing += usize::from(sample.is_none()))
             .flatten()
             .collect();
         sorted.sort_unstable();

@@ -72,7 +72,12 @@ impl Watcher {
         let metadata = self.0.fetch_metadata(None, PATIENCE).ok()?;
         let partitions = metadata.topics().iter().flat_map(|topic| {
             let partitions = topic.partitions().iter();
-            partitions.map(|one| ((topic.name().to_owned(), one.id()), one.replicas().to_vec()))
+            partitions.map(|partition| {
+                (
+                    (topic.name().to_owned(), partition.id()),
+                    partition.replicas().to_vec(),
+                )
+            })
         });
         Some(partitions.collect())
     }

@@ -67,8 +67,8 @@ fn compare(messages: u64, acknowledged: &[AcknowledgedMessage], read: &[(i32, u6
         findings.out_of_order += u64::from(last.is_some_and(|last| last > sequence));
         *last = Some(sequence);
     }
-    let is_lost = |one: &&AcknowledgedMessage| {
-        let index = usize::try_from(one.sequence).expect("it was sent");
+    let is_lost = |message: &&AcknowledgedMessage| {
+        let index = usize::try_from(message.sequence).expect("it was sent");
         times[index] == 0
     };
     findings.lost = acknowledged.iter().filter(is_lost).count() as u64;

@@ -22,9 +22,9 @@ impl Acknowledgements {
     /// Whether every partition has acknowledged a message that was due after this moment.
     pub(super) fn all_since(&self, moment: Duration) -> bool {
         let all = self.0.lock();
-        let recent = all.iter().rev().take_while(|one| one.at > moment);
-        let due_since = recent.filter(|one| one.at > moment + one.took);
-        let partitions: BTreeSet<_> = due_since.map(|one| one.partition).collect();
+        let recent = all.iter().rev().take_while(|message| message.at > moment);
+        let due_since = recent.filter(|message| message.at > moment + message.took);
+        let partitions: BTreeSet<_> = due_since.map(|message| message.partition).collect();
         partitions.len() == PARTITIONS as usize
     }
 
@@ -42,14 +42,16 @@ pub(super) fn longest_silence(
     after: Duration,
     until: Duration,
 ) -> Option<Duration> {
-    let of_it = acknowledged.iter().filter(|one| one.partition == partition);
+    let messages = acknowledged
+        .iter()
+        .filter(|message| message.partition == partition);
     let mut last = after;
     let mut longest = None;
-    for one in of_it.take_while(|one| one.at <= until) {
-        if one.at > after {
-            longest = longest.max(Some(one.at.saturating_sub(last)));
+    for message in messages.take_while(|message| message.at <= until) {
+        if message.at > after {
+            longest = longest.max(Some(message.at.saturating_sub(last)));
         }
-        last = one.at;
+        last = message.at;
     }
     longest
 }

@@ -100,8 +100,8 @@ fn subscribe(broker: &Cluster, group: &str) -> Result<FetchTopic> {
         let mut topics = response
             .assignment
             .into_iter()
-            .flat_map(|one| one.topic_partitions);
-        if let Some(topic) = topics.find(|one| one.partitions.len() == PARTITIONS as usize) {
+            .flat_map(|assignment| assignment.topic_partitions);
+        if let Some(topic) = topics.find(|topic| topic.partitions.len() == PARTITIONS as usize) {
             let partitions = topic
                 .partitions
                 .iter()
@@ -138,10 +138,12 @@ fn accept(
         let partitions: Vec<_> = response
             .responses
             .iter()
-            .flat_map(|one| &one.partitions)
+            .flat_map(|topic| &topic.partitions)
             .collect();
         if response.error_code != 0
-            || partitions.iter().any(|one| one.acknowledge_error_code != 0)
+            || partitions
+                .iter()
+                .any(|partition| partition.acknowledge_error_code != 0)
             || Instant::now() > end
         {
             return Err(Error::other(format!(
@@ -152,13 +154,13 @@ fn accept(
         accepted.fetch_add(std::mem::take(&mut held), Ordering::Relaxed);
         let acknowledged = partitions
             .iter()
-            .filter(|one| !one.acquired_records.is_empty())
+            .filter(|partition| !partition.acquired_records.is_empty())
             .map(|partition| {
-                let batches = partition.acquired_records.iter().map(|one| {
-                    held += one.last_offset - one.first_offset + 1;
+                let batches = partition.acquired_records.iter().map(|acquired| {
+                    held += acquired.last_offset - acquired.first_offset + 1;
                     AcknowledgementBatch::default()
-                        .with_first_offset(one.first_offset)
-                        .with_last_offset(one.last_offset)
+                        .with_first_offset(acquired.first_offset)
+                        .with_last_offset(acquired.last_offset)
                         .with_acknowledge_types(vec![ACCEPT])
                 });
                 FetchPartition::default()

@@ -88,7 +88,7 @@ impl Producer {
             let partitions = answer
                 .responses
                 .iter()
-                .flat_map(|it| &it.partition_responses);
+                .flat_map(|topic| &topic.partition_responses);
             let errors = partitions.map(|partition| partition.error_code);
             errors.max().unwrap_or_default()
         })?;

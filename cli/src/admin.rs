@@ -1,5 +1,11 @@
-//! A client for the admin port of Klamm's brokers, for everything that Kafka's protocol does not
-//! cover.
+//! A client for the admin port of Klamm's brokers, for everything that Kafka's protocol does not cover.
+//!
+//! A *port* is a string here: `HOST:PORT`, or a URL without a path. A command resolves its ports once, for its
+//! first request:
+//!
+//! 1. [`ports`] takes them from the options, or asks the brokers for them ([`discovery`]).
+//! 2. [`probe`] finds the ports that hang, so that they are tried last.
+//! 3. [`client`] sends the requests, with the password and certificates from [`login`].
 
 mod client;
 mod discovery;
@@ -21,9 +27,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::StatusCode;
 
-pub(crate) use self::client::{Answer, Client, HttpOptions, encoded, with_query};
-pub(crate) use self::ports::TypedAddresses;
-use self::ports::{BrokerSelection, Kind};
+pub(crate) use self::client::{Client, HttpOptions, HttpResult, percent_encoded, with_query};
+pub(crate) use self::ports::AddressOrigin;
+use self::ports::{BrokerSelection, PortKind};
 pub(crate) use self::response::{BrokerResponse, parse};
 use crate::clock;
 use crate::connection::Connection;
@@ -31,21 +37,21 @@ use crate::error::{CliError, PARTLY};
 use crate::output::note;
 
 /// Interval for checking whether a job is finished.
-const PAUSE: Duration = Duration::from_millis(200);
+const JOB_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Limit for the size of an answer; larger answers are errors.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 
-const ALL_PORTS: &str = "use --bootstrap, or name the admin ports of all brokers with --admin";
+const ALL_PORTS_HINT: &str = "use --bootstrap, or name the admin ports of all brokers with --admin";
 
 /// Options of every command that uses the admin port.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "The brokers")]
 pub(crate) struct Admin {
     #[command(flatten)]
-    typed: TypedAddresses,
+    address_origin: AddressOrigin,
     /// The admin port (klamm.admin.listener) of a broker as HOST:PORT, or https://HOST:PORT if it has
-    /// TLS; or several separated by commas [default: those that --bootstrap tells, or 127.0.0.1:9644]
+    /// TLS; or several separated by commas [default: discovered through --bootstrap, or 127.0.0.1:9644]
     #[arg(
         short,
         long,
@@ -57,11 +63,12 @@ pub(crate) struct Admin {
     admin: Vec<String>,
     #[command(flatten)]
     pub(crate) options: HttpOptions,
+    /// Set this before the first request, because it affects how the ports are resolved.
     #[arg(skip)]
-    wanted: Cell<BrokerSelection>,
+    selection: Cell<BrokerSelection>,
     /// Created for the first request.
     #[arg(skip)]
-    found: OnceCell<ResolvedPorts>,
+    resolved: OnceCell<ResolvedPorts>,
 }
 
 /// The ports that a command uses, and the client for them.
@@ -70,29 +77,32 @@ struct ResolvedPorts {
     client: Client,
     /// In the order in which to try them.
     ports: RefCell<Vec<String>>,
-    /// The ports that stayed silent while others answered.
-    silent: Vec<String>,
+    /// The ports that did not answer the probe, although others did.
+    unresponsive: Vec<String>,
 }
 
 impl ResolvedPorts {
     fn find(
-        kind: Kind,
-        (named, typed): (&[String], TypedAddresses),
+        kind: PortKind,
+        named: &[String],
+        address_origin: AddressOrigin,
         options: &HttpOptions,
-        wanted: BrokerSelection,
+        selection: BrokerSelection,
     ) -> Result<Self, CliError> {
-        let mut ports = kind.ports((named, typed), options, wanted)?;
+        let mut ports = kind.ports(named, address_origin, options, selection)?;
         let client = Client::new(options, &ports, Some(options.timeout))?;
+        // Among discovered ports, prefer those to which the password can be sent. Ports that the user named all
+        // stay.
         if ports != named && !ports.iter().all(|port| client.withholds_password(port)) {
             ports.retain(|port| !client.withholds_password(port));
         }
-        let silent = probe::silent(&client, &ports, wanted);
-        ports.sort_by_key(|port| silent.contains(port));
+        let unresponsive = probe::unresponsive_ports(&client, &ports, selection);
+        ports.sort_by_key(|port| unresponsive.contains(port));
         let ports = RefCell::new(ports);
         Ok(Self {
             client,
             ports,
-            silent,
+            unresponsive,
         })
     }
 }
@@ -100,19 +110,25 @@ impl ResolvedPorts {
 /// The HTTP port for a request. `named` is the one in `--http` or its variable.
 pub(crate) fn http_port(
     named: Option<&String>,
-    typed: TypedAddresses,
+    address_origin: AddressOrigin,
     options: &HttpOptions,
 ) -> Result<String, CliError> {
     let named = Vec::from_iter(named.cloned());
-    let found = ResolvedPorts::find(Kind::Http, (&named, typed), options, BrokerSelection::Any)?;
-    Ok(found.ports.into_inner().swap_remove(0))
+    let resolved = ResolvedPorts::find(
+        PortKind::Http,
+        &named,
+        address_origin,
+        options,
+        BrokerSelection::Any,
+    )?;
+    Ok(resolved.ports.into_inner().swap_remove(0))
 }
 
 impl Admin {
     /// A client for these ports, with the properties, timeout and output format of `connection`.
     pub(crate) fn at(ports: Vec<String>, connection: &Connection) -> Result<Self, CliError> {
         Ok(Self {
-            typed: TypedAddresses::default(),
+            address_origin: AddressOrigin::default(),
             admin: ports,
             options: HttpOptions {
                 bootstrap: None,
@@ -121,61 +137,64 @@ impl Admin {
                 timeout: connection.timeout,
                 output: connection.output,
             },
-            wanted: Cell::default(),
-            found: OnceCell::new(),
+            selection: Cell::default(),
+            resolved: OnceCell::new(),
         })
     }
 
     /// Makes the command go to the broker that the user calls `self`.
     pub(crate) fn address_self(&self) {
-        self.wanted.set(BrokerSelection::Own);
+        self.selection.set(BrokerSelection::Own);
     }
 
     /// The ports of all brokers, as far as they are named or can be found.
     pub(crate) fn ports(&self) -> Result<Vec<String>, CliError> {
-        self.wanted.set(BrokerSelection::All);
-        self.in_order()
+        self.selection.set(BrokerSelection::All);
+        self.ordered_ports()
     }
 
-    /// Whether there is a port for each broker of the cluster. Says so if there is not.
+    /// Whether there are at least as many ports as brokers. Prints a warning if there are fewer. Returns `false`
+    /// without a warning if the ports or the brokers cannot be listed.
     pub(crate) fn covers_cluster(&self) -> bool {
-        let (Ok(ports), Ok(all)) = (self.ports(), self.query::<Brokers>("/cluster/brokers")) else {
+        let (Ok(ports), Ok(cluster)) = (self.ports(), self.query::<Brokers>("/cluster/brokers"))
+        else {
             return false;
         };
-        let (asked, all) = (ports.len(), all.brokers.len());
-        if asked < all {
+        let asked = ports.len();
+        let total = cluster.brokers.len();
+        if asked < total {
             note(&format!(
-                "only {asked} of {all} brokers were asked: {ALL_PORTS}"
+                "only {asked} of {total} brokers were asked: {ALL_PORTS_HINT}"
             ));
         }
-        asked >= all
+        asked >= total
     }
 
-    fn in_order(&self) -> Result<Vec<String>, CliError> {
-        Ok(self.found()?.ports.borrow().clone())
+    fn ordered_ports(&self) -> Result<Vec<String>, CliError> {
+        Ok(self.resolved()?.ports.borrow().clone())
     }
 
-    /// Sends a request that only the controller can handle to each port in turn: brokers of earlier
-    /// versions do not pass it on. Returns the port that has taken it, and the answer.
+    /// Tries the ports in turn with a request that only the controller can handle. Brokers of earlier versions do
+    /// not forward such a request. Returns the port that accepted it, and the body of the response.
     pub(crate) fn post_to_controller(
         &self,
         path: &str,
         body: &str,
     ) -> Result<(String, String), CliError> {
-        let mut elsewhere = None;
-        for port in &self.in_order()? {
+        let mut last_error = None;
+        for port in &self.ordered_ports()? {
             let answer = self.post(port, path, body)?;
-            let is_elsewhere = match &answer {
+            let should_try_next = match &answer {
                 Ok(answer) => answer.status() == StatusCode::MISDIRECTED_REQUEST,
                 Err(_) => true,
             };
-            match self.read(port, answer) {
+            match self.success_body(port, answer) {
                 Ok(answer) => return Ok((port.clone(), answer)),
-                Err(error) if is_elsewhere => elsewhere = Some(error),
+                Err(error) if should_try_next => last_error = Some(error),
                 Err(error) => return Err(error),
             }
         }
-        Err(elsewhere.expect("there is a port"))
+        Err(last_error.expect("there is a port"))
     }
 
     /// Runs a job for a topic on all brokers, each of which handles the partitions that it leads.
@@ -189,15 +208,15 @@ impl Admin {
         topic: &str,
         report: impl FnOnce(Vec<BrokerResponse<PartitionResult<T>>>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
-        let begin = format!("{path}?topic={topic}");
+        let start_path = format!("{path}?topic={topic}");
         let mut rows: Vec<BrokerResponse<PartitionResult<T>>> = Vec::new();
         for port in &self.ports()? {
-            let report = self.run_job(port, path, &begin, "")?;
-            rows.extend(BrokerResponse::<Vec<_>>::of(report)?.into_fields());
+            let report = self.run_job(port, path, &start_path, "")?;
+            rows.extend(BrokerResponse::<Vec<_>>::from_json(report)?.into_fields());
         }
         rows.sort_by_key(|row| row.partition);
-        let missing = missing(&rows);
-        if self.typed.has_only_bootstrap {
+        let missing = missing_partitions(&rows);
+        if self.address_origin.has_only_bootstrap {
             let missing = missing.or_else(|| rows.is_empty().then(|| "all partitions".to_owned()));
             report(rows)?;
             return missing.map_or(Ok(()), |missing| {
@@ -208,42 +227,49 @@ impl Admin {
         }
         if let Some(missing) = missing {
             note(&format!(
-                "{missing} of {topic} were left out, because other brokers lead them: {ALL_PORTS}"
+                "{missing} of {topic} were left out, because other brokers lead them: {ALL_PORTS_HINT}"
             ));
         }
         report(rows)
     }
 
-    /// Starts a job on a broker, and waits for its report.
+    /// Starts a job with a POST to `start_path`, and polls `path` until the job has a report.
     pub(crate) fn run_job(
         &self,
         port: &str,
         path: &str,
-        begin: &str,
+        start_path: &str,
         body: &str,
     ) -> Result<Value, CliError> {
-        self.check_answers(port)?;
-        let begun = self.read(port, self.post(port, begin, body)?)?;
-        self.await_job(port, path, &begun)
+        self.check_responsive(port)?;
+        let first_status = self.success_body(port, self.post(port, start_path, body)?)?;
+        self.await_job(port, path, &first_status)
     }
 
-    /// Runs a job on the first broker that answers. It has to be one that can be repeated on the next.
+    /// Runs a job on the first broker that answers. The job must be idempotent: if that broker becomes unreachable,
+    /// the next one runs it again.
     pub(crate) fn run_job_on_any(&self, path: &str, body: &str) -> Result<Value, CliError> {
-        self.first(|port| self.run_job(port, path, path, body))
+        self.on_first_reachable(|port| self.run_job(port, path, path, body))
     }
 
-    /// Waits for a job to finish. `begun` is the broker's answer to the request that started it.
-    pub(crate) fn await_job(&self, port: &str, path: &str, begun: &str) -> Result<Value, CliError> {
+    /// Waits for a job to finish, and returns its report. `first_status` is the response to the request that
+    /// started it.
+    pub(crate) fn await_job(
+        &self,
+        port: &str,
+        path: &str,
+        first_status: &str,
+    ) -> Result<Value, CliError> {
         let read =
             |text: &str| BrokerResponse::<JobStatus>::parse(text).map(BrokerResponse::into_fields);
-        let mut status = read(begun)?;
+        let mut status = read(first_status)?;
         // Use the job's number, since others may start the same kind of job meanwhile.
         let path = match status.job {
             Some(number) => format!("{path}?job={number}"),
             None => path.to_owned(),
         };
         while status.state == JobState::Running {
-            clock::sleep(PAUSE);
+            clock::sleep(JOB_POLL_INTERVAL);
             status = read(&self.get_from(port, &path)?)?;
         }
         if status.state == JobState::Done {
@@ -259,17 +285,17 @@ impl Admin {
 
     /// Sends a GET request to the first port that answers.
     pub(crate) fn get(&self, path: &str) -> Result<String, CliError> {
-        self.first(|port| self.get_from(port, path))
+        self.on_first_reachable(|port| self.get_from(port, path))
     }
 
-    /// Sends a POST request that can be repeated to the first port that answers.
+    /// Sends an idempotent POST request to the first port that answers.
     pub(crate) fn post_to_any(&self, path: &str, body: &str) -> Result<String, CliError> {
-        self.first(|port| self.read(port, self.post(port, path, body)?))
+        self.on_first_reachable(|port| self.success_body(port, self.post(port, path, body)?))
     }
 
     /// Like [`get`](Self::get), but a broker that cannot answer at the moment counts as unreachable.
     pub(crate) fn get_available(&self, path: &str) -> Result<String, CliError> {
-        self.first(
+        self.on_first_reachable(
             |port| match receive(port, self.client()?.get(port, path))? {
                 (status, body) if status.is_success() => Ok(body),
                 (StatusCode::SERVICE_UNAVAILABLE, body) => Err(unreachable(port, body.trim_end())),
@@ -280,18 +306,22 @@ impl Admin {
 
     /// Sends a GET request to this port.
     pub(crate) fn get_from(&self, port: &str, path: &str) -> Result<String, CliError> {
-        self.check_answers(port)?;
-        self.read(port, self.client()?.get(port, path))
+        self.check_responsive(port)?;
+        self.success_body(port, self.client()?.get(port, path))
     }
 
-    fn post(&self, port: &str, path: &str, body: &str) -> Result<Answer, CliError> {
+    fn post(&self, port: &str, path: &str, body: &str) -> Result<HttpResult, CliError> {
         Ok(self.client()?.post(port, path, body))
     }
 
-    /// Keeps a command for all brokers from waiting for one that hangs.
-    fn check_answers(&self, port: &str) -> Result<(), CliError> {
-        let is_silent = self.found()?.silent.iter().any(|silent| silent == port);
-        match is_silent && self.wanted.get() == BrokerSelection::All {
+    /// Fails at once for a port that hangs, so that a command for all brokers does not wait for the whole timeout.
+    fn check_responsive(&self, port: &str) -> Result<(), CliError> {
+        let is_unresponsive = self
+            .resolved()?
+            .unresponsive
+            .iter()
+            .any(|unresponsive| unresponsive == port);
+        match is_unresponsive && self.selection.get() == BrokerSelection::All {
             true => Err(unreachable(
                 port,
                 "it stays silent, while other brokers answer",
@@ -300,15 +330,18 @@ impl Admin {
         }
     }
 
-    /// Asks the ports in turn until one answers. That one is asked first next time.
-    fn first<T>(&self, ask: impl Fn(&str) -> Result<T, CliError>) -> Result<T, CliError> {
+    /// Tries the ports in turn until one answers. If any broker will do, that port is tried first next time.
+    fn on_first_reachable<T>(
+        &self,
+        ask: impl Fn(&str) -> Result<T, CliError>,
+    ) -> Result<T, CliError> {
         let mut unreachable = None;
-        for (at, port) in self.in_order()?.iter().enumerate() {
+        for (at, port) in self.ordered_ports()?.iter().enumerate() {
             match ask(port) {
                 Err(error @ CliError::Unreachable { .. }) => unreachable = Some(error),
                 answer => {
-                    if self.wanted.get() == BrokerSelection::Any {
-                        self.found()?.ports.borrow_mut().rotate_left(at);
+                    if self.selection.get() == BrokerSelection::Any {
+                        self.resolved()?.ports.borrow_mut().rotate_left(at);
                     }
                     return answer;
                 }
@@ -317,20 +350,25 @@ impl Admin {
         Err(unreachable.expect("there is a port"))
     }
 
-    fn found(&self) -> Result<&ResolvedPorts, CliError> {
-        if let Some(found) = self.found.get() {
-            return Ok(found);
+    fn resolved(&self) -> Result<&ResolvedPorts, CliError> {
+        if let Some(resolved) = self.resolved.get() {
+            return Ok(resolved);
         }
-        let named = (&self.admin[..], self.typed);
-        let found = ResolvedPorts::find(Kind::Admin, named, &self.options, self.wanted.get())?;
-        Ok(self.found.get_or_init(|| found))
+        let resolved = ResolvedPorts::find(
+            PortKind::Admin,
+            &self.admin,
+            self.address_origin,
+            &self.options,
+            self.selection.get(),
+        )?;
+        Ok(self.resolved.get_or_init(|| resolved))
     }
 
     fn client(&self) -> Result<&Client, CliError> {
-        Ok(&self.found()?.client)
+        Ok(&self.resolved()?.client)
     }
 
-    fn read(&self, port: &str, answer: Answer) -> Result<String, CliError> {
+    fn success_body(&self, port: &str, answer: HttpResult) -> Result<String, CliError> {
         match receive(port, answer)? {
             (status, body) if status.is_success() => Ok(body),
             (_, body) => Err(refusal(port, &body)),
@@ -339,8 +377,8 @@ impl Admin {
 }
 
 /// Reads the status and the body of a response.
-fn receive(port: &str, answer: Answer) -> Result<(StatusCode, String), CliError> {
-    let unreachable = |error: ureq::Error| unreachable(port, &explained(&error));
+fn receive(port: &str, answer: HttpResult) -> Result<(StatusCode, String), CliError> {
+    let unreachable = |error: ureq::Error| unreachable(port, &describe_http_error(&error));
     let mut answer = answer.map_err(unreachable)?;
     let body = answer.body_mut().with_config().limit(ANSWER_BYTES_MAX);
     let body = body.read_to_string().map_err(unreachable)?;
@@ -355,7 +393,7 @@ fn unreachable(port: &str, why: &str) -> CliError {
 }
 
 /// The text of an error, with the likely cause if the port does not speak HTTP.
-pub(crate) fn explained(error: &ureq::Error) -> String {
+pub(crate) fn describe_http_error(error: &ureq::Error) -> String {
     use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
     match error {
         ureq::Error::Io(io) if !matches!(io.kind(), ConnectionReset | UnexpectedEof) => {
@@ -386,15 +424,19 @@ fn refusal(port: &str, why: &str) -> CliError {
     CliError::Refused { what, why }
 }
 
-/// Reports the brokers out of `total` that did not answer.
-pub(crate) fn verdict(mut silent: Vec<CliError>, total: usize) -> Result<(), CliError> {
-    let failed = silent.len();
+/// Reports the brokers that did not answer. The command has failed if none of the `total` brokers answered, and is
+/// partly done if some did.
+pub(crate) fn report_unreachable(
+    mut unresponsive: Vec<CliError>,
+    total: usize,
+) -> Result<(), CliError> {
+    let failed = unresponsive.len();
     if failed == total
-        && let Some(error) = silent.pop()
+        && let Some(error) = unresponsive.pop()
     {
         return Err(error);
     }
-    for error in &silent {
+    for error in &unresponsive {
         note(&error.to_string());
     }
     match failed {
@@ -407,13 +449,13 @@ pub(crate) fn verdict(mut silent: Vec<CliError>, total: usize) -> Result<(), Cli
     }
 }
 
-/// How many of a topic's partitions have no row, such as `2 of 3 partitions`. Without any row, the
-/// caller says that there is none.
-fn missing<T>(rows: &[BrokerResponse<PartitionResult<T>>]) -> Option<String> {
-    let all = rows.first()?.partitions?;
-    let found: BTreeSet<_> = rows.iter().map(|row| row.partition).collect();
-    let missing = all.saturating_sub(found.len());
-    (missing > 0).then(|| format!("{missing} of {all} partitions"))
+/// Describes how many of a topic's partitions have no row, such as `2 of 3 partitions`. `None` if none is missing,
+/// or if no row has the number of partitions.
+fn missing_partitions<T>(rows: &[BrokerResponse<PartitionResult<T>>]) -> Option<String> {
+    let total = rows.first()?.partitions?;
+    let reported: BTreeSet<_> = rows.iter().map(|row| row.partition).collect();
+    let missing = total.saturating_sub(reported.len());
+    (missing > 0).then(|| format!("{missing} of {total} partitions"))
 }
 
 #[cfg(test)]
@@ -425,17 +467,20 @@ mod tests {
 
     #[test]
     fn partitions_without_a_row_are_counted() {
-        let read = |json| BrokerResponse::<PartitionResult<Redrive>>::of(json).unwrap();
+        let read = |json| BrokerResponse::<PartitionResult<Redrive>>::from_json(json).unwrap();
         let row = |partition: i32| read(json!({"partition": partition, "partitions": 3}));
-        assert_eq!(missing(&[row(1)]).as_deref(), Some("2 of 3 partitions"));
+        assert_eq!(
+            missing_partitions(&[row(1)]).as_deref(),
+            Some("2 of 3 partitions")
+        );
         // The leader changed between two brokers' reports.
         assert_eq!(
-            missing(&[row(0), row(1), row(1)]).as_deref(),
+            missing_partitions(&[row(0), row(1), row(1)]).as_deref(),
             Some("1 of 3 partitions")
         );
-        assert_eq!(missing(&[row(0), row(1), row(2)]), None);
-        assert_eq!(missing::<Redrive>(&[]), None);
+        assert_eq!(missing_partitions(&[row(0), row(1), row(2)]), None);
+        assert_eq!(missing_partitions::<Redrive>(&[]), None);
         let older = read(json!({"partition": 0}));
-        assert_eq!(missing(&[older]), None);
+        assert_eq!(missing_partitions(&[older]), None);
     }
 }

@@ -32,9 +32,10 @@ const COLUMNS: &[TypedColumn<DevicePort>] = &[
 impl Devices {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let answer = BrokerResponse::<DevicePorts>::parse(&self.admin.get_available("/devices")?)?;
-        let rows =
-            BrokerResponse::<Vec<BrokerResponse<DevicePort>>>::of(answer.json["ports"].clone())?
-                .into_fields();
+        let rows = BrokerResponse::<Vec<BrokerResponse<DevicePort>>>::from_json(
+            answer.json["ports"].clone(),
+        )?
+        .into_fields();
         let none =
             "there are no ports for devices: set klamm.ingest.listeners or klamm.mqtt.listeners";
         Printer::new(self.admin.options.output).rows(COLUMNS, &rows, none)?;

@@ -154,8 +154,10 @@ impl Erase {
         request.step = step.clone();
         let (body, mut all) = (json!(request).to_string(), Erasure::default());
         for port in self.admin.ports()? {
-            let one = BrokerResponse::<Erasure>::of(self.admin.run_job(&port, PATH, PATH, &body)?)?
-                .into_fields();
+            let one = BrokerResponse::<Erasure>::from_json(
+                self.admin.run_job(&port, PATH, PATH, &body)?,
+            )?
+            .into_fields();
             all.partitions.extend(one.partitions);
             all.remains.extend(one.remains);
             all.notes.extend(one.notes);

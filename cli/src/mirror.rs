@@ -12,7 +12,7 @@ use serde::Serialize;
 
 pub(crate) use self::source::SourceOptions;
 pub(crate) use self::unfence::SourceUnfence;
-use crate::admin::{Admin, BrokerResponse, encoded};
+use crate::admin::{Admin, BrokerResponse, percent_encoded};
 use crate::connection::pair;
 use crate::error::CliError;
 use crate::output::{Printer, note, printable};
@@ -248,7 +248,11 @@ fn send(
     (name, action): (&str, &str),
     body: &impl Serialize,
 ) -> Result<BrokerResponse<MirrorChange>, CliError> {
-    post(admin, &format!("/mirrors/{}/{action}", encoded(name)), body)
+    post(
+        admin,
+        &format!("/mirrors/{}/{action}", percent_encoded(name)),
+        body,
+    )
 }
 
 fn post(

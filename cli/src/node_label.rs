@@ -10,7 +10,7 @@ use clap::Args;
 use serde_json::Value;
 use ureq::http::StatusCode;
 
-use crate::admin::{Client, encoded};
+use crate::admin::{Client, percent_encoded};
 use crate::error::{CliError, FAILED, UNREACHABLE};
 use crate::files;
 use crate::output::printable;
@@ -61,7 +61,7 @@ impl NodeLabel {
     }
 
     fn url(&self) -> String {
-        let (host, port, node) = (&self.api_host, self.api_port, encoded(&self.node));
+        let (host, port, node) = (&self.api_host, self.api_port, percent_encoded(&self.node));
         match host.contains(':') {
             true => format!("https://[{host}]:{port}/api/v1/nodes/{node}"),
             false => format!("https://{host}:{port}/api/v1/nodes/{node}"),

@@ -398,7 +398,7 @@ impl Health {
             if reply.body.well == Some(true) || printer.is_json() {
                 printer.say(&reply.body.json, sentence)?;
             }
-            return match reply.accepted() {
+            return match reply.into_result() {
                 // For probes, which take only the status, an unhealthy broker responds with 503.
                 Err(error) if self.only_self => Err(CliError::rejected(FAILED, error.to_string())),
                 accepted => accepted.map(drop),

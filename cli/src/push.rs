@@ -216,7 +216,7 @@ fn post(admin: &Admin, path: &str, body: &str, sentence: &str) -> Result<(), Cli
 impl Status {
     fn run(self) -> Result<(), CliError> {
         let answer = BrokerResponse::<Pushes>::parse(&self.admin.get_available("/push")?)?;
-        let mut rows = BrokerResponse::<Vec<BrokerResponse<Subscription>>>::of(
+        let mut rows = BrokerResponse::<Vec<BrokerResponse<Subscription>>>::from_json(
             answer.json["subscriptions"].clone(),
         )?
         .into_fields();

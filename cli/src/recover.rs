@@ -53,7 +53,7 @@ const UNDELETE_EXAMPLES: &str = "Examples:\n  \
 #[command(after_help = EXAMPLES)]
 pub struct Recover {
     /// The admin port (klamm.admin.listener) of a broker as HOST:PORT, or https://HOST:PORT if it has
-    /// TLS; or several separated by commas [default: those that --bootstrap tells, or 127.0.0.1:9644]
+    /// TLS; or several separated by commas [default: discovered through --bootstrap, or 127.0.0.1:9644]
     #[arg(
         short,
         long,
@@ -265,7 +265,7 @@ fn note_moved(report: &RecoveryReport) {
 /// Starts a recovery job on the controller, and waits for its report.
 fn order<T: DeserializeOwned>(admin: &Admin, query: &str) -> Result<T, CliError> {
     let (port, answer) = admin.post_to_controller(&format!("/recovery?{query}"), "")?;
-    BrokerResponse::of(admin.await_job(&port, "/recovery", &answer)?)
+    BrokerResponse::from_json(admin.await_job(&port, "/recovery", &answer)?)
         .map(BrokerResponse::into_fields)
 }
 

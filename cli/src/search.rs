@@ -10,7 +10,7 @@ use clap::Args;
 
 use self::session::Session;
 use self::stream::Stream;
-use crate::admin::{Client, HttpOptions, TypedAddresses, encoded, http_port, with_query};
+use crate::admin::{AddressOrigin, Client, HttpOptions, http_port, percent_encoded, with_query};
 use crate::consume::Template;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -23,7 +23,7 @@ use crate::position::Position;
 #[command(after_help = EXAMPLES)]
 pub struct Search {
     #[command(flatten)]
-    typed: TypedAddresses,
+    address_origin: AddressOrigin,
     /// The topic to search
     topic: String,
     /// Only records with exactly this key
@@ -79,7 +79,7 @@ pub struct Search {
     #[arg(short, long, default_value = r"%s\n")]
     format: Template,
     /// The HTTP port (klamm.http.listeners) of any broker as HOST:PORT, or https://HOST:PORT if it has
-    /// TLS [default: one that --bootstrap tells, or 127.0.0.1:8080]
+    /// TLS [default: discovered through --bootstrap, or 127.0.0.1:8080]
     #[arg(
         long,
         value_name = "HOST:PORT",
@@ -103,7 +103,7 @@ const EXAMPLES: &str = "Examples:\n  \
 
 impl Search {
     pub(crate) fn run(mut self) -> Result<(), CliError> {
-        let port = http_port(self.http.as_ref(), self.typed, &self.options)?;
+        let port = http_port(self.http.as_ref(), self.address_origin, &self.options)?;
         self.http = Some(port.clone());
         // A search may take hours, so the timeout applies to each line instead.
         let client = Client::new(&self.options, std::slice::from_ref(&port), None)?;
@@ -145,7 +145,7 @@ impl Search {
             .into_iter()
             .filter_map(|(name, value)| Some((name, value?)));
         with_query(
-            &format!("/v1/topics/{}/records", encoded(&self.topic)),
+            &format!("/v1/topics/{}/records", percent_encoded(&self.topic)),
             given,
         )
     }

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use klamm_admin_api::job::{PartitionResult, Redrive};
 use serde_json::json;
 
-use crate::admin::{Admin, encoded};
+use crate::admin::{Admin, percent_encoded};
 use crate::error::CliError;
 use crate::files;
 use crate::output::{Printer, TypedColumn, cell, note};
@@ -156,7 +156,7 @@ impl Table {
             Action::Create(create) => return create.run(&self.admin),
             Action::Rebuild(rebuild) => return rebuild.run(&self.admin),
             Action::Register { topic } => self.admin.post_to_any(
-                &format!("/iceberg/registration?topic={}", encoded(&topic)),
+                &format!("/iceberg/registration?topic={}", percent_encoded(&topic)),
                 "",
             )?,
             Action::Policy { database } => policy(&database),

@@ -40,7 +40,7 @@ pub(super) struct Check {
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
     host: std::net::IpAddr,
     /// The admin port (klamm.admin.listener) of a broker as HOST:PORT, or https://HOST:PORT if it has
-    /// TLS; or several separated by commas [default: those that --bootstrap tells, or 127.0.0.1:9644]
+    /// TLS; or several separated by commas [default: discovered through --bootstrap, or 127.0.0.1:9644]
     #[arg(
         short,
         long,

@@ -11,7 +11,7 @@ use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
 
 use super::login::Properties;
-use super::tls::Encryption;
+use super::tls::TlsConnector;
 use crate::connection::{BOOTSTRAP_ALIASES, ClientFile, Connection, duration, pair};
 use crate::error::CliError;
 use crate::output::{Output, note};
@@ -23,8 +23,8 @@ const BUFFER_BYTES: usize = 16 << 10;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "The brokers")]
 pub(crate) struct HttpOptions {
-    /// Address of a broker for Kafka's clients as HOST:PORT, or several separated by commas. The brokers
-    /// tell their other ports
+    /// Address of a broker for Kafka's clients as HOST:PORT, or several separated by commas. The other ports are
+    /// discovered through it
     #[arg(
         short,
         long,
@@ -71,8 +71,8 @@ pub(crate) struct Client {
     pub(super) properties: Properties,
 }
 
-/// The response to a request, or why there is none.
-pub(crate) type Answer = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
+/// The response to a request, or the transport error.
+pub(crate) type HttpResult = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
 
 impl Client {
     /// A client for these ports. `timeout` limits a whole request, including its response.
@@ -83,14 +83,14 @@ impl Client {
     ) -> Result<Self, CliError> {
         let file = ClientFile::read(options.client_config.as_deref())?;
         let has_tls = ports.iter().any(|port| port.starts_with("https://"));
-        // A port may need no login.
+        // An unusable login is only a warning, because the port may not need one.
         file.require(false, has_tls)?;
         file.errors().for_each(|error| note(error));
         let pairs = file.properties.into_iter().chain(options.property.clone());
         Self::with(Properties(pairs.collect()), has_tls, timeout)
     }
 
-    /// A client without a login, for a server whose certificate is signed by one in this file.
+    /// A client without a login that trusts only the certificates in the file `ca`.
     pub(crate) fn trusting(ca: &Path, timeout: Duration) -> Result<Self, CliError> {
         let trust = ("ssl.ca.location".to_owned(), ca.display().to_string());
         Self::with(Properties(vec![trust]), true, Some(timeout))
@@ -115,26 +115,26 @@ impl Client {
                 let connector =
                     ().chain(ConnectProxyConnector::default())
                         .chain(TcpConnector::default());
-                let connector = connector.chain(Encryption(Arc::new(properties.tls()?)));
+                let connector = connector.chain(TlsConnector(Arc::new(properties.tls()?)));
                 ureq::Agent::with_parts(config, connector, DefaultResolver::default())
             }
         };
         Ok(Self { agent, properties })
     }
 
-    pub(crate) fn get(&self, port: &str, path: &str) -> Answer {
+    pub(crate) fn get(&self, port: &str, path: &str) -> HttpResult {
         let url = url(port, path);
         self.log_in(self.agent.get(&url), &url).call()
     }
 
-    pub(crate) fn get_with_token(&self, url: &str, token: &str) -> Answer {
+    pub(crate) fn get_with_token(&self, url: &str, token: &str) -> HttpResult {
         let request = self.agent.get(url);
         request
             .header(AUTHORIZATION, format!("Bearer {token}"))
             .call()
     }
 
-    pub(super) fn post(&self, port: &str, path: &str, body: &str) -> Answer {
+    pub(super) fn post(&self, port: &str, path: &str, body: &str) -> HttpResult {
         let url = url(port, path);
         self.log_in(self.agent.post(&url), &url).send(body)
     }
@@ -174,12 +174,12 @@ pub(crate) fn with_query<'a>(
     parameters: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> String {
     let parameters = parameters.into_iter();
-    let pairs = parameters.map(|(name, value)| format!("{name}={}", encoded(value)));
+    let pairs = parameters.map(|(name, value)| format!("{name}={}", percent_encoded(value)));
     format!("{path}?{}", pairs.collect::<Vec<_>>().join("&"))
 }
 
-/// A segment of a path, or the value of a parameter.
-pub(crate) fn encoded(text: &str) -> PercentEncode<'_> {
+/// Percent-encodes a segment of a path, or the value of a parameter.
+pub(crate) fn percent_encoded(text: &str) -> PercentEncode<'_> {
     const ENCODED: &percent_encoding::AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
     utf8_percent_encode(text, ENCODED)

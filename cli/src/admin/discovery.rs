@@ -1,7 +1,7 @@
 //! Asks the brokers, over Kafka's protocol, where their admin and HTTP ports are.
 //!
-//! A broker describes them as the settings of a topic that cannot exist. These are the ports that are
-//! really open: its settings may name port 0, or a default port that another broker has taken.
+//! A broker describes its ports as the settings of a pseudo-topic. The broker's own settings would not do: they may
+//! name port 0, or a default port that another broker has taken.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::task::{Context, Poll, Waker};
@@ -10,33 +10,37 @@ use std::time::Duration;
 use rdkafka::admin::{ConfigEntry, ResourceSpecifier};
 use rdkafka::metadata::MetadataBroker;
 
-use super::ports::{BrokerSelection, Kind};
+use super::ports::{BrokerSelection, PortKind};
 use crate::clock::{self, Deadline};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::output::note;
 
-const RESOURCE: &str = "klamm:ports";
+const PORTS_TOPIC: &str = "klamm:ports";
 /// The pause between two checks for answers.
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The URLs of the ports that this machine can reach, beginning with its own.
+/// The URLs of the ports that this machine can reach. Ports on this machine come first.
 pub(super) fn discover(
     connection: &Connection,
-    kind: Kind,
-    wanted: BrokerSelection,
+    kind: PortKind,
+    selection: BrokerSelection,
 ) -> Result<Vec<String>, CliError> {
     let cluster = Cluster::connect(connection)?;
     let mut brokers: Vec<_> = cluster.metadata.brokers().iter().collect();
-    if wanted == BrokerSelection::Own {
-        brokers = vec![addressed(&cluster, &brokers)?];
+    if selection == BrokerSelection::Own {
+        brokers = vec![bootstrap_broker(&cluster, &brokers)?];
     }
-    let (mut found, mut obstacles) = (Vec::new(), Vec::new());
-    for (broker, entries) in brokers.iter().zip(describe(&cluster, &brokers, wanted)?) {
-        match entries.and_then(|entries| port(&entries, kind, broker.host())) {
+    let (mut found, mut problems) = (Vec::new(), Vec::new());
+    for (broker, entries) in brokers
+        .iter()
+        .zip(describe_ports(&cluster, &brokers, selection)?)
+    {
+        let entries = entries.ok_or_else(|| "does not answer".to_owned());
+        match entries.and_then(|entries| reachable_port(&entries, kind, broker.host())) {
             Ok(port) => found.push(port),
-            Err(why) => obstacles.push(format!("broker {} {why}", broker.id())),
+            Err(why) => problems.push(format!("broker {} {why}", broker.id())),
         }
     }
     if found.is_empty() {
@@ -44,13 +48,13 @@ pub(super) fn discover(
             bootstrap: format!("an {}", kind.name()),
             why: format!(
                 "{}; {} names one directly",
-                obstacles.join("; "),
+                problems.join("; "),
                 kind.option()
             ),
         });
     }
-    if wanted == BrokerSelection::All {
-        obstacles.iter().for_each(|obstacle| note(obstacle));
+    if selection == BrokerSelection::All {
+        problems.iter().for_each(|problem| note(problem));
     }
     found.sort_by(|a, b| (!a.is_local, &a.url).cmp(&(!b.is_local, &b.url)));
     found.dedup();
@@ -58,7 +62,7 @@ pub(super) fn discover(
 }
 
 /// The broker at the only bootstrap address.
-fn addressed<'a>(
+fn bootstrap_broker<'a>(
     cluster: &Cluster,
     brokers: &[&'a MetadataBroker],
 ) -> Result<&'a MetadataBroker, CliError> {
@@ -82,40 +86,41 @@ fn addressed<'a>(
     }
 }
 
-/// Asks all brokers at once, so that one that hangs does not delay the others.
-fn describe(
+/// Asks all brokers at once, so that a broker that hangs does not delay the others. Returns the entries of each
+/// broker in order, or `None` if it did not answer.
+fn describe_ports(
     cluster: &Cluster,
     brokers: &[&MetadataBroker],
-    wanted: BrokerSelection,
-) -> Result<Vec<Result<Vec<ConfigEntry>, String>>, CliError> {
-    let (admin, resource) = (cluster.admin()?, ResourceSpecifier::Topic(RESOURCE));
+    selection: BrokerSelection,
+) -> Result<Vec<Option<Vec<ConfigEntry>>>, CliError> {
+    let (admin, resource) = (cluster.admin()?, ResourceSpecifier::Topic(PORTS_TOPIC));
     let options = brokers
         .iter()
         .map(|broker| cluster.admin_options().broker_id(broker.id()));
     let options: Vec<_> = options.collect();
     let ask = |options| (Box::pin(admin.describe_configs([&resource], options)), None);
-    let mut asked: Vec<_> = options.iter().map(ask).collect();
+    let mut requests: Vec<_> = options.iter().map(ask).collect();
     let mut deadline = Deadline::after(cluster.timeout());
-    while !deadline.has_passed() && asked.iter().any(|(_, answer)| answer.is_none()) {
-        clock::sleep(PAUSE);
-        for (request, answer) in asked.iter_mut().filter(|(_, answer)| answer.is_none()) {
+    while !deadline.has_passed() && requests.iter().any(|(_, answer)| answer.is_none()) {
+        clock::sleep(POLL_INTERVAL);
+        for (request, answer) in requests.iter_mut().filter(|(_, answer)| answer.is_none()) {
             if let Poll::Ready(ready) = request
                 .as_mut()
                 .poll(&mut Context::from_waker(Waker::noop()))
             {
                 if ready.is_ok() {
-                    deadline = Deadline::after(deadline.left().min(wanted.patience()));
+                    deadline = Deadline::after(deadline.left().min(selection.grace_period()));
                 }
                 *answer = Some(ready);
             }
         }
     }
-    let answers = asked.into_iter().map(|(_, answer)| match answer {
+    let answers = requests.into_iter().map(|(_, answer)| match answer {
         Some(Ok(resources)) => {
             let resources = resources.into_iter().flatten();
-            Ok(resources.flat_map(|resource| resource.entries).collect())
+            Some(resources.flat_map(|resource| resource.entries).collect())
         }
-        Some(Err(_)) | None => Err("does not answer".to_owned()),
+        Some(Err(_)) | None => None,
     });
     Ok(answers.collect())
 }
@@ -127,7 +132,7 @@ struct Port {
 }
 
 /// The first port of a kind that this machine can reach, on the broker that clients know as `host`.
-fn port(entries: &[ConfigEntry], kind: Kind, host: &str) -> Result<Port, String> {
+fn reachable_port(entries: &[ConfigEntry], kind: PortKind, host: &str) -> Result<Port, String> {
     if entries.is_empty() {
         return Err("does not tell its ports: it is an earlier version, or not Klamm".to_owned());
     }
@@ -138,7 +143,7 @@ fn port(entries: &[ConfigEntry], kind: Kind, host: &str) -> Result<Port, String>
     let urls: Vec<_> = urls.filter_map(|entry| entry.value.as_deref()).collect();
     let url = urls
         .iter()
-        .find_map(|url| reach(url, host, &addresses, is_local));
+        .find_map(|url| reachable_url(url, host, &addresses, is_local));
     let (name, setting) = (kind.name(), kind.setting());
     match (url, urls.first()) {
         (Some(url), _) => Ok(Port { url, is_local }),
@@ -150,28 +155,29 @@ fn port(entries: &[ConfigEntry], kind: Kind, host: &str) -> Result<Port, String>
 }
 
 /// The URL for a port that is bound to `bound`, on a machine with this name and these addresses.
-fn reach(bound: &str, host: &str, addresses: &[IpAddr], is_local: bool) -> Option<String> {
+fn reachable_url(bound: &str, host: &str, addresses: &[IpAddr], is_local: bool) -> Option<String> {
     let (scheme, address) = bound.split_once("://")?;
     let mut address: SocketAddr = address.parse().ok()?;
     if address.ip().is_loopback() && !is_local {
         return None;
     }
-    let is_everywhere = address.ip().is_unspecified();
-    // A certificate is for the name. Without TLS, brokers accept any address but not any name.
+    let is_wildcard = address.ip().is_unspecified();
+    // With TLS, use the host name, because the certificate is issued for it. Without TLS, use an IP address:
+    // brokers accept every address in the `Host` header, but not every name.
     if scheme == "https"
         && !host.contains(':')
-        && (is_everywhere || addresses.contains(&address.ip()))
+        && (is_wildcard || addresses.contains(&address.ip()))
     {
         return Some(format!("https://{host}:{}", address.port()));
     }
-    if is_everywhere {
-        let fitting = addresses
+    if is_wildcard {
+        let same_family = addresses
             .iter()
             .find(|ip| ip.is_ipv4() == address.is_ipv4());
         address.set_ip(match is_local && scheme == "http" {
-            // Passwords are sent only there.
+            // Without TLS, the client sends passwords only to a loopback address.
             true => Ipv4Addr::LOCALHOST.into(),
-            false => *fitting.or(addresses.first())?,
+            false => *same_family.or(addresses.first())?,
         });
     }
     Some(format!("{scheme}://{address}"))
@@ -190,7 +196,7 @@ mod tests {
     fn a_port_is_reached_by_the_address_of_its_broker() {
         let check = |bound: &str, is_local, expected: Option<&str>| {
             let addresses = [IpAddr::from([192, 0, 2, 7])];
-            let url = reach(bound, "b1", &addresses, is_local);
+            let url = reachable_url(bound, "b1", &addresses, is_local);
             assert_eq!(url.as_deref(), expected, "{bound}");
         };
         check("http://0.0.0.0:1", false, Some("http://192.0.2.7:1"));

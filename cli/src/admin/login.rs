@@ -1,5 +1,5 @@
-//! How the client of the admin port logs in, and which brokers it trusts: from the same properties
-//! as for Kafka's protocol, with librdkafka's names.
+//! The login and the TLS settings of the HTTP client. They come from the same librdkafka properties as those for
+//! Kafka's protocol.
 
 use std::net::IpAddr;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Requests under `/cluster`. Any broker answers them, in JSON, and with reasons if it rejects them.
+//! Requests under `/cluster`. Any broker can answer them. Responses are JSON, and a rejection lists its reasons.
 
 use klamm_admin_api::cluster::Findings;
 use serde::de::DeserializeOwned;
@@ -18,7 +18,7 @@ pub(crate) struct Reply {
 }
 
 impl Admin {
-    /// Asks a question, and returns the answer.
+    /// Sends a GET request, and returns the response if it is accepted.
     pub(crate) fn query<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -33,13 +33,13 @@ impl Admin {
         path: &str,
         body: &str,
     ) -> Result<BrokerResponse<T>, CliError> {
-        BrokerResponse::of(self.send(method, path, body)?.accepted()?)
+        BrokerResponse::from_json(self.send(method, path, body)?.into_result()?)
     }
 
     /// Sends a request to the first port that answers. Requests are idempotent, so it does no harm
     /// if an earlier port has received it, too.
     pub(crate) fn send(&self, method: Method, path: &str, body: &str) -> Result<Reply, CliError> {
-        self.first(|port| {
+        self.on_first_reachable(|port| {
             let (client, url) = (self.client()?, url(port, path));
             let mut request = Request::builder().method(method.clone()).uri(&url);
             if let Some(login) = client.properties.authorization(&url) {
@@ -52,7 +52,7 @@ impl Admin {
             let (status, text) = receive(port, answer.unwrap_or_else(|error| Err(error.into())))?;
             let json =
                 serde_json::from_str(&text).map_err(|_| not_understood(port, status, &text))?;
-            match BrokerResponse::<Findings>::of(json) {
+            match BrokerResponse::<Findings>::from_json(json) {
                 Ok(body)
                     if body.json.is_object() && (body.reasons.is_some() || status.is_success()) =>
                 {
@@ -80,7 +80,7 @@ impl Reply {
     }
 
     /// The content if the request was accepted, or else an error with one line for each reason.
-    pub(crate) fn accepted(self) -> Result<Value, CliError> {
+    pub(crate) fn into_result(self) -> Result<Value, CliError> {
         if self.status.is_success() {
             return Ok(self.body.json);
         }

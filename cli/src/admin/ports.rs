@@ -1,7 +1,12 @@
 //! Decides which admin or HTTP ports a command uses.
 //!
-//! Options count before variables. Within each, a named port counts before those that the bootstrap
-//! brokers [tell](super::discovery).
+//! The first of these sources wins:
+//!
+//! 1. `--admin` or `--http` on the command line
+//! 2. the ports [discovered](super::discovery) through `--bootstrap` on the command line
+//! 3. `KLAMM_ADMIN` or `KLAMM_HTTP`
+//! 4. the ports discovered through `KLAMM_BOOTSTRAP` or the client properties
+//! 5. the default port on this machine
 
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
@@ -16,7 +21,7 @@ use crate::output::note;
 
 /// The kind of a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum PortKind {
     Admin,
     Http,
 }
@@ -29,13 +34,13 @@ pub(crate) enum BrokerSelection {
     Any,
     /// Each broker knows a part of the answer.
     All,
-    /// The one that the user calls `self`.
+    /// The broker that the user calls `self`.
     Own,
 }
 
 impl BrokerSelection {
-    /// How long other brokers may take after the first has answered.
-    pub(super) fn patience(self) -> Duration {
+    /// How long to wait for the other brokers after the first has answered.
+    pub(super) fn grace_period(self) -> Duration {
         match self {
             Self::Any => Duration::from_millis(500),
             Self::All | Self::Own => Duration::from_secs(3),
@@ -43,7 +48,7 @@ impl BrokerSelection {
     }
 }
 
-impl Kind {
+impl PortKind {
     fn choose<T>(self, admin: T, http: T) -> T {
         match self {
             Self::Admin => admin,
@@ -71,23 +76,24 @@ impl Kind {
     /// The ports to use, at least one. `named` are those in the option or in its variable.
     pub(crate) fn ports(
         self,
-        (named, typed): (&[String], TypedAddresses),
+        named: &[String],
+        address_origin: AddressOrigin,
         options: &HttpOptions,
-        wanted: BrokerSelection,
+        selection: BrokerSelection,
     ) -> Result<Vec<String>, CliError> {
         let connection = options.connection();
-        if typed.has_only_bootstrap {
-            return discover(&connection, self, wanted);
+        if address_origin.has_only_bootstrap {
+            return discover(&connection, self, selection);
         }
         if !named.is_empty() {
             return Ok(named.to_vec());
         }
         let default = SocketAddr::from((Ipv4Addr::LOCALHOST, self.choose(9644, 8080)));
-        // A variable or a file names the cluster, and not the broker that is meant by `self`.
-        if wanted == BrokerSelection::Own || !connection.names_brokers() {
+        // Bootstrap brokers from a variable or a file identify the cluster, but not which broker is `self`.
+        if selection == BrokerSelection::Own || !connection.names_brokers() {
             return Ok(vec![default.to_string()]);
         }
-        discover(&connection, self, wanted).or_else(|error| {
+        discover(&connection, self, selection).or_else(|error| {
             if TcpStream::connect_timeout(&default, options.timeout).is_err() {
                 return Err(error);
             }
@@ -97,14 +103,15 @@ impl Kind {
     }
 }
 
-/// Which addresses are on the command line itself, and not in variables. It has to be declared before
-/// their fields, because clap forgets an argument when it has filled its field.
+/// Records whether addresses come from the command line or from environment variables. Declare this field before
+/// the address fields: clap removes an argument from its matches when it fills the argument's field.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct TypedAddresses {
+pub(crate) struct AddressOrigin {
+    /// The command line has `--bootstrap`, but neither `--admin` nor `--http`.
     pub(super) has_only_bootstrap: bool,
 }
 
-impl FromArgMatches for TypedAddresses {
+impl FromArgMatches for AddressOrigin {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let is_typed = |name: &str| {
             matches.ids().any(|id| id == name)
@@ -121,7 +128,7 @@ impl FromArgMatches for TypedAddresses {
     }
 }
 
-impl Args for TypedAddresses {
+impl Args for AddressOrigin {
     fn augment_args(command: Command) -> Command {
         command
     }

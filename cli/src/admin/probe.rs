@@ -13,9 +13,13 @@ use crate::clock::Deadline;
 
 /// The ports that stay silent while another one answers. Ports that refuse the connection are not
 /// among them: a request to those fails at once, with the reason.
-pub(crate) fn silent(client: &Client, ports: &[String], wanted: BrokerSelection) -> Vec<String> {
+pub(crate) fn unresponsive_ports(
+    client: &Client,
+    ports: &[String],
+    selection: BrokerSelection,
+) -> Vec<String> {
     // `self` is the first broker that can be reached, however slow it is.
-    if ports.len() < 2 || wanted == BrokerSelection::Own {
+    if ports.len() < 2 || selection == BrokerSelection::Own {
         return Vec::new();
     }
     let (sender, answers) = sync_channel(ports.len());
@@ -24,23 +28,23 @@ pub(crate) fn silent(client: &Client, ports: &[String], wanted: BrokerSelection)
         std::thread::spawn(move || {
             // Any status will do: the HTTP port does not have this path.
             let has_answered = client.get(&port, "/health/live").is_ok();
-            // Fails only if nobody waits any more.
+            // Fails only if the probe has already returned.
             let _ = sender.send((port, has_answered));
         });
     }
     drop(sender);
-    let (mut silent, mut deadline) = (ports.to_vec(), None::<Deadline>);
+    let (mut unresponsive, mut deadline) = (ports.to_vec(), None::<Deadline>);
     while let Some((port, has_answered)) = match deadline {
         Some(deadline) => answers.recv_timeout(deadline.left()).ok(),
         None => answers.recv().ok(),
     } {
-        if has_answered && wanted == BrokerSelection::Any && port == ports[0] {
+        if has_answered && selection == BrokerSelection::Any && port == ports[0] {
             return Vec::new();
         }
-        silent.retain(|other| *other != port);
+        unresponsive.retain(|other| *other != port);
         if has_answered {
-            deadline.get_or_insert_with(|| Deadline::after(wanted.patience()));
+            deadline.get_or_insert_with(|| Deadline::after(selection.grace_period()));
         }
     }
-    silent
+    unresponsive
 }

@@ -18,14 +18,14 @@ pub(crate) struct BrokerResponse<T> {
 }
 
 impl<T: DeserializeOwned> BrokerResponse<T> {
-    pub(crate) fn of(json: Value) -> Result<Self, CliError> {
+    pub(crate) fn from_json(json: Value) -> Result<Self, CliError> {
         let fields =
             T::deserialize(&json).map_err(|error| not_a_broker("not understood", &error))?;
         Ok(Self { json, fields })
     }
 
     pub(crate) fn parse(text: &str) -> Result<Self, CliError> {
-        Self::of(parse(text)?)
+        Self::from_json(parse(text)?)
     }
 }
 

@@ -1,4 +1,5 @@
-//! TLS for the HTTP client. Its own cannot be told to trust the certificates that Kafka's clients trust.
+//! A TLS transport for `ureq`. The built-in one takes no custom verifier, so it cannot trust the same certificates
+//! as Kafka's clients.
 
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use ureq::unversioned::transport::{
 
 /// Encrypts the connections for `https:` URLs.
 #[derive(Debug)]
-pub(super) struct Encryption(pub(super) Arc<ClientConfig>);
+pub(super) struct TlsConnector(pub(super) Arc<ClientConfig>);
 
 /// An encrypted connection.
 pub(super) struct TlsTransport {
@@ -21,7 +22,7 @@ pub(super) struct TlsTransport {
     buffers: LazyBuffers,
 }
 
-impl<Plain: Transport> Connector<Plain> for Encryption {
+impl<Plain: Transport> Connector<Plain> for TlsConnector {
     type Out = Either<Plain, TlsTransport>;
 
     fn connect(

@@ -8,7 +8,7 @@ use klamm_admin_api::archive::{
 };
 use serde_json::{Value, json};
 
-use crate::admin::{Admin, BrokerResponse, parse, verdict};
+use crate::admin::{Admin, BrokerResponse, parse, report_unreachable};
 use crate::error::CliError;
 use crate::output::{Column, Printer, TypedColumn, cell};
 
@@ -60,7 +60,7 @@ pub(super) fn run(admin: &Admin, topics: &[String]) -> Result<(), CliError> {
             printer.say(&status, "")?;
             continue;
         }
-        let status = BrokerResponse::<ArchiveStatus>::of(status)?.into_fields();
+        let status = BrokerResponse::<ArchiveStatus>::from_json(status)?.into_fields();
         printer.title(&headline(&status))?;
         costs.extend(status.topics.iter().map(|bill| cost(status.broker, bill)));
         partitions.extend(status.partitions);
@@ -83,7 +83,7 @@ pub(super) fn run(admin: &Admin, topics: &[String]) -> Result<(), CliError> {
             printer.rows(COSTS, &costs, "")?;
         }
     }
-    verdict(silent, total)
+    report_unreachable(silent, total)
 }
 
 /// Removes the partitions and costs of all other topics. Fields about the whole broker stay.
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     fn read<T: serde::de::DeserializeOwned>(json: Value) -> T {
-        BrokerResponse::<T>::of(json).unwrap().into_fields()
+        BrokerResponse::<T>::from_json(json).unwrap().into_fields()
     }
 
     #[test]

@@ -274,8 +274,8 @@ pub(super) fn verify(admin: &Admin, name: &str, topics: &[String]) -> Result<(),
         .flat_map(|topic| ports.iter().map(move |port| (topic, port)))
     {
         let report = admin.run_job(port, PATH, &format!("{PATH}?topic={}", topic.name), "")?;
-        let compared =
-            BrokerResponse::<Vec<BrokerResponse<ComparedPartition>>>::of(report)?.into_fields();
+        let compared = BrokerResponse::<Vec<BrokerResponse<ComparedPartition>>>::from_json(report)?
+            .into_fields();
         rows.extend(
             compared
                 .into_iter()

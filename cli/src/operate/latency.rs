@@ -3,7 +3,7 @@
 use klamm_admin_api::latency::{Latencies, LatencySeries};
 use serde_json::{Value, json};
 
-use crate::admin::{Admin, BrokerResponse, parse, verdict};
+use crate::admin::{Admin, BrokerResponse, parse, report_unreachable};
 use crate::error::CliError;
 use crate::output::{Column, Printer};
 
@@ -31,7 +31,7 @@ pub(super) fn run(admin: &Admin, printer: &mut Printer) -> Result<(), CliError> 
         printer.rows(COLUMNS, &all, "nothing was measured")?;
         admin.covers_cluster();
     }
-    verdict(silent, total)
+    report_unreachable(silent, total)
 }
 
 /// One row for each series of a broker.
@@ -60,7 +60,7 @@ mod tests {
         let response = json!({"broker": 1, "series": [{"name": "fetch", "hour": hour}]});
         let expected = json!({"broker": 1, "series": "fetch", "count": 3, "p50": 0.123, "p99": 2.0, "p99.9": null});
         assert_eq!(
-            rows(&BrokerResponse::<Latencies>::of(response).unwrap()),
+            rows(&BrokerResponse::<Latencies>::from_json(response).unwrap()),
             [expected]
         );
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use ureq::http::StatusCode;
 
-use crate::admin::{Answer, Client, explained};
+use crate::admin::{Client, HttpResult, describe_http_error};
 
 /// Lines that are read ahead. Few, because one may have many megabytes.
 const WAITING_MAX: usize = 32;
@@ -41,8 +41,9 @@ impl Stream {
         std::thread::spawn(move || {
             let last = forward(client.get(&port, &path), &sender);
             // Fails only if the command has ended.
-            let _ =
-                sender.send(last.unwrap_or_else(|error| StreamEvent::Closed(explained(&error))));
+            let _ = sender.send(
+                last.unwrap_or_else(|error| StreamEvent::Closed(describe_http_error(&error))),
+            );
         });
         Self(receiver)
     }
@@ -54,7 +55,10 @@ impl Stream {
 }
 
 /// Sends all lines, and returns the last part.
-fn forward(answer: Answer, sender: &SyncSender<StreamEvent>) -> Result<StreamEvent, ureq::Error> {
+fn forward(
+    answer: HttpResult,
+    sender: &SyncSender<StreamEvent>,
+) -> Result<StreamEvent, ureq::Error> {
     let (head, body) = answer?.into_parts();
     let mut body = BufReader::new(body.into_reader());
     if !head.status.is_success() {

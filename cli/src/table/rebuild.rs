@@ -102,7 +102,7 @@ impl Rebuild {
             dry_run,
             accept_loss: self.accept_loss,
         };
-        Ok(BrokerResponse::<RebuildReport>::of(
+        Ok(BrokerResponse::<RebuildReport>::from_json(
             admin.run_job_on_any(PATH, &json!(request).to_string())?,
         )?
         .into_fields())

@@ -31,6 +31,11 @@ pub(crate) fn unix_us() -> u64 {
     })
 }
 
+/// A duration in milliseconds, as requests to the admin port take it.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
 /// Blocks the thread, for conditions without an event to wait for: the time at which the next
 /// message is due, a full client queue, a cluster without a leader.
 pub(crate) fn sleep(duration: Duration) {

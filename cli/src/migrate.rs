@@ -1,4 +1,4 @@
-//! `klamm migrate check`: what a move from another cluster would change.
+//! `klamm migrate check`: reports what would change if another cluster moved to Klamm.
 
 use std::path::{Path, PathBuf};
 
@@ -17,10 +17,11 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm migrate check --iam-policy billing=policy.json\n\n\
     The exit code is 1 if something blocks the move, and 4 if something could not be checked.";
 
-/// Runs a part of the check. The outer error is about the request, the inner one says why the cluster does not answer.
+/// Runs a part of the check. The outer error means that the request is invalid. The inner error says why the source
+/// does not answer.
 pub(crate) type SourceCheck = fn(CheckRequest) -> Result<Result<Vec<Finding>, String>, String>;
 
-/// The largest scrape.
+/// Limit for the file of `--metrics`.
 const METRICS_BYTES_MAX: u64 = 256 << 20;
 /// The largest policy file. IAM allows about 10 KiB, not counting white space.
 const POLICY_BYTES_MAX: u64 = 256 << 10;
@@ -42,10 +43,10 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct Check {
-    /// A regular expression for the whole names of topics; repeatable
+    /// Check the topics whose whole name matches this regular expression; repeatable
     #[arg(long, value_name = "PATTERN", default_value = ".*")]
     topics: Vec<String>,
-    /// The same for topics that are left out
+    /// Leave out the topics that match this regular expression; repeatable
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<String>,
     /// A Prometheus scrape of the source's brokers, in which to look for old clients

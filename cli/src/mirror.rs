@@ -43,9 +43,9 @@ enum Command {
     Set(Box<Options>),
     /// Shows all mirrors.
     List,
-    /// Shows the lag of a mirror's topics, what keeps them from a promotion, and its groups.
+    /// Shows a mirror's topics and groups, their lag, and anything that prevents a promotion.
     Status(status::Status),
-    /// Compares the records of both sides.
+    /// Compares the mirrored records with those of the source.
     Verify(Topics),
     /// Stops copying and forwarding.
     Pause(Name),
@@ -53,15 +53,15 @@ enum Command {
     Resume(Resume),
     /// Lets groups start here although they have members at the source. Records may be read twice.
     Take(Take),
-    /// Fences the source, and makes mirror topics ordinary ones.
+    /// Closes the source's topics to producers, and makes the mirror topics writable.
     Promote(moving::Promote),
-    /// Copies the records since the promotion to the source, and follows it again.
+    /// Copies the records written since the promotion back to the source, and mirrors the source again.
     Revert(moving::Revert),
     /// Saves the records that the source lacks in TOPIC.unmirrored, deletes the topic, and copies it again.
     Resync(moving::Resync),
-    /// Opens the source to its producers again. That also works while this cluster is down.
+    /// Opens the source to its producers again, even while this cluster is down.
     Unfence(unfence::Unfence),
-    /// Deletes a mirror whose topics are all promoted. They stay, and so do the source's fences.
+    /// Deletes a mirror whose topics are all promoted. The topics and the source's fences stay.
     Delete(Name),
 }
 
@@ -101,23 +101,23 @@ struct Take {
 struct Options {
     /// Name of the mirror
     name: String,
-    /// A regular expression for the whole names of topics, such as 'orders.*'; repeatable
+    /// Copy the topics whose whole name matches this regular expression, such as 'orders.*'; repeatable
     #[arg(long, value_name = "PATTERN")]
     topics: Option<Vec<String>>,
-    /// The same for topics that are left out
+    /// Leave out the topics that match this regular expression; repeatable
     #[arg(long, value_name = "PATTERN")]
     exclude: Option<Vec<String>>,
-    /// The same for the groups whose offsets are copied [default: all]
+    /// Copy the offsets of the groups that match this regular expression; repeatable [default: all]
     #[arg(long, value_name = "PATTERN")]
     groups: Option<Vec<String>>,
     /// Copy only the records from a time on, such as 2026-11-25T10:00:00Z or 2h. Compacted topics, and
     /// records that a group has not read, are always copied
     #[arg(long, value_name = "TIME", value_parser = position::time)]
     since: Option<i64>,
-    /// Pass the writes of this cluster's producers on to the source
+    /// Forward writes from this cluster's producers to the source
     #[arg(long, overrides_with = "no_forward")]
     forward: bool,
-    /// Refuse them until the promotion (the default)
+    /// Refuse writes until the promotion (the default)
     #[arg(long)]
     no_forward: bool,
     /// Copy ACLs (the default)
@@ -126,19 +126,19 @@ struct Options {
     /// Copy no ACLs
     #[arg(long)]
     no_acls: bool,
-    /// Copy the byte rates of users and client ids
+    /// Copy the byte-rate quotas of users and client ids
     #[arg(long, overrides_with = "no_quotas")]
     quotas: bool,
     /// Copy no quotas (the default)
     #[arg(long)]
     no_quotas: bool,
-    /// Leave topics alone that exist here, for a later switch or resync
+    /// Skip topics that already exist here, instead of failing. A later switch or resync can include them
     #[arg(long)]
     skip_existing: bool,
-    /// A topic setting that differs from the source's; repeatable
+    /// Override a topic setting of the source; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
-    /// Remove such a setting; repeatable
+    /// Remove an override that was made with --set; repeatable
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
     #[command(flatten)]
@@ -146,9 +146,10 @@ struct Options {
 }
 
 impl Options {
-    fn request(self) -> Result<MirrorOptions, CliError> {
+    fn into_request(self) -> Result<MirrorOptions, CliError> {
         let (source, secrets) = self.source.read()?.unzip();
-        let either = |yes: bool, no: bool| (yes || no).then_some(yes);
+        // Without either flag, the option keeps its current or default value.
+        let flag_pair = |yes: bool, no: bool| (yes || no).then_some(yes);
         let settings = self.set.into_iter().map(|(key, value)| (key, Some(value)));
         Ok(MirrorOptions {
             name: Some(self.name),
@@ -158,9 +159,9 @@ impl Options {
             exclude: self.exclude,
             groups: self.groups,
             since: self.since,
-            forward: either(self.forward, self.no_forward),
-            acls: either(self.acls, self.no_acls),
-            quotas: either(self.quotas, self.no_quotas),
+            forward: flag_pair(self.forward, self.no_forward),
+            acls: flag_pair(self.acls, self.no_acls),
+            quotas: flag_pair(self.quotas, self.no_quotas),
             skip_existing: self.skip_existing,
             settings: self
                 .unset
@@ -174,36 +175,41 @@ impl Options {
 
 impl Mirror {
     pub(crate) fn run(self, unfence_source: SourceUnfence) -> Result<(), CliError> {
-        let (admin, plain) = (&self.admin, MirrorCommand::default());
+        let (admin, defaults) = (&self.admin, MirrorCommand::default());
         match self.command {
-            Command::Create(options) => create(admin, &options.request()?),
-            Command::Set(options) => change(
+            Command::Create(options) => create(admin, &options.into_request()?),
+            Command::Set(options) => send_and_print(
                 admin,
-                (&options.name.clone(), "set"),
-                &options.request()?,
+                &options.name.clone(),
+                "set",
+                &options.into_request()?,
                 "is changed",
             ),
             Command::List => status::list(admin),
             Command::Status(status) => status.run(admin),
             Command::Verify(Topics { name, topics }) => status::verify(admin, &name, &topics),
-            Command::Pause(Name { name }) => change(admin, (&name, "pause"), &plain, "is paused"),
+            Command::Pause(Name { name }) => {
+                send_and_print(admin, &name, "pause", &defaults, "is paused")
+            }
             Command::Resume(Resume {
                 target: Topics { name, topics },
                 accept_gap,
-            }) => change(
+            }) => send_and_print(
                 admin,
-                (&name, "resume"),
+                &name,
+                "resume",
                 &MirrorCommand {
                     topics,
                     accept_gap,
-                    ..plain
+                    ..defaults
                 },
                 "is resumed",
             ),
-            Command::Take(Take { name, groups }) => change(
+            Command::Take(Take { name, groups }) => send_and_print(
                 admin,
-                (&name, "take"),
-                &MirrorCommand { groups, ..plain },
+                &name,
+                "take",
+                &MirrorCommand { groups, ..defaults },
                 "admits the groups here",
             ),
             Command::Promote(promote) => promote.run(admin),
@@ -211,7 +217,7 @@ impl Mirror {
             Command::Resync(resync) => resync.run(admin),
             Command::Unfence(unfence) => unfence.run(admin, unfence_source),
             Command::Delete(Name { name }) => {
-                change(admin, (&name, "delete"), &plain, "is deleted")
+                send_and_print(admin, &name, "delete", &defaults, "is deleted")
             }
         }
     }
@@ -233,19 +239,22 @@ fn create(admin: &Admin, options: &MirrorOptions) -> Result<(), CliError> {
     Printer::new(admin.options.output).say(&created.json, &sentence)
 }
 
-fn change(
+/// Sends an action, and prints the mirror's name followed by `sentence`.
+fn send_and_print(
     admin: &Admin,
-    (name, action): (&str, &str),
+    name: &str,
+    action: &str,
     body: &impl Serialize,
     sentence: &str,
 ) -> Result<(), CliError> {
-    let changed = send(admin, (name, action), body)?;
+    let changed = send_action(admin, name, action, body)?;
     Printer::new(admin.options.output).say(&changed.json, &format!("{} {sentence}", changed.name))
 }
 
-fn send(
+fn send_action(
     admin: &Admin,
-    (name, action): (&str, &str),
+    name: &str,
+    action: &str,
     body: &impl Serialize,
 ) -> Result<BrokerResponse<MirrorChange>, CliError> {
     post(
@@ -255,6 +264,7 @@ fn send(
     )
 }
 
+/// Sends a request to the controller, and prints the notes in its response.
 fn post(
     admin: &Admin,
     path: &str,

@@ -162,6 +162,14 @@ pub(crate) fn ask(question: &str) -> Result<(), CliError> {
     Ok(write!(anstream::stderr(), "{question}: ")?)
 }
 
+/// Asks a question, and returns whether the person types `expected`.
+pub(crate) fn confirm(question: &str, expected: &str) -> Result<bool, CliError> {
+    ask(question)?;
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer)?;
+    Ok(answer.trim() == expected)
+}
+
 /// Formats columns without borders, so that other tools can split them.
 fn table(columns: Vec<(&str, Vec<Value>)>) -> String {
     let mut table = comfy_table::Table::new();

@@ -1,19 +1,25 @@
-//! The commands that move topics between the two sides. Each waits until the brokers have finished; they also
-//! finish if the command is ended.
+//! `klamm mirror promote`, `revert` and `resync`: move topics between the source and this cluster.
+//!
+//! The brokers do the work. A command only starts it and polls the mirror's status, so the work continues if the
+//! command is interrupted.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal, stderr, stdin};
 use std::time::Duration;
 
 use clap::Args;
-use klamm_admin_api::mirror::{MirrorCommand, MirrorStatus, TopicState, TopicStatus};
+use klamm_admin_api::mirror::{
+    MirrorCommand, MirrorStatus, PartitionStatus, TopicState, TopicStatus,
+};
 use klamm_admin_api::to_json;
 
-use super::status::{time, wait};
-use super::{Topics, change, send};
+use super::status::{format_time, poll_until};
+use super::{Topics, send_action, send_and_print};
 use crate::admin::Admin;
+use crate::clock::millis;
 use crate::connection::duration;
 use crate::error::{CliError, FAILED, PARTLY};
-use crate::output::{Printer, ask, note, printable};
+use crate::output::{Printer, confirm, note, printable};
 
 #[derive(Debug, Args)]
 pub(super) struct Promote {
@@ -22,11 +28,11 @@ pub(super) struct Promote {
     /// Only check whether the topics are ready
     #[arg(long)]
     dry_run: bool,
-    /// Do without the source. Records that were not copied yet are left behind, and open transactions are
-    /// aborted. If the source answers and is in use, --fence has to be given
+    /// Promote without waiting for the source. Records that were not copied yet are left behind, and open
+    /// transactions are aborted. If the source is reachable and in use, --fence is required
     #[arg(long, conflicts_with_all = ["idle_for", "hold"])]
     force: bool,
-    /// With --force: do not ask at a terminal
+    /// With --force: do not ask for confirmation
     #[arg(long, requires = "force")]
     yes: bool,
     /// How the source is closed to producers: size lowers max.message.bytes, acl denies Write, and switch
@@ -48,8 +54,8 @@ pub(super) struct Revert {
     /// Instead of topics: commit the offsets of a stopped group at the source; repeatable
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["topics", "translate", "dry_run"])]
     group: Vec<String>,
-    /// Give the records new offsets, as is necessary after transactions or compaction. The topics then
-    /// stop here
+    /// Let the records get new offsets at the source, which is necessary after transactions or compaction. The
+    /// topics in this cluster are stopped afterwards
     #[arg(long)]
     translate: bool,
     /// Only check whether the source has the topics
@@ -64,154 +70,99 @@ pub(super) struct Resync {
     /// Names of topics
     #[arg(required = true)]
     topics: Vec<String>,
-    /// Do it. Without this, the command only checks the topics
+    /// Carry out the resync. Without this option, the command only checks the topics
     #[arg(long)]
     execute: bool,
 }
 
-fn named<'a>(mirror: &'a MirrorStatus, names: &[String]) -> Vec<&'a TopicStatus> {
-    let names = std::collections::BTreeSet::from_iter(names);
-    mirror
-        .topics
-        .iter()
-        .filter(|topic| names.contains(&topic.name))
-        .collect()
-}
-
-/// Prints the topics that have reached `goal`, and fails for the others.
-fn report(
-    admin: &Admin,
-    topics: &[&TopicStatus],
-    goal: impl Fn(&TopicStatus) -> bool,
-    sentence: impl Fn(&TopicStatus) -> String,
-) -> Result<(), CliError> {
-    let (mut printer, mut failed) = (Printer::new(admin.options.output), Vec::new());
-    for topic in topics {
-        match goal(topic) {
-            true => printer.say(&to_json(topic), &sentence(topic))?,
-            false => failed.push(format!(
-                "{} is {}: {}",
-                topic.name,
-                topic.state,
-                printable(
-                    topic
-                        .reason
-                        .as_deref()
-                        .unwrap_or("see `klamm mirror status`")
-                )
-            )),
-        }
-    }
-    match failed.len() {
-        0 => Ok(()),
-        count => Err(CliError::rejected(
-            if count < topics.len() { PARTLY } else { FAILED },
-            failed.join("\n"),
-        )),
-    }
-}
-
 impl Promote {
     pub(super) fn run(self, admin: &Admin) -> Result<(), CliError> {
-        let millis = |time: Option<Duration>| {
-            time.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
-        };
-        let (Topics { name, topics }, force) = (self.target, self.force);
+        let Topics { name, topics } = self.target;
         let command = MirrorCommand {
             topics,
             dry_run: self.dry_run,
-            force,
+            force: self.force,
             fence: self.fence,
-            quiet_ms: millis(self.idle_for),
-            hold_ms: millis(self.hold),
+            quiet_ms: self.idle_for.map(millis),
+            hold_ms: self.hold.map(millis),
             ..MirrorCommand::default()
         };
         if self.dry_run {
-            return change(
-                admin,
-                (&name, "promote"),
-                &command,
-                "could promote the topics now; nothing was changed",
-            );
+            let sentence = "could promote the topics now; nothing was changed";
+            return send_and_print(admin, &name, "promote", &command, sentence);
         }
-        // Scripts are not asked: a failover must not wait for an answer that nobody gives.
-        if force && !self.yes && stdin().is_terminal() && stderr().is_terminal() {
+        // Ask only at a terminal: a failover script must not block on a question.
+        if self.force && !self.yes && stdin().is_terminal() && stderr().is_terminal() {
             confirm_force(admin, &name, &command)?;
         }
-        let begun = send(admin, (&name, "promote"), &command)?;
-        // A forced promotion waits for leaders without a limit.
-        let patience = force.then_some(admin.options.timeout);
-        let mirror = wait(admin, &name, patience, |mirror| {
-            named(mirror, &begun.topics)
+
+        let started = send_action(admin, &name, "promote", &command)?;
+        // The brokers give up a normal promotion after `--hold`. A forced promotion waits for leaders without a
+        // limit, so the command needs its own.
+        let timeout = self.force.then_some(admin.options.timeout);
+        let mirror = poll_until(admin, &name, timeout, |mirror| {
+            let topics = select_topics(mirror, &started.topics);
+            topics
                 .iter()
                 .all(|topic| topic.state != TopicState::Promoting)
         })?;
-        if !force
-            && named(&mirror, &begun.topics)
-                .iter()
-                .any(|topic| topic.state != TopicState::Promoted)
-        {
+
+        let topics = select_topics(&mirror, &started.topics);
+        let is_promoted = |topic: &TopicStatus| topic.state == TopicState::Promoted;
+        if !self.force && !topics.iter().copied().all(is_promoted) {
             note(
                 "the brokers lift the fence as soon as they reach the source; if they cannot, use \
-                `klamm mirror unfence --from-config`",
+                 `klamm mirror unfence --from-config`",
             );
         }
-        report(
-            admin,
-            &named(&mirror, &begun.topics),
-            |topic| topic.state == TopicState::Promoted,
-            |topic| match force {
-                true => format!("{} is promoted by force{}", topic.name, losses(topic)),
-                false => format!("{} is promoted", topic.name),
-            },
-        )
+        report(admin, &topics, is_promoted, |topic| {
+            if !self.force {
+                return format!("{} is promoted", topic.name);
+            }
+            let losses: String = topic.partitions.iter().map(describe_loss).collect();
+            format!("{} is promoted by force{losses}", topic.name)
+        })
     }
 }
 
-/// Names the records that are missing, and asks whether to go on.
+/// Asks whether to go on, after a dry run whose notes say which records would be left behind.
 fn confirm_force(admin: &Admin, name: &str, command: &MirrorCommand) -> Result<(), CliError> {
     let dry_run = MirrorCommand {
         dry_run: true,
         ..command.clone()
     };
-    send(admin, (name, "promote"), &dry_run)?;
+    send_action(admin, name, "promote", &dry_run)?;
     if command.fence.as_deref() != Some("none") {
         note("the source will be fenced as soon as it answers");
     }
-    ask("Type yes to promote the topics by force")?;
-    let mut answer = String::new();
-    stdin().read_line(&mut answer)?;
-    match answer.trim() {
-        "yes" => Ok(()),
-        _ => Err(CliError::Usage("nothing was promoted".to_owned())),
+    match confirm("Type yes to promote the topics by force", "yes")? {
+        true => Ok(()),
+        false => Err(CliError::Usage("nothing was promoted".to_owned())),
     }
 }
 
-/// What each partition may lack.
-fn losses(topic: &TopicStatus) -> String {
-    let lines = topic.partitions.iter().map(|partition| {
-        let end = partition.promoted_at.unwrap_or_default();
-        let complete = partition
-            .complete_at
-            .map_or("its leader has never seen it complete".to_owned(), |at| {
-                format!("it was last complete at {}", time(at))
-            });
-        let behind = partition
-            .source_end
-            .filter(|known| *known > end)
-            .map_or(String::new(), |known| {
-                format!("; at least {} offsets are missing", known - end)
-            });
-        let aborted = partition.aborted.iter().map(|(producer, first)| {
-            format!("; the transaction of producer {producer} from offset {first} is aborted")
-        });
-        format!(
-            "\n  partition {} continues at offset {end}; {complete}{behind}{}",
-            partition.partition,
-            aborted.collect::<String>()
-        )
+/// An indented line about the records that a partition may lack after a forced promotion.
+fn describe_loss(status: &PartitionStatus) -> String {
+    let end = status.promoted_at.unwrap_or_default();
+    let mut facts = vec![format!(
+        "partition {} continues at offset {end}",
+        status.partition
+    )];
+    facts.push(match status.complete_at {
+        Some(time) => format!("it was last complete at {}", format_time(time)),
+        None => "its leader has never seen it complete".to_owned(),
     });
-    lines.collect()
+    if let Some(source_end) = status.source_end
+        && source_end > end
+    {
+        facts.push(format!("at least {} offsets are missing", source_end - end));
+    }
+    for (producer, first_offset) in &status.aborted {
+        facts.push(format!(
+            "the transaction of producer {producer} from offset {first_offset} is aborted"
+        ));
+    }
+    format!("\n  {}", facts.join("; "))
 }
 
 impl Revert {
@@ -225,39 +176,23 @@ impl Revert {
             ..MirrorCommand::default()
         };
         if !command.groups.is_empty() {
-            return change(
-                admin,
-                (&name, "revert"),
-                &command,
-                "has committed the offsets at the source: start the groups there",
-            );
+            let sentence = "has committed the offsets at the source: start the groups there";
+            return send_and_print(admin, &name, "revert", &command, sentence);
         }
         if self.dry_run {
-            return change(
-                admin,
-                (&name, "revert"),
-                &command,
-                "could begin to revert the topics; nothing was changed",
-            );
+            let sentence = "could begin to revert the topics; nothing was changed";
+            return send_and_print(admin, &name, "revert", &command, sentence);
         }
-        let begun = send(admin, (&name, "revert"), &command)?;
-        let mut told = ToldProblems::default();
-        let mirror = wait(admin, &name, None, |mirror| {
-            told.is_over(&named(mirror, &begun.topics), &TopicState::Reverting)
-        })?;
+
+        let started = send_action(admin, &name, "revert", &command)?;
+        let mirror = wait_while_in_state(admin, &name, &started.topics, &TopicState::Reverting)?;
         report(
             admin,
-            &named(&mirror, &begun.topics),
+            &select_topics(&mirror, &started.topics),
             |topic| topic.state != TopicState::Promoted,
-            |topic| {
-                format!(
-                    "{} is reverted{}",
-                    topic.name,
-                    topic
-                        .reason
-                        .as_ref()
-                        .map_or(String::new(), |reason| format!("; {}", printable(reason)))
-                )
+            |topic| match &topic.reason {
+                Some(reason) => format!("{} is reverted; {}", topic.name, printable(reason)),
+                None => format!("{} is reverted", topic.name),
             },
         )
     }
@@ -265,86 +200,113 @@ impl Revert {
 
 impl Resync {
     pub(super) fn run(self, admin: &Admin) -> Result<(), CliError> {
-        let Self {
-            name,
-            topics,
-            execute,
-        } = self;
+        let name = &self.name;
         let command = MirrorCommand {
-            topics,
-            dry_run: !execute,
+            topics: self.topics,
+            dry_run: !self.execute,
             ..MirrorCommand::default()
         };
-        if !execute {
+        if !self.execute {
             let sentence = "would save the records that its source lacks in TOPIC.unmirrored, then \
-                delete the topics with their groups' offsets, and copy them again; add \
-                --execute to do it";
-            return change(admin, (&name, "resync"), &command, sentence);
+                            delete the topics with their groups' offsets, and copy them again; add \
+                            --execute to do it";
+            return send_and_print(admin, name, "resync", &command, sentence);
         }
-        let begun = send(admin, (&name, "resync"), &command)?;
-        let mut told = ToldProblems::default();
-        wait(admin, &name, None, |mirror| {
-            told.is_over(&named(mirror, &begun.topics), &TopicState::Resyncing)
+
+        // 1. The brokers save the records that the source lacks, and delete the topics.
+        let started = send_action(admin, name, "resync", &command)?;
+        wait_while_in_state(admin, name, &started.topics, &TopicState::Resyncing)?;
+
+        // 2. The mirror creates the topics again. Until then they are missing from its status, so count them.
+        let is_following = |topic: &TopicStatus| topic.state == TopicState::Following;
+        let mirror = poll_until(admin, name, Some(admin.options.timeout), |mirror| {
+            let topics = select_topics(mirror, &started.topics);
+            topics.iter().filter(|topic| is_following(topic)).count() >= started.topics.len()
         })?;
-        let is_back = |mirror: &MirrorStatus| {
-            named(mirror, &begun.topics)
-                .iter()
-                .filter(|topic| topic.state == TopicState::Following)
-                .count()
-                >= begun.topics.len()
-        };
-        let mirror = wait(admin, &name, Some(admin.options.timeout), is_back)?;
-        let topics = named(&mirror, &begun.topics);
-        let sentence = |topic: &TopicStatus| {
+
+        let topics = select_topics(&mirror, &started.topics);
+        report(admin, &topics, is_following, |topic| {
             format!(
                 "{0} is being copied again; if it had records of its own, they are in {0}.unmirrored",
                 topic.name
             )
-        };
-        report(
-            admin,
-            &topics,
-            |topic| topic.state == TopicState::Following,
-            sentence,
-        )?;
-        match topics.len() < begun.topics.len() {
-            true => Err(CliError::rejected(
-                PARTLY,
-                format!("not all topics are created again yet: see `klamm mirror status {name}`"),
-            )),
-            false => Ok(()),
+        })?;
+        if topics.len() < started.topics.len() {
+            let reason =
+                format!("not all topics are created again yet: see `klamm mirror status {name}`");
+            return Err(CliError::rejected(PARTLY, reason));
         }
+        Ok(())
     }
 }
 
-/// The problems that were printed while waiting.
-#[derive(Default)]
-struct ToldProblems {
-    /// How often each was seen.
-    seen: std::collections::BTreeMap<String, u32>,
-}
+/// A problem is printed once this many polls have shown it, so that brief delays stay quiet.
+const POLLS_BEFORE_NOTE: u32 = 30;
 
-impl ToldProblems {
-    /// Whether all topics have left a state. Prints the problems that last.
-    fn is_over(&mut self, topics: &[&TopicStatus], state: &TopicState) -> bool {
-        const LASTING: u32 = 30;
-        let busy: Vec<_> = topics
-            .iter()
-            .filter(|topic| topic.state == *state)
-            .collect();
-        for line in busy.iter().filter_map(|topic| {
-            Some(format!(
-                "{} waits: {}",
-                topic.name,
-                printable(topic.reason.as_ref()?)
-            ))
-        }) {
-            let times = self.seen.entry(line.clone()).or_default();
-            *times += 1;
-            if *times == LASTING {
-                note(&line);
+/// Waits, without a time limit, until none of the topics is in `state`. Prints each persistent problem once.
+fn wait_while_in_state(
+    admin: &Admin,
+    name: &str,
+    topics: &[String],
+    state: &TopicState,
+) -> Result<MirrorStatus, CliError> {
+    let mut polls_by_problem = BTreeMap::<String, u32>::new();
+    poll_until(admin, name, None, |mirror| {
+        let mut pending = select_topics(mirror, topics);
+        pending.retain(|topic| topic.state == *state);
+        for topic in &pending {
+            let Some(reason) = &topic.reason else {
+                continue;
+            };
+            let problem = format!("{} waits: {}", topic.name, printable(reason));
+            let polls = polls_by_problem.entry(problem.clone()).or_default();
+            *polls += 1;
+            if *polls == POLLS_BEFORE_NOTE {
+                note(&problem);
             }
         }
-        busy.is_empty()
+        pending.is_empty()
+    })
+}
+
+fn select_topics<'a>(mirror: &'a MirrorStatus, names: &[String]) -> Vec<&'a TopicStatus> {
+    let names = BTreeSet::from_iter(names);
+    mirror
+        .topics
+        .iter()
+        .filter(|topic| names.contains(&topic.name))
+        .collect()
+}
+
+/// Prints a sentence for each topic that has succeeded. Returns an error that lists the other topics.
+fn report(
+    admin: &Admin,
+    topics: &[&TopicStatus],
+    has_succeeded: impl Fn(&TopicStatus) -> bool,
+    sentence: impl Fn(&TopicStatus) -> String,
+) -> Result<(), CliError> {
+    let mut printer = Printer::new(admin.options.output);
+    let mut failures = Vec::new();
+    for topic in topics {
+        if has_succeeded(topic) {
+            printer.say(&to_json(topic), &sentence(topic))?;
+        } else {
+            let reason = topic
+                .reason
+                .as_deref()
+                .unwrap_or("see `klamm mirror status`");
+            failures.push(format!(
+                "{} is {}: {}",
+                topic.name,
+                topic.state,
+                printable(reason)
+            ));
+        }
     }
+    let exit_code = match failures.len() {
+        0 => return Ok(()),
+        count if count < topics.len() => PARTLY,
+        _ => FAILED,
+    };
+    Err(CliError::rejected(exit_code, failures.join("\n")))
 }

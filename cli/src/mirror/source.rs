@@ -1,7 +1,7 @@
 //! The address and the login of another cluster, from a client's properties file.
 //!
-//! Files are read here, and brokers get only values. A broker that opened paths for its callers would
-//! send them its own keys.
+//! The command reads all files itself, and sends only their contents to the brokers. If a broker opened paths for
+//! its callers, they could make it send them its own keys.
 
 use std::path::PathBuf;
 

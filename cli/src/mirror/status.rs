@@ -1,5 +1,6 @@
 //! Shows mirrors, waits for them, and compares their topics with the source.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -8,7 +9,7 @@ use klamm_admin_api::mirror::{
     GroupStatus, MirrorStatus, MirrorVerification, Mirrors, PartitionStatus, TopicState,
     TopicStatus,
 };
-use klamm_admin_api::to_json;
+use klamm_admin_api::{UnreachableBroker, to_json};
 
 use crate::admin::{Admin, BrokerResponse, with_query};
 use crate::clock::{self, Deadline};
@@ -16,7 +17,7 @@ use crate::error::{CliError, FAILED, PARTLY};
 use crate::output::{Printer, TypedColumn, cell, note, printable};
 
 /// How often a command that waits asks for the status.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 pub(super) struct Status {
@@ -40,7 +41,7 @@ const MIRRORS: &[TypedColumn<MirrorStatus>] = &[
         )
     }),
     ("LAG S", |mirror| {
-        seconds(
+        seconds_cell(
             mirror
                 .topics
                 .iter()
@@ -56,7 +57,7 @@ const MIRRORS: &[TypedColumn<MirrorStatus>] = &[
                 + mirror
                     .topics
                     .iter()
-                    .filter(|topic| trouble(topic).is_some())
+                    .filter(|topic| topic_problem(topic).is_some())
                     .count(),
         )
     }),
@@ -66,12 +67,12 @@ const TOPICS: &[TypedColumn<TopicStatus>] = &[
     ("TOPIC", |topic| cell(&topic.name)),
     ("STATE", |topic| cell(&topic.state)),
     ("LAG", |topic| cell(topic.lag_records)),
-    ("LAG S", |topic| seconds(topic.lag_seconds)),
+    ("LAG S", |topic| seconds_cell(topic.lag_seconds)),
     ("FORWARDED", |topic| cell(topic.forwarded_records)),
     ("FOREIGN", |topic| cell(topic.foreign_records)),
     ("FENCE", |topic| cell(&topic.fence)),
     ("NOTE", |topic| {
-        cell(trouble(topic).or_else(|| readiness(topic)))
+        cell(topic_problem(topic).or_else(|| readiness(topic)))
     }),
 ];
 
@@ -80,7 +81,9 @@ const PARTITIONS: &[TypedColumn<PartitionStatus>] = &[
     ("END", |status| cell(status.end)),
     ("SOURCE END", |status| cell(status.source_end)),
     ("PROMOTED AT", |status| cell(status.promoted_at)),
-    ("LAST COMPLETE", |status| cell(status.complete_at.map(time))),
+    ("LAST COMPLETE", |status| {
+        cell(status.complete_at.map(format_time))
+    }),
     ("TROUBLE", |status| cell(&status.reason)),
 ];
 
@@ -88,22 +91,24 @@ const GROUPS: &[TypedColumn<GroupStatus>] = &[
     ("GROUP", |group| cell(&group.name)),
     ("STATE", |group| cell(&group.state)),
     ("TOPICS", |group| cell(&group.topics)),
-    ("OFFSETS AGE S", |group| seconds(group.offsets_age_seconds)),
+    ("OFFSETS AGE S", |group| {
+        seconds_cell(group.offsets_age_seconds)
+    }),
     ("WAITS BECAUSE", |group| cell(&group.reason)),
 ];
 
-fn seconds(seconds: Option<f64>) -> serde_json::Value {
+fn seconds_cell(seconds: Option<f64>) -> serde_json::Value {
     cell(seconds.map(|seconds| (seconds * 10.0).round() / 10.0))
 }
 
-pub(super) fn time(millis: i64) -> String {
+pub(super) fn format_time(millis: i64) -> String {
     humantime::format_rfc3339_millis(
         std::time::UNIX_EPOCH + Duration::from_millis(millis.clamp(0, 1 << 46).unsigned_abs()),
     )
     .to_string()
 }
 
-fn trouble(topic: &TopicStatus) -> Option<String> {
+fn topic_problem(topic: &TopicStatus) -> Option<String> {
     let late = topic.late_records.filter(|late| *late > 0).map(|late| {
         format!("the source has {late} offsets after the promotion, which are not here")
     });
@@ -124,34 +129,46 @@ fn fetch(admin: &Admin, path: &str) -> Result<Mirrors, CliError> {
     Ok(BrokerResponse::<Mirrors>::parse(&admin.get_available(path)?)?.into_fields())
 }
 
-fn of_mirror(admin: &Admin, name: &str) -> Result<(MirrorStatus, Mirrors), CliError> {
-    let mut all = fetch(admin, &with_query("/mirrors", [("name", name)]))?;
-    Ok((all.mirrors.pop().unwrap_or_default(), all))
+/// The status of one mirror, and the brokers whose part of it is missing.
+fn fetch_mirror(
+    admin: &Admin,
+    name: &str,
+) -> Result<(MirrorStatus, Vec<UnreachableBroker>), CliError> {
+    let mut response = fetch(admin, &with_query("/mirrors", [("name", name)]))?;
+    Ok((
+        response.mirrors.pop().unwrap_or_default(),
+        response.unreachable,
+    ))
 }
 
-fn note_unreachable(all: &Mirrors) {
-    for unreachable in &all.unreachable {
+fn note_unreachable(brokers: &[UnreachableBroker]) {
+    for UnreachableBroker { broker, reason } in brokers {
         note(&format!(
-            "broker {} has not reported: {}",
-            unreachable.broker,
-            printable(&unreachable.reason)
+            "broker {broker} has not reported: {}",
+            printable(reason)
         ));
     }
 }
 
+fn note_problems(mirror: &MirrorStatus) {
+    for problem in &mirror.problems {
+        note(&printable(problem));
+    }
+}
+
 pub(super) fn list(admin: &Admin) -> Result<(), CliError> {
-    let all = fetch(admin, "/mirrors")?;
-    note_unreachable(&all);
-    Printer::new(admin.options.output).rows(MIRRORS, &all.mirrors, "there are no mirrors")
+    let response = fetch(admin, "/mirrors")?;
+    note_unreachable(&response.unreachable);
+    Printer::new(admin.options.output).rows(MIRRORS, &response.mirrors, "there are no mirrors")
 }
 
 impl Status {
     pub(super) fn run(self, admin: &Admin) -> Result<(), CliError> {
-        let (mirror, all) = of_mirror(admin, &self.name)?;
+        let (mirror, unreachable) = fetch_mirror(admin, &self.name)?;
         let mut printer = Printer::new(admin.options.output);
-        note_unreachable(&all);
+        note_unreachable(&unreachable);
         if let Some(name) = &self.topic {
-            return printer.rows(PARTITIONS, &topic_of(&mirror, name)?.partitions, "");
+            return printer.rows(PARTITIONS, &find_topic(&mirror, name)?.partitions, "");
         }
         if printer.is_json() {
             return printer.say(&to_json(&mirror), "");
@@ -161,15 +178,12 @@ impl Status {
             printer.raw(b"\n")?;
             printer.rows(GROUPS, &mirror.groups, "")?;
         }
-        mirror
-            .problems
-            .iter()
-            .for_each(|problem| note(&printable(problem)));
+        note_problems(&mirror);
         Ok(())
     }
 }
 
-fn topic_of<'a>(mirror: &'a MirrorStatus, name: &str) -> Result<&'a TopicStatus, CliError> {
+fn find_topic<'a>(mirror: &'a MirrorStatus, name: &str) -> Result<&'a TopicStatus, CliError> {
     let found = mirror.topics.iter().find(|topic| topic.name == name);
     found.ok_or_else(|| {
         CliError::rejected(
@@ -183,70 +197,55 @@ fn topic_of<'a>(mirror: &'a MirrorStatus, name: &str) -> Result<&'a TopicStatus,
     })
 }
 
-/// Asks for the status until it is `is_done`. Returns the last one, also after `patience`.
-pub(super) fn wait(
+/// Polls a mirror's status until `is_done` accepts it, or until the timeout. Returns the last status in both cases.
+pub(super) fn poll_until(
     admin: &Admin,
     name: &str,
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
     mut is_done: impl FnMut(&MirrorStatus) -> bool,
 ) -> Result<MirrorStatus, CliError> {
-    let deadline = patience.map(Deadline::after);
+    let deadline = timeout.map(Deadline::after);
     loop {
-        let (mirror, _) = of_mirror(admin, name)?;
+        let (mirror, _) = fetch_mirror(admin, name)?;
         if is_done(&mirror) || deadline.is_some_and(Deadline::has_passed) {
             return Ok(mirror);
         }
-        clock::sleep(PAUSE);
+        clock::sleep(POLL_INTERVAL);
     }
 }
 
 /// Waits until a new mirror has created these topics, and their leaders have reached the source.
 pub(super) fn await_topics(admin: &Admin, name: &str, topics: &[String]) -> Result<(), CliError> {
-    let is_done = |mirror: &MirrorStatus| {
-        let begun = mirror
+    const REASONS_SHOWN_MAX: usize = 10;
+
+    let is_stopped = |topic: &TopicStatus| topic.state == TopicState::Stopped;
+    let have_all_started = |mirror: &MirrorStatus| {
+        let started = mirror
             .topics
             .iter()
-            .filter(|topic| topic.lag_records.is_some() || topic.state == TopicState::Stopped);
-        begun.count() >= topics.len()
+            .filter(|topic| topic.lag_records.is_some() || is_stopped(topic));
+        started.count() >= topics.len()
     };
-    let mirror = wait(admin, name, Some(admin.options.timeout), is_done)?;
-    mirror
-        .problems
-        .iter()
-        .for_each(|problem| note(&printable(problem)));
-    let failing = mirror.topics.iter().filter_map(|topic| {
-        Some(format!(
-            "{}: {}",
-            topic.name,
-            printable(topic.reason.as_ref()?)
-        ))
-    });
-    match failing.take(10).collect::<Vec<_>>() {
-        _ if is_done(&mirror)
-            && mirror
-                .topics
-                .iter()
-                .all(|topic| topic.state != TopicState::Stopped) =>
-        {
-            Ok(())
-        }
-        lines => Err(CliError::rejected(
-            PARTLY,
-            [
-                vec![format!(
-                    "{name} is created, but does not copy all topics yet"
-                )],
-                lines,
-            ]
-            .concat()
-            .join("\n"),
-        )),
+    let mirror = poll_until(admin, name, Some(admin.options.timeout), have_all_started)?;
+    note_problems(&mirror);
+    if have_all_started(&mirror) && !mirror.topics.iter().any(is_stopped) {
+        return Ok(());
     }
+
+    let reasons = mirror.topics.iter().filter_map(|topic| {
+        let reason = printable(topic.reason.as_ref()?);
+        Some(format!("{}: {reason}", topic.name))
+    });
+    let mut lines = vec![format!(
+        "{name} is created, but does not copy all topics yet"
+    )];
+    lines.extend(reasons.take(REASONS_SHOWN_MAX));
+    Err(CliError::rejected(PARTLY, lines.join("\n")))
 }
 
 type ComparedPartition = PartitionResult<MirrorVerification>;
 
-const COMPARED: &[TypedColumn<ComparedPartition>] = &[
+const COMPARISONS: &[TypedColumn<ComparedPartition>] = &[
     ("TOPIC", |row| cell(&row.result.topic)),
     ("PARTITION", |row| cell(row.partition)),
     ("FROM", |row| cell(row.result.start)),
@@ -258,41 +257,23 @@ const COMPARED: &[TypedColumn<ComparedPartition>] = &[
 ];
 
 pub(super) fn verify(admin: &Admin, name: &str, topics: &[String]) -> Result<(), CliError> {
-    const PATH: &str = "/mirror-verification";
     let ports = admin.ports()?;
-    let (mirror, _) = of_mirror(admin, name)?;
+    let (mirror, _) = fetch_mirror(admin, name)?;
     let topics: Vec<_> = match topics {
         [] => mirror.topics.iter().collect(),
         named => named
             .iter()
-            .map(|topic| topic_of(&mirror, topic))
+            .map(|topic| find_topic(&mirror, topic))
             .collect::<Result<_, _>>()?,
     };
-    let mut rows = std::collections::BTreeMap::new();
-    for (topic, port) in topics
+    let rows = compare_partitions(admin, &ports, &topics)?;
+    Printer::new(admin.options.output).rows(COMPARISONS, &rows, "nothing was compared")?;
+
+    let total: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+    let differing = rows
         .iter()
-        .flat_map(|topic| ports.iter().map(move |port| (topic, port)))
-    {
-        let report = admin.run_job(port, PATH, &format!("{PATH}?topic={}", topic.name), "")?;
-        let compared = BrokerResponse::<Vec<BrokerResponse<ComparedPartition>>>::from_json(report)?
-            .into_fields();
-        rows.extend(
-            compared
-                .into_iter()
-                .map(|row| ((&topic.name, row.partition), row)),
-        );
-    }
-    let rows: Vec<_> = rows.into_values().collect();
-    Printer::new(admin.options.output).rows(COMPARED, &rows, "nothing was compared")?;
-    let (total, differing) = (
-        topics
-            .iter()
-            .map(|topic| topic.partitions.len())
-            .sum::<usize>(),
-        rows.iter()
-            .filter(|row| row.result.difference.is_some())
-            .count(),
-    );
+        .filter(|row| row.result.difference.is_some())
+        .count();
     match (differing, total.saturating_sub(rows.len())) {
         (0, 0) => Ok(()),
         (0, missing) => Err(CliError::rejected(
@@ -306,4 +287,27 @@ pub(super) fn verify(admin: &Admin, name: &str, topics: &[String]) -> Result<(),
             format!("{differing} of {total} partitions are not shown to be equal"),
         )),
     }
+}
+
+/// Has each broker compare the partitions that it leads with the source.
+fn compare_partitions(
+    admin: &Admin,
+    ports: &[String],
+    topics: &[&TopicStatus],
+) -> Result<Vec<BrokerResponse<ComparedPartition>>, CliError> {
+    const PATH: &str = "/mirror-verification";
+
+    // After a change of leader, two brokers may report the same partition. It must count only once.
+    let mut rows = BTreeMap::new();
+    for topic in topics {
+        for port in ports {
+            let report = admin.run_job(port, PATH, &format!("{PATH}?topic={}", topic.name), "")?;
+            let report =
+                BrokerResponse::<Vec<BrokerResponse<ComparedPartition>>>::from_json(report)?;
+            for row in report.into_fields() {
+                rows.insert((&topic.name, row.partition), row);
+            }
+        }
+    }
+    Ok(rows.into_values().collect())
 }

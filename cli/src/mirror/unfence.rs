@@ -4,7 +4,7 @@ use clap::Args;
 use klamm_admin_api::mirror::{LiftedFence, MirrorCommand, UnfenceError, UnfenceRequest};
 use klamm_admin_api::to_json;
 
-use super::{SourceOptions, send};
+use super::{SourceOptions, send_action};
 use crate::admin::Admin;
 use crate::error::{CliError, FAILED, UNREACHABLE};
 use crate::output::{Printer, note};
@@ -36,10 +36,10 @@ pub(super) struct Unfence {
 }
 
 impl Unfence {
-    pub(super) fn run(self, admin: &Admin, at_source: SourceUnfence) -> Result<(), CliError> {
+    pub(super) fn run(self, admin: &Admin, unfence_source: SourceUnfence) -> Result<(), CliError> {
         match &self.name {
             Some(name) => self.through_cluster(admin, name)?,
-            None => self.without_cluster(admin, at_source)?,
+            None => self.without_cluster(admin, unfence_source)?,
         }
         if self.dry_run {
             note("this was a dry run: nothing was changed");
@@ -53,7 +53,7 @@ impl Unfence {
             dry_run: self.dry_run,
             ..MirrorCommand::default()
         };
-        let changed = send(admin, (name, "unfence"), &command).inspect_err(|_| {
+        let changed = send_action(admin, name, "unfence", &command).inspect_err(|_| {
             note(
                 "without this cluster: `klamm mirror unfence --from-config FILE --topics PATTERN`",
             );
@@ -68,7 +68,11 @@ impl Unfence {
         Printer::new(admin.options.output).say(&changed.json, &sentence)
     }
 
-    fn without_cluster(&self, admin: &Admin, at_source: SourceUnfence) -> Result<(), CliError> {
+    fn without_cluster(
+        &self,
+        admin: &Admin,
+        unfence_source: SourceUnfence,
+    ) -> Result<(), CliError> {
         if self.patterns.is_empty() {
             return Err(CliError::Usage(
                 "name a mirror, or the source with --from and --topics; '.*' selects all topics"
@@ -82,7 +86,7 @@ impl Unfence {
             topics: self.patterns.clone(),
             dry_run: self.dry_run,
         };
-        let lifted = at_source(request).map_err(|error| match error {
+        let lifted = unfence_source(request).map_err(|error| match error {
             UnfenceError::Request(reason) => CliError::Usage(reason),
             UnfenceError::Unreachable(reason) => CliError::rejected(UNREACHABLE, reason),
             UnfenceError::Refused(reason) => CliError::rejected(FAILED, reason),

@@ -1,4 +1,8 @@
 //! `klamm erase`: erases records from the disks, the archive and the tables of a topic.
+//!
+//! The command coordinates the erasure: all brokers finish one step before the next begins. Brokers do not store
+//! the request, because a stored key would be another record of the person. Each step can be repeated, so the
+//! remedy for a failure is to run the command again.
 
 mod offsets;
 
@@ -15,7 +19,7 @@ use serde_json::json;
 use crate::admin::{Admin, BrokerResponse};
 use crate::error::{CliError, PARTLY};
 use crate::files;
-use crate::output::{Output, Printer, TypedColumn, ask, cell, note};
+use crate::output::{Printer, TypedColumn, cell, confirm, note};
 
 const PATH: &str = "/archive/erasure";
 
@@ -28,7 +32,7 @@ pub struct Erase {
     /// Erase all records with this key; repeatable
     #[arg(long, group = "records", value_name = "TEXT")]
     key: Vec<String>,
-    /// The same for a key that is not text
+    /// Erase all records with this binary key; repeatable
     #[arg(long, group = "records", value_name = "BASE64", value_parser = base64)]
     key_base64: Vec<String>,
     /// Erase the records in a CSV file of partitions and offsets, or - for standard input
@@ -40,7 +44,7 @@ pub struct Erase {
     /// Only show what would be erased
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -76,48 +80,45 @@ impl Erase {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let mut request = self.request()?;
         let mut printer = Printer::new(self.admin.options.output);
-        if !self.admin.covers_cluster() {
-            self.admin.get("/cluster/brokers")?;
-            let reason = "nothing was erased: all brokers have to run and take part, because each may have a copy";
-            return Err(CliError::rejected(PARTLY, reason.to_owned()));
+        self.check_all_brokers_take_part()?;
+
+        // 1. Find. Nothing changes yet, so the user can still cancel.
+        let found = self.run_step(&mut request, ErasureStep::Find)?;
+        if self.dry_run || found.partitions.is_empty() || !self.yes {
+            let if_empty = format!("{} has no such records", self.topic);
+            printer.rows(COLUMNS, &found.partitions, &if_empty)?;
         }
-        let found = self.step(&mut request, ErasureStep::Find)?;
-        if self.dry_run || found.partitions.is_empty() {
-            printer.rows(
-                COLUMNS,
-                &found.partitions,
-                &format!("{} has no such records", self.topic),
-            )?;
-            if !self.dry_run {
-                printer.flush()?;
-                // An earlier run may have ended before the step that empties the caches.
-                return conclude(self.step(&mut request, ErasureStep::Check)?);
-            }
-            found
-                .remains
-                .iter()
-                .collect::<BTreeSet<_>>()
-                .into_iter()
-                .for_each(|text| note(text));
+        if self.dry_run {
+            note_distinct(&found.remains);
             return Ok(());
         }
+        if found.partitions.is_empty() {
+            // An earlier run may have erased the records, but ended before step 4 emptied the caches.
+            return check_nothing_remains(self.run_step(&mut request, ErasureStep::Check)?);
+        }
         if !self.yes {
-            printer.rows(COLUMNS, &found.partitions, "")?;
-            printer.flush()?;
             self.confirm()?;
         }
+
+        // 2. Roll. Disks are erased by deleting whole segments, so all replicas have to close their active segments
+        //    before a leader moves the log start offset past them.
         request.found = last_offsets(&found);
-        self.step(&mut request, ErasureStep::Roll)?;
-        let erased = self.step(&mut request, ErasureStep::Erase)?;
-        if self.admin.options.output != Output::Json {
+        self.run_step(&mut request, ErasureStep::Roll)?;
+
+        // 3. Erase. Each leader erases the disks, then the archive, then the tables. Records flow in this direction,
+        //    so an erased place cannot be filled again.
+        let erased = self.run_step(&mut request, ErasureStep::Erase)?;
+        if !printer.is_json() {
             printer.title("Erased:")?;
         }
         printer.rows(COLUMNS, &erased.partitions, "nothing")?;
-        printer.flush()?;
+
+        // 4. Check. All brokers search again, and empty their caches of archived objects. Until step 3 has finished
+        //    everywhere, a reader could fill a cache again.
         request.found = last_offsets(&erased);
-        let mut left = self.step(&mut request, ErasureStep::Check)?;
-        left.remains.extend(erased.remains);
-        conclude(left)?;
+        let mut remaining = self.run_step(&mut request, ErasureStep::Check)?;
+        remaining.remains.extend(erased.remains);
+        check_nothing_remains(remaining)?;
         note(
             "checked: the disks, the archive and the tables no longer have them; brokers remove deleted segments after file.delete.delay.ms",
         );
@@ -125,6 +126,16 @@ impl Erase {
             "not checked: other topics (replays, dead letters), exports, consumers, and copies of the bucket or the disks",
         );
         Ok(())
+    }
+
+    fn check_all_brokers_take_part(&self) -> Result<(), CliError> {
+        if self.admin.covers_cluster() {
+            return Ok(());
+        }
+        // `covers_cluster` hides errors such as a wrong password. Repeat its request to report them.
+        self.admin.get("/cluster/brokers")?;
+        let reason = "nothing was erased: all brokers have to run and take part, because each may have a copy";
+        Err(CliError::rejected(PARTLY, reason.to_owned()))
     }
 
     fn request(&self) -> Result<ErasureRequest, CliError> {
@@ -149,42 +160,31 @@ impl Erase {
         })
     }
 
-    /// Takes a step on all brokers. The result has only the partitions with records.
-    fn step(&self, request: &mut ErasureRequest, step: ErasureStep) -> Result<Erasure, CliError> {
-        request.step = step.clone();
-        let (body, mut all) = (json!(request).to_string(), Erasure::default());
+    /// Runs a step on each broker in turn, and merges their reports. Partitions without matches are left out.
+    fn run_step(
+        &self,
+        request: &mut ErasureRequest,
+        step: ErasureStep,
+    ) -> Result<Erasure, CliError> {
+        request.step = step;
+        let body = json!(request).to_string();
+        let mut merged = Erasure::default();
         for port in self.admin.ports()? {
-            let one = BrokerResponse::<Erasure>::from_json(
-                self.admin.run_job(&port, PATH, PATH, &body)?,
-            )?
-            .into_fields();
-            all.partitions.extend(one.partitions);
-            all.remains.extend(one.remains);
-            all.notes.extend(one.notes);
+            let report = self.admin.run_job(&port, PATH, PATH, &body)?;
+            let report = BrokerResponse::<Erasure>::from_json(report)?.into_fields();
+            merged.partitions.extend(report.partitions);
+            merged.remains.extend(report.remains);
+            merged.notes.extend(report.notes);
         }
-        let searched: BTreeSet<_> = all.partitions.iter().map(|row| row.partition).collect();
-        let count = all.partitions.first().and_then(|row| row.partitions);
-        if step != ErasureStep::Roll && count != Some(searched.len()) {
-            let line = format!(
-                "some partitions of {} have no leader, or have changed it: run the command again",
-                self.topic
-            );
-            return Err(CliError::rejected(PARTLY, line));
+        // A roll searches nothing, so its reports list no partitions.
+        if request.step != ErasureStep::Roll {
+            check_all_partitions_searched(request, &merged.partitions)?;
         }
-        if let Some((partition, _)) = request
-            .offsets
-            .iter()
-            .find(|partition| step == ErasureStep::Find && !searched.contains(&partition.0))
-        {
-            return Err(CliError::Usage(format!(
-                "{} has no partition {partition}: are the columns swapped?",
-                self.topic
-            )));
-        }
-        all.partitions
+        merged
+            .partitions
             .retain(|row| row.result.records + row.result.rows > 0);
-        all.partitions.sort_by_key(|row| row.partition);
-        Ok(all)
+        merged.partitions.sort_by_key(|row| row.partition);
+        Ok(merged)
     }
 
     fn confirm(&self) -> Result<(), CliError> {
@@ -193,16 +193,38 @@ impl Erase {
                 "nothing was erased: add --yes, because there is no terminal to ask".to_owned(),
             ));
         }
-        ask("This cannot be undone. Type the name of the topic to erase these records")?;
-        let mut answer = String::new();
-        stdin().read_line(&mut answer)?;
-        match answer.trim() == self.topic {
+        let question = "This cannot be undone. Type the name of the topic to erase these records";
+        match confirm(question, &self.topic)? {
             true => Ok(()),
             false => Err(CliError::Usage("nothing was erased".to_owned())),
         }
     }
 }
 
+/// A broker searches only the partitions that it leads. If a leader changes during a step, all brokers may skip
+/// that partition, and its records would go unnoticed.
+fn check_all_partitions_searched(request: &ErasureRequest, rows: &[Row]) -> Result<(), CliError> {
+    let topic = &request.topic;
+    let searched: BTreeSet<_> = rows.iter().map(|row| row.partition).collect();
+    let partition_count = rows.first().and_then(|row| row.partitions);
+    if partition_count != Some(searched.len()) {
+        let reason = format!(
+            "some partitions of {topic} have no leader, or have changed it: run the command again"
+        );
+        return Err(CliError::rejected(PARTLY, reason));
+    }
+    let mut requested = request.offsets.iter().map(|(partition, _)| partition);
+    if request.step == ErasureStep::Find
+        && let Some(unknown) = requested.find(|partition| !searched.contains(*partition))
+    {
+        return Err(CliError::Usage(format!(
+            "{topic} has no partition {unknown}: are the columns swapped?"
+        )));
+    }
+    Ok(())
+}
+
+/// Each partition with matches, and the offset of its last match.
 fn last_offsets(report: &Erasure) -> Vec<(i32, i64)> {
     report
         .partitions
@@ -212,21 +234,27 @@ fn last_offsets(report: &Erasure) -> Vec<(i32, i64)> {
 }
 
 /// Fails if a search has found records, or cannot rule them out.
-fn conclude(left: Erasure) -> Result<(), CliError> {
-    left.notes
-        .iter()
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .for_each(|text| note(text));
-    let found = left.partitions.iter().map(|Row { partition, result, .. }| {
-        format!("partition {partition} still has {} records and {} rows; producers may have written new ones", result.records, result.rows)
+fn check_nothing_remains(report: Erasure) -> Result<(), CliError> {
+    note_distinct(&report.notes);
+    let matches = report.partitions.iter().map(|row| {
+        format!(
+            "partition {} still has {} records and {} rows; producers may have written new ones",
+            row.partition, row.result.records, row.result.rows
+        )
     });
-    let lines: BTreeSet<_> = found
-        .chain(left.remains)
+    let lines: BTreeSet<_> = matches
+        .chain(report.remains)
         .map(|text| format!("remains: {text}"))
         .collect();
     match lines.is_empty() {
         true => Ok(()),
         false => Err(CliError::rejected(PARTLY, Vec::from_iter(lines).join("\n"))),
+    }
+}
+
+/// Prints each text once, although several brokers may have reported it.
+fn note_distinct(texts: &[String]) {
+    for text in BTreeSet::from_iter(texts) {
+        note(text);
     }
 }

@@ -1,49 +1,39 @@
-//! Reads a list of records, as a query of their table returns it.
+//! Reads the file of `klamm erase --offsets`, which is usually the result of a query on the topic's table.
 
+use csv::StringRecord;
 use klamm_admin_api::job::ErasureRequest;
 
-/// Parses CSV. A header names the columns `kafka_partition` and `kafka_offset`, also without `kafka_`; without
-/// one, there are exactly these two.
+/// Parses CSV into pairs of partition and offset.
+///
+/// A header may name the columns `kafka_partition` and `kafka_offset`, with or without the prefix. A file without a
+/// header must have exactly these two columns.
 pub(super) fn parse(text: &str) -> Result<Vec<(i32, i64)>, String> {
-    let first = text
-        .lines()
-        .find(|line| !line.trim().is_empty())
-        .unwrap_or_default();
-    let delimiter = [b',', b';', b'\t', b'|']
-        .into_iter()
-        .find(|delimiter| first.as_bytes().contains(delimiter));
-    let mut builder = csv::ReaderBuilder::new();
-    builder
+    let reader = csv::ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
         .trim(csv::Trim::All)
-        .delimiter(delimiter.unwrap_or(b','));
-    let (mut records, mut columns, mut width) = (Vec::new(), None, 2);
-    for row in builder.from_reader(text.as_bytes()).into_records() {
+        .delimiter(detect_delimiter(text))
+        .from_reader(text.as_bytes());
+    let mut records = Vec::new();
+    let mut header = None;
+    for row in reader.into_records() {
         let row = row.map_err(|error| error.to_string())?;
         if row.iter().all(str::is_empty) {
             continue;
         }
-        let find = |name: &str| {
-            row.iter()
-                .position(|heading| heading.to_lowercase().trim_start_matches("kafka_") == name)
-        };
-        if let (None, Some(named)) = (columns, find("partition").zip(find("offset"))) {
-            (columns, width) = (Some(named), row.len());
+        if header.is_none()
+            && let Some(columns) = Columns::from_header(&row)
+        {
+            header = Some(columns);
             continue;
         }
-        let record = (row.len() == width)
-            .then_some(columns.unwrap_or((0, 1)))
-            .and_then(|(partition, offset)| {
-                Some((
-                    row.get(partition)?.parse().ok()?,
-                    row.get(offset)?.parse().ok()?,
-                ))
-            });
-        let line = row.position().map_or(0, csv::Position::line);
-        records.push(record.filter(|record: &(i32, i64)| record.0 >= 0 && record.1 >= 0).ok_or_else(|| {
-            format!("line {line} is not a partition and an offset, or a header with kafka_partition and kafka_offset")
-        })?);
+        let Some(record) = header.unwrap_or(Columns::WITHOUT_HEADER).read(&row) else {
+            let line = row.position().map_or(0, csv::Position::line);
+            return Err(format!(
+                "line {line} is not a partition and an offset, or a header with kafka_partition and kafka_offset"
+            ));
+        };
+        records.push(record);
         if records.len() > ErasureRequest::RECORDS_MAX {
             return Err(format!(
                 "it has more than {} records: split it",
@@ -54,6 +44,55 @@ pub(super) fn parse(text: &str) -> Result<Vec<(i32, i64)>, String> {
     match records.is_empty() {
         true => Err("it has no records".to_owned()),
         false => Ok(records),
+    }
+}
+
+fn detect_delimiter(text: &str) -> u8 {
+    let first_line = text
+        .lines()
+        .find(|line| !line.trim().is_empty())
+        .unwrap_or_default();
+    [b',', b';', b'\t', b'|']
+        .into_iter()
+        .find(|delimiter| first_line.as_bytes().contains(delimiter))
+        .unwrap_or(b',')
+}
+
+/// The layout of a row.
+#[derive(Clone, Copy)]
+struct Columns {
+    partition_index: usize,
+    offset_index: usize,
+    count: usize,
+}
+
+impl Columns {
+    const WITHOUT_HEADER: Self = Self {
+        partition_index: 0,
+        offset_index: 1,
+        count: 2,
+    };
+
+    fn from_header(row: &StringRecord) -> Option<Self> {
+        let index_of = |name: &str| {
+            row.iter()
+                .position(|heading| heading.to_lowercase().trim_start_matches("kafka_") == name)
+        };
+        Some(Self {
+            partition_index: index_of("partition")?,
+            offset_index: index_of("offset")?,
+            count: row.len(),
+        })
+    }
+
+    fn read(self, row: &StringRecord) -> Option<(i32, i64)> {
+        // An offset that is written as `1,002` must not erase the record at offset 1.
+        if row.len() != self.count {
+            return None;
+        }
+        let partition: i32 = row.get(self.partition_index)?.parse().ok()?;
+        let offset: i64 = row.get(self.offset_index)?.parse().ok()?;
+        (partition >= 0 && offset >= 0).then_some((partition, offset))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::files;
 use crate::output::{Printer, TypedColumn, cell, note};
 
 /// See [`BinaryHooks`](crate::BinaryHooks).
-type Import = fn(&str, Option<&str>) -> Result<String, String>;
+type FirehoseImport = fn(&str, Option<&str>) -> Result<String, String>;
 
 /// `klamm table`.
 #[derive(Debug, Args)]
@@ -58,13 +58,13 @@ enum Action {
         #[arg(long, conflicts_with = "errors")]
         latest: bool,
     },
-    /// Adds a topic's Iceberg tables to the catalogue in klamm.table.catalog: after they were dropped there,
-    /// or to move them from another one.
+    /// Registers a topic's Iceberg tables in the catalogue that klamm.table.catalog names. Use it after they were
+    /// dropped there, or to move them from another catalogue.
     Register {
         /// The topic
         topic: String,
     },
-    /// Makes the rows of an Iceberg table again from the archive, with the current settings. Queries continue.
+    /// Rebuilds the rows of an Iceberg table from the archive, with the current settings. Queries keep working.
     Rebuild(rebuild::Rebuild),
     /// Prints the IAM policy with which brokers register tables in Glue. Needs no broker.
     Policy {
@@ -111,7 +111,7 @@ fn redrive(admin: &Admin, topic: &str) -> Result<(), CliError> {
 }
 
 /// The permissions for one database. Brokers never delete a table.
-fn policy(database: &str) -> String {
+fn glue_policy(database: &str) -> String {
     let resources = [
         "catalog".to_owned(),
         format!("database/{database}"),
@@ -128,8 +128,8 @@ fn policy(database: &str) -> String {
     )
 }
 
-/// Prints warnings to standard error, too, if standard output is redirected. They are comments
-/// among the settings, where nobody would see them.
+/// Repeats the warnings on standard error if standard output is redirected. They are comments among the settings,
+/// and would go unnoticed in a file.
 fn repeat_warnings(settings: &str) {
     if !std::io::stdout().is_terminal() {
         let warnings = settings.lines().filter_map(|line| line.strip_prefix("# "));
@@ -151,15 +151,15 @@ impl Engine {
 }
 
 impl Table {
-    pub(crate) fn run(self, import_firehose: Import) -> Result<(), CliError> {
-        let answer = match self.action {
+    pub(crate) fn run(self, import_firehose: FirehoseImport) -> Result<(), CliError> {
+        let text = match self.action {
             Action::Create(create) => return create.run(&self.admin),
             Action::Rebuild(rebuild) => return rebuild.run(&self.admin),
             Action::Register { topic } => self.admin.post_to_any(
                 &format!("/iceberg/registration?topic={}", percent_encoded(&topic)),
                 "",
             )?,
-            Action::Policy { database } => policy(&database),
+            Action::Policy { database } => glue_policy(&database),
             Action::Redrive { topic } => return redrive(&self.admin, &topic),
             Action::Ddl {
                 topic,
@@ -184,7 +184,7 @@ impl Table {
             }
         };
         let mut printer = Printer::new(self.admin.options.output);
-        printer.raw(answer.as_bytes())?;
+        printer.raw(text.as_bytes())?;
         printer.flush()
     }
 }

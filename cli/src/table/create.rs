@@ -25,15 +25,15 @@ use crate::position::Position;
 /// `klamm table create`.
 #[derive(Debug, Args)]
 pub(super) struct Create {
-    /// The topic; it is archived from now on
+    /// The topic. Creating a table also enables its archive
     topic: String,
     /// Register the table in glue:DATABASE, for Athena, or in rest:NAMESPACE
     #[arg(long, value_name = "CATALOGUE")]
     catalog: Option<String>,
-    /// The longest time until a record is a row, such as 5s [default: 1m]
+    /// The longest time until a record appears in the table, such as 5s [default: 1m]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     flush: Option<Duration>,
-    /// A setting of the topic in the place of the proposed one; repeatable
+    /// Override a proposed topic setting; repeatable
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = pair)]
     config: Vec<(String, String)>,
     /// Only show the columns, and check the settings
@@ -55,11 +55,8 @@ impl Create {
         }
         let cluster = Cluster::connect(&admin.options.connection())?;
         let (topic, resource) = (&self.topic, Resource::Topic(self.topic.clone()));
-        let sample = json!(sample(&cluster, topic)?).to_string();
-        let is_enabled = |setting: &rdkafka::admin::ConfigEntry| {
-            setting.name == ENABLE && setting.value.as_deref() == Some("true")
-        };
-        if config::entries(&cluster, &resource)?.iter().any(is_enabled) {
+        let sample = json!(read_sample(&cluster, topic)?).to_string();
+        if has_table(&cluster, &resource)? {
             return Err(CliError::Refused {
                 what: format!("topic {topic} has a table"),
                 why: "`klamm table ddl` says how to query it, and `klamm config set` changes it"
@@ -68,19 +65,7 @@ impl Create {
         }
         let answer = admin.post_to_any(&format!("/table-proposals/{topic}"), &sample)?;
         let mut proposal = BrokerResponse::<TableProposal>::parse(&answer)?.into_fields();
-        let flush = self.flush.map(|time| {
-            (
-                "klamm.table.flush.ms".to_owned(),
-                time.as_millis().to_string(),
-            )
-        });
-        let catalog = self
-            .catalog
-            .clone()
-            .map(|name| ("klamm.table.catalog".to_owned(), name));
-        proposal
-            .settings
-            .extend(flush.into_iter().chain(catalog).chain(self.config.clone()));
+        self.override_settings(&mut proposal);
         let set = |(key, value): (&String, &String)| Change::Set {
             key: key.clone(),
             value: value.clone(),
@@ -93,8 +78,23 @@ impl Create {
         self.show(admin, &proposal)
     }
 
+    /// Applies the options to the proposed settings. `--config` comes last, so it wins.
+    fn override_settings(&self, proposal: &mut TableProposal) {
+        let settings = &mut proposal.settings;
+        if let Some(flush) = self.flush {
+            settings.insert(
+                "klamm.table.flush.ms".to_owned(),
+                flush.as_millis().to_string(),
+            );
+        }
+        if let Some(catalog) = &self.catalog {
+            settings.insert("klamm.table.catalog".to_owned(), catalog.clone());
+        }
+        settings.extend(self.config.clone());
+    }
+
     fn show(&self, admin: &Admin, proposal: &TableProposal) -> Result<(), CliError> {
-        let (topic, mut printer) = (&self.topic, Printer::new(admin.options.output));
+        let mut printer = Printer::new(admin.options.output);
         if printer.is_json() {
             return printer.say(&json!(proposal), "");
         }
@@ -106,6 +106,7 @@ impl Create {
             ));
         }
         let mut text = String::new();
+        // The proposed columns may not apply if the user has changed how values are read.
         if self
             .config
             .iter()
@@ -125,6 +126,13 @@ impl Create {
         {
             text += &format!("{name}={}\n", crate::output::printable(value));
         }
+        text += &self.next_steps();
+        printer.raw(text.as_bytes())?;
+        printer.flush()
+    }
+
+    fn next_steps(&self) -> String {
+        let topic = &self.topic;
         let engine = match &self.catalog {
             Some(catalog) if catalog.starts_with("glue:") => "athena",
             _ => "duckdb",
@@ -133,40 +141,48 @@ impl Create {
             Some(_) => " if the catalogue accepts it",
             None => "",
         };
-        text += &match self.dry_run {
+        match self.dry_run {
             true => "\nNothing has changed.\n".to_owned(),
             false => format!(
                 "\n{topic} has a table, and its first rows are there in a few seconds{condition}.\n  \
                  klamm table ddl {topic} --engine {engine}    says how to query it; also for trino and spark\n  \
                  klamm tier status {topic}    shows its rows, and what is in their way\n"
             ),
-        };
-        printer.raw(text.as_bytes())?;
-        printer.flush()
+        }
     }
 }
 
-/// The last records of each partition, as many as one request takes.
-fn sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
+fn has_table(cluster: &Cluster, topic: &Resource) -> Result<bool, CliError> {
+    let settings = config::entries(cluster, topic)?;
+    Ok(settings
+        .iter()
+        .any(|setting| setting.name == ENABLE && setting.value.as_deref() == Some("true")))
+}
+
+/// Room in a request for the JSON around the sampled records.
+const ENVELOPE_BYTES: usize = 100;
+
+/// Reads the newest records of each partition, as many as fit into one request.
+fn read_sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
     let mut unread: BTreeSet<_> = Cluster::partitions(cluster.topic(topic)?)
         .into_iter()
         .collect();
-    let each = Sample::RECORDS_MAX.div_ceil(unread.len().max(1));
+    let per_partition = Sample::RECORDS_MAX.div_ceil(unread.len().max(1));
     let partitions: Vec<_> = unread.iter().copied().collect();
     let consumer = consume::reader(
         cluster,
         topic,
         &partitions,
-        &Position::BeforeEnd(each as i64),
+        &Position::BeforeEnd(per_partition as i64),
     )?;
     let (mut sample, mut bytes) = (Sample::default(), 0);
     let deadline = Deadline::after(cluster.timeout());
     while !unread.is_empty() && sample.records.len() < Sample::RECORDS_MAX {
         match consumer.poll(cluster.timeout()) {
             Some(Ok(message)) => {
-                let record = sampled(&message);
+                let record = to_sampled_record(&message);
                 let size = json!(record).to_string().len() + 1;
-                if bytes + size < Sample::BYTES_MAX - 100 {
+                if bytes + size < Sample::BYTES_MAX - ENVELOPE_BYTES {
                     bytes += size;
                     sample.records.push(record);
                 } else if !sample.records.is_empty() {
@@ -179,7 +195,7 @@ fn sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
             Some(Err(error)) if is_lasting(&error) => {
                 return Err(cluster.failed(format!("topic {topic}"), &error));
             }
-            // librdkafka also reports what it overcomes, such as a group that it may not use.
+            // librdkafka also reports errors that do not stop it, such as a missing permission for its group.
             Some(Err(_)) if !deadline.has_passed() => {}
             Some(Err(_)) | None if !sample.records.is_empty() => break,
             Some(Err(_)) | None => {
@@ -191,7 +207,7 @@ fn sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
     Ok(sample)
 }
 
-fn sampled(message: &BorrowedMessage<'_>) -> SampledRecord {
+fn to_sampled_record(message: &BorrowedMessage<'_>) -> SampledRecord {
     let encode = |bytes: Option<&[u8]>| bytes.map(|bytes| BASE64_STANDARD.encode(bytes));
     let headers = message
         .headers()

@@ -1,4 +1,4 @@
-//! `klamm table rebuild`: shows what a rebuild would change, asks, and has a broker carry it out.
+//! `klamm table rebuild`: previews a rebuild, asks for confirmation, and has a broker carry it out.
 
 use std::io::{IsTerminal as _, stdin};
 
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::admin::{Admin, BrokerResponse};
 use crate::error::CliError;
-use crate::output::{Output, Printer, TypedColumn, ask, cell, note};
+use crate::output::{Printer, TypedColumn, cell, confirm, note};
 
 const PATH: &str = "/iceberg/rebuild";
 
@@ -24,13 +24,14 @@ pub(super) struct Rebuild {
     /// The last day [default: the last of the table]
     #[arg(long, value_name = "DAY")]
     to: Option<String>,
-    /// Give up rows that cannot be read, or that a rollback has removed; only the records in the archive return
+    /// Give up rows that cannot be read, or that a rollback has removed. Only rows whose records are in the archive
+    /// are restored
     #[arg(long)]
     accept_loss: bool,
     /// Only show what would change
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
 }
@@ -39,17 +40,17 @@ const COLUMNS: &[TypedColumn<PartitionResult<RebuiltRows>>] = &[
     ("PARTITION", |row| cell(row.partition)),
     ("REBUILT", |row| cell(row.result.rebuilt)),
     ("DELETED OR MISSING, RETURN", |row| {
-        cell(described(&row.result.returning))
+        cell(describe_rows(&row.result.returning))
     }),
     ("NOT IN THE ARCHIVE, STAY", |row| {
-        cell(described(&row.result.not_in_archive))
+        cell(describe_rows(&row.result.not_in_archive))
     }),
     ("BECOME ERRORS", |row| {
-        cell(described(&row.result.becoming_errors))
+        cell(describe_rows(&row.result.becoming_errors))
     }),
 ];
 
-fn described(rows: &RowRange) -> String {
+fn describe_rows(rows: &RowRange) -> String {
     match rows.first_offset.zip(rows.last_offset) {
         Some((first, last)) => format!("{} (offsets {first} to {last})", rows.count),
         None => rows.count.to_string(),
@@ -59,10 +60,14 @@ fn described(rows: &RowRange) -> String {
 impl Rebuild {
     pub(super) fn run(self, admin: &Admin) -> Result<(), CliError> {
         let mut printer = Printer::new(admin.options.output);
-        let is_json = admin.options.output == Output::Json;
-        let preview = self.run_job(admin, true)?;
-        // A program gets one line for each partition.
-        if !(is_json && self.yes) {
+        // A script expects one line for each partition, so it gets the result instead of the preview.
+        let prints_result = printer.is_json() && self.yes;
+        let dry_run = RebuildRequest {
+            dry_run: true,
+            ..self.request()
+        };
+        let preview = run_job(admin, &dry_run)?;
+        if !prints_result {
             printer.rows(COLUMNS, &preview.partitions, "")?;
             printer.flush()?;
         }
@@ -81,11 +86,11 @@ impl Rebuild {
             self.confirm()?;
         }
 
-        let done = self.run_job(admin, false)?;
-        if is_json && self.yes {
-            printer.rows(COLUMNS, &done.partitions, "")?;
+        let report = run_job(admin, &self.request())?;
+        if prints_result {
+            printer.rows(COLUMNS, &report.partitions, "")?;
         }
-        let count: u64 = done.partitions.iter().map(|row| row.result.rebuilt).sum();
+        let count: u64 = report.partitions.iter().map(|row| row.result.rebuilt).sum();
         note(&format!(
             "rebuilt {} of {}",
             counted(count, "record"),
@@ -94,18 +99,14 @@ impl Rebuild {
         printer.flush()
     }
 
-    fn run_job(&self, admin: &Admin, dry_run: bool) -> Result<RebuildReport, CliError> {
-        let request = RebuildRequest {
+    fn request(&self) -> RebuildRequest {
+        RebuildRequest {
             topic: self.topic.clone(),
             from: self.from.clone(),
             to: self.to.clone(),
-            dry_run,
+            dry_run: self.dry_run,
             accept_loss: self.accept_loss,
-        };
-        Ok(BrokerResponse::<RebuildReport>::from_json(
-            admin.run_job_on_any(PATH, &json!(request).to_string())?,
-        )?
-        .into_fields())
+        }
     }
 
     fn confirm(&self) -> Result<(), CliError> {
@@ -114,14 +115,17 @@ impl Rebuild {
                 "add --yes, because there is no terminal to ask",
             ));
         }
-        ask("Type the name of the topic to rebuild its table")?;
-        let mut answer = String::new();
-        stdin().read_line(&mut answer)?;
-        match answer.trim() == self.topic {
+        let question = "Type the name of the topic to rebuild its table";
+        match confirm(question, &self.topic)? {
             true => Ok(()),
             false => Err(nothing_rebuilt("that is another name")),
         }
     }
+}
+
+fn run_job(admin: &Admin, request: &RebuildRequest) -> Result<RebuildReport, CliError> {
+    let report = admin.run_job_on_any(PATH, &json!(request).to_string())?;
+    BrokerResponse::from_json(report).map(BrokerResponse::into_fields)
 }
 
 fn nothing_rebuilt(reason: &str) -> CliError {

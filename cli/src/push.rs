@@ -7,11 +7,11 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use klamm_admin_api::UnreachableBroker;
 use klamm_admin_api::push::{Push as Subscription, PushState, Pushes};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use self::credentials::Credentials;
-use crate::admin::{Admin, BrokerResponse};
+use crate::admin::{Admin, BrokerResponse, percent_encoded};
+use crate::clock::millis;
 use crate::error::CliError;
 use crate::output::{Printer, TypedColumn, cell, note};
 use crate::position;
@@ -43,9 +43,9 @@ enum Command {
     Resume(Change),
     /// Delivers the dead letters of a subscription again.
     Redrive(Change),
-    /// Prints a new secret. The old one signs too, for a day.
+    /// Creates and prints a new secret. For a day, calls are also signed with the old one.
     Rotate(Change),
-    /// Deletes a subscription. Its group keeps the position.
+    /// Deletes a subscription. Its consumer group and the group's offsets stay.
     Delete(Change),
 }
 
@@ -61,15 +61,15 @@ struct Create {
     to: String,
     /// Where to begin: beginning, end, or a time such as 2026-11-25T10:00:00Z or 2h [default: the
     /// offsets of the group if it has any, otherwise end]
-    #[arg(long, value_name = "POSITION", value_parser = start, allow_hyphen_values = true)]
+    #[arg(long, value_name = "POSITION", value_parser = parse_start, allow_hyphen_values = true)]
     from: Option<Value>,
-    /// Most calls at a time, of all brokers together, but at least one for each [default: 16]
+    /// Limit for concurrent calls in the whole cluster. Each broker can make at least one [default: 16]
     #[arg(long, value_name = "N")]
     concurrency: Option<u32>,
-    /// Most calls in a second, of all brokers together, such as 500 or 500/s [default: no limit]
-    #[arg(long, value_name = "N", value_parser = rate)]
+    /// Limit for calls per second in the whole cluster, such as 500 or 500/s [default: no limit]
+    #[arg(long, value_name = "N", value_parser = parse_rate)]
     rate: Option<u32>,
-    /// Most records in one call [default: 1, and 100 for a function]
+    /// Limit for the records in one call [default: 1, and 100 for a function]
     #[arg(long, value_name = "N")]
     batch: Option<u32>,
     /// How long a record may wait for its batch to fill, such as 50ms [default: 0s]
@@ -81,8 +81,8 @@ struct Create {
     /// How long a call may take [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     call_timeout: Option<Duration>,
-    /// The topic for records that the endpoint does not take. Without one, they are tried forever, and
-    /// hold up their keys
+    /// The topic for records that the endpoint keeps rejecting. Without it, such a record is retried forever, and
+    /// blocks later records with the same key
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
     /// How often a record is tried before it becomes a dead letter [default: 5]
@@ -91,11 +91,12 @@ struct Create {
     /// The pauses between the attempts of a record. The last one is repeated [default: 1s,10s,1m,2m]
     #[arg(long, value_name = "TIMES", value_delimiter = ',', value_parser = humantime::parse_duration)]
     retry_pauses: Option<Vec<Duration>>,
-    /// While no call succeeds, one record becomes a dead letter in this time [default: 1h]
+    /// While all calls fail, each broker turns only one record into a dead letter per interval of this length
+    /// [default: 1h]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "dead_letters")]
     patience: Option<Duration>,
-    /// Give an existing subscription these options instead of all its own. It keeps its secret, and its
-    /// position unless there is --from
+    /// Replace all options of an existing subscription. It keeps its secret, and keeps its position unless --from
+    /// is given
     #[arg(long)]
     replace: bool,
     #[command(flatten)]
@@ -154,45 +155,34 @@ impl Push {
 
 impl Create {
     fn run(self) -> Result<(), CliError> {
-        let millis = |time: Option<Duration>| {
-            time.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
-        };
         let pauses = self
             .retry_pauses
-            .map(|pauses| pauses.into_iter().map(Some).map(millis).collect::<Vec<_>>());
+            .map(|pauses| pauses.into_iter().map(millis).collect::<Vec<_>>());
         let request = json!({
             "name": self.name, "topic": self.topic, "to": self.to, "from": self.from, "replace": self.replace,
-            "concurrency": self.concurrency, "rate": self.rate, "batch": self.batch, "wait_ms": millis(self.wait),
-            "format": self.format, "timeout_ms": millis(self.call_timeout), "dead_letters": self.dead_letters,
-            "attempts": self.attempts, "patience_ms": millis(self.patience), "retry_pauses_ms": pauses,
+            "concurrency": self.concurrency, "rate": self.rate, "batch": self.batch, "wait_ms": self.wait.map(millis),
+            "format": self.format, "timeout_ms": self.call_timeout.map(millis), "dead_letters": self.dead_letters,
+            "attempts": self.attempts, "patience_ms": self.patience.map(millis), "retry_pauses_ms": pauses,
             "credentials": self.credentials.to_json()?,
         });
         let sentence = format!(
             "is saved: `klamm push status {}` shows whether it delivers",
             self.name
         );
-        post(&self.admin, "/push", &request.to_string(), &sentence)
+        post_and_print(&self.admin, "/push", &request.to_string(), &sentence)
     }
 }
 
 impl Change {
     fn run(self, action: &str, sentence: &str) -> Result<(), CliError> {
-        // A valid name needs no encoding, and any other must not change the path.
-        const RESERVED: &percent_encoding::AsciiSet =
-            &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
-        post(
-            &self.admin,
-            &format!(
-                "/push/{}/{action}",
-                utf8_percent_encode(&self.name, RESERVED)
-            ),
-            "",
-            sentence,
-        )
+        // Valid names need no encoding, but an invalid name must not change the path.
+        let path = format!("/push/{}/{action}", percent_encoded(&self.name));
+        post_and_print(&self.admin, &path, "", sentence)
     }
 }
 
-fn post(admin: &Admin, path: &str, body: &str, sentence: &str) -> Result<(), CliError> {
+/// Sends a change to the controller. Prints the subscription's name followed by `sentence`, and any new secret.
+fn post_and_print(admin: &Admin, path: &str, body: &str, sentence: &str) -> Result<(), CliError> {
     let (_, answer) = admin.post_to_controller(path, body)?;
     let push = BrokerResponse::<Subscription>::parse(&answer)?;
     let mut printer = Printer::new(admin.options.output);
@@ -203,14 +193,14 @@ fn post(admin: &Admin, path: &str, body: &str, sentence: &str) -> Result<(), Cli
     let is_signed = push.options["to"]
         .as_str()
         .is_some_and(|to| to.starts_with("http"));
-    match push
-        .secret
-        .as_ref()
-        .filter(|_| is_signed && !printer.is_json())
+    // The JSON above already contains the secret.
+    if let Some(secret) = &push.secret
+        && is_signed
+        && !printer.is_json()
     {
-        Some(secret) => printer.say(&Value::Null, &format!("its calls are signed with {secret}")),
-        None => Ok(()),
+        printer.say(&Value::Null, &format!("its calls are signed with {secret}"))?;
     }
+    Ok(())
 }
 
 impl Status {
@@ -221,7 +211,9 @@ impl Status {
         )?
         .into_fields();
         rows.retain(|row| self.name.as_ref().is_none_or(|name| row.name == *name));
-        if let Some(name) = self.name.as_ref().filter(|_| rows.is_empty()) {
+        if let Some(name) = &self.name
+            && rows.is_empty()
+        {
             return Err(CliError::Refused {
                 what: format!("subscription {name}"),
                 why: "there is no such subscription".to_owned(),
@@ -237,7 +229,7 @@ impl Status {
     }
 }
 
-/// Says which brokers the counts lack.
+/// Warns about the brokers that are missing from the counts.
 pub(crate) fn note_unreachable(brokers: &[UnreachableBroker]) {
     for UnreachableBroker { broker, reason } in brokers {
         note(&format!(
@@ -246,14 +238,14 @@ pub(crate) fn note_unreachable(brokers: &[UnreachableBroker]) {
     }
 }
 
-fn start(text: &str) -> Result<Value, String> {
+fn parse_start(text: &str) -> Result<Value, String> {
     match text {
         "beginning" | "end" => Ok(text.into()),
         _ => position::time(text).map(Value::from),
     }
 }
 
-fn rate(text: &str) -> Result<u32, String> {
+fn parse_rate(text: &str) -> Result<u32, String> {
     text.trim_end_matches("/s")
         .parse()
         .map_err(|_| "write a number of calls per second, such as 500/s".to_owned())

@@ -10,16 +10,17 @@ use crate::files;
 
 #[derive(Debug, Args)]
 pub(super) struct Credentials {
-    /// A header for each call, such as 'X-Api-Key: KEY', or @FILE with one in each line. No status shows its value
+    /// A header for each call, such as 'X-Api-Key: KEY', or @FILE with one header per line. The status never shows
+    /// its value
     #[arg(long = "header", value_name = "HEADER")]
     headers: Vec<String>,
-    /// Where calls get their bearer tokens, with OAuth's client credentials
+    /// The OAuth endpoint that issues bearer tokens for the calls (client credentials grant)
     #[arg(long, value_name = "URL", requires_all = ["oauth_client_id", "oauth_client_secret"])]
     oauth_token_url: Option<String>,
     /// The id of the OAuth client
     #[arg(long, value_name = "ID", requires = "oauth_token_url")]
     oauth_client_id: Option<String>,
-    /// Its secret, or @FILE
+    /// The secret of the OAuth client, or @FILE
     #[arg(
         long,
         value_name = "SECRET",
@@ -39,7 +40,7 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    /// The field of the request; null if no option is given.
+    /// The request's field `credentials`. It is null if no option is given, which keeps the existing credentials.
     pub(super) fn to_json(&self) -> Result<Value, CliError> {
         if self.headers.is_empty() && self.oauth_token_url.is_none() && !self.no_credentials {
             return Ok(Value::Null);
@@ -90,7 +91,8 @@ impl Credentials {
     }
 }
 
-/// Other users of a machine can read the arguments of a command, but not its files.
+/// The argument itself, or the contents of `@FILE`. A file is safer for secrets, because other users of the machine
+/// can see a command's arguments.
 fn text_or_file(argument: &str) -> Result<String, CliError> {
     match argument.strip_prefix('@') {
         Some(path) => files::read_text(Path::new(path)),

@@ -90,7 +90,9 @@ impl Status {
 
     fn show(&self) -> Result<(), CliError> {
         let rows: Vec<_> = self.wanted()?.into_iter().map(row).collect();
-        if let Some(name) = self.name.as_ref().filter(|_| rows.is_empty()) {
+        if let Some(name) = &self.name
+            && rows.is_empty()
+        {
             return Err(CliError::Refused {
                 what: format!("replay {name}"),
                 why: "there is no such replay".to_owned(),

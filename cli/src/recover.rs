@@ -68,7 +68,7 @@ pub struct Recover {
     /// Start with an empty cluster instead, and leave the archive untouched
     #[arg(long, conflicts_with = "dry_run")]
     start_fresh: bool,
-    /// If disks and archive differ, let the archive follow the disks: archive again what it lacks
+    /// If the disks and the archive differ, trust the disks, and upload the records that the archive lacks
     #[arg(long, conflicts_with_all = ["dry_run", "start_fresh"])]
     keep_disks: bool,
     /// With --keep-disks: also give up records that only the archive has, or should have
@@ -99,70 +99,58 @@ const COLUMNS: &[Column] = &[
     ("TROUBLE", "trouble"),
 ];
 
-const DELETED: &[TypedColumn<DeletedTopic>] = &[
+const DELETED_COLUMNS: &[TypedColumn<DeletedTopic>] = &[
     ("TOPIC", |topic| cell(&topic.topic)),
     ("ID", |topic| cell(&topic.id)),
-    ("DELETED", |topic| cell(time_of(topic.deleted))),
+    ("DELETED", |topic| cell(format_time(topic.deleted))),
     ("PARTITIONS", |topic| cell(topic.partitions)),
     ("RECORDS", |topic| cell(topic.records)),
-    ("NEWEST RECORD", |topic| cell(time_of(topic.newest))),
-    ("KEPT UNTIL", |topic| cell(time_of(topic.kept_until))),
+    ("NEWEST RECORD", |topic| cell(format_time(topic.newest))),
+    ("KEPT UNTIL", |topic| cell(format_time(topic.kept_until))),
 ];
 
 impl Recover {
     pub(crate) fn run(self) -> Result<(), CliError> {
         let admin = Admin::at(self.admin.clone(), &self.connection)?;
         if self.keep_disks {
-            let query = format!("keep_disks=true&accept_loss={}", self.accept_loss);
-            let report: ArchiveLocation = order(&admin, &query)?;
-            let archive = report.archive.as_deref().unwrap_or("the archive");
-            note(&format!(
-                "{archive} now follows the disks; `klamm tier status` shows the progress"
-            ));
-            if !self.accept_loss {
-                note(
-                    "partitions that would lose records by that stay as they are, and `klamm cluster status` names them",
-                );
-            }
-            return Ok(());
+            self.keep_disks(&admin)
+        } else if self.start_fresh {
+            start_fresh(&admin)
+        } else {
+            self.restore(&admin)
         }
-        if self.start_fresh {
-            let report: ArchiveLocation = order(&admin, "fresh=true")?;
-            if let Some(archive) = report.archive {
-                note(&format!(
-                    "the cluster starts empty, and {archive} stays as it is; to archive topics, set klamm.archive.url to \
-                     another location"
-                ));
-            }
-            return Ok(());
-        }
-        let report = &order::<RecoveryReport>(&admin, &format!("trial={}", self.dry_run))?;
-        let rows = rows(report);
-        let mut printer = Printer::new(self.connection.output);
-        printer.rows(COLUMNS, &rows, "the archive has nothing to restore")?;
-        if let Some(loss) = loss(report) {
-            note(&loss);
-        }
-        if let Some(time) = time_of(report.written) {
-            note(&format!(
-                "the archive has topics, settings, users and ACLs as of {time}: repeat later changes, such as revocations"
-            ));
-        }
-        note_moved(report);
-        note_warnings(report);
-        if let Some(positions) = &report.positions {
-            note_positions(positions);
-        }
-        if report.users == Some(UsersState::OtherSecret) {
+    }
+
+    fn keep_disks(&self, admin: &Admin) -> Result<(), CliError> {
+        let query = format!("keep_disks=true&accept_loss={}", self.accept_loss);
+        let report: ArchiveLocation = run_recovery_job(admin, &query)?;
+        let archive = report.archive.as_deref().unwrap_or("the archive");
+        note(&format!(
+            "{archive} now follows the disks; `klamm tier status` shows the progress"
+        ));
+        if !self.accept_loss {
             note(
-                "users cannot be restored: the archive has them encrypted with another klamm.cluster.secret",
+                "partitions that would lose records by that stay as they are, and `klamm cluster status` names them",
             );
         }
+        Ok(())
+    }
+
+    fn restore(&self, admin: &Admin) -> Result<(), CliError> {
+        let report =
+            &run_recovery_job::<RecoveryReport>(admin, &format!("trial={}", self.dry_run))?;
+        let mut printer = Printer::new(self.connection.output);
+        printer.rows(
+            COLUMNS,
+            &partition_rows(report),
+            "the archive has nothing to restore",
+        )?;
+        note_consequences(report);
         if self.dry_run {
             note("nothing was changed; run the command without --dry-run to restore");
             return Ok(());
         }
-        let groups = report.restored_groups.len() + self.move_groups(report)?;
+        let groups = report.restored_groups.len() + self.commit_remaining_groups(report)?;
         note(&format!(
             "{groups} consumer groups have their committed offsets again"
         ));
@@ -171,7 +159,7 @@ impl Recover {
 
     /// Commits the offsets of groups that the broker has not restored itself. Offsets beyond the
     /// end of a partition are lowered to its end.
-    fn move_groups(&self, report: &RecoveryReport) -> Result<usize, CliError> {
+    fn commit_remaining_groups(&self, report: &RecoveryReport) -> Result<usize, CliError> {
         let groups = report.groups.iter();
         let groups =
             Vec::from_iter(groups.filter(|(name, _)| !report.restored_groups.contains(name)));
@@ -182,7 +170,7 @@ impl Recover {
         for (name, offsets) in &groups {
             let offsets = offsets.as_array().into_iter().flatten();
             let offsets: Vec<_> = offsets
-                .filter_map(|offset| clamped(report, offset))
+                .filter_map(|offset| clamp_offset(report, offset))
                 .collect();
             let consumer = group::consumer_of(&cluster, name)?;
             group::commit(&cluster, &consumer, name, &offsets)?;
@@ -198,20 +186,28 @@ impl Undelete {
         let topic = topic.unwrap_or_default();
         if self.list {
             let query = format!("deleted=true{topic}");
-            let report: DeletedTopics<_> = order(&self.admin, &query)?;
+            let report: DeletedTopics<_> = run_recovery_job(&self.admin, &query)?;
             let deleted: Vec<_> = report
                 .deleted
                 .into_iter()
                 .map(with_readable_times)
                 .collect();
-            return printer.rows(DELETED, &deleted, "no deleted topic can be restored");
+            return printer.rows(
+                DELETED_COLUMNS,
+                &deleted,
+                "no deleted topic can be restored",
+            );
         }
         let id = self.id.map(|id| format!("&id={id}"));
         let at = self.at.map(|at| format!("&at={at}"));
-        let which = [topic, id.unwrap_or_default(), at.unwrap_or_default()].concat();
-        let report: RecoveryReport = order(&self.admin, which.trim_start_matches('&'))?;
-        printer.rows(COLUMNS, &rows(&report), "the topic has no partitions")?;
-        note_moved(&report);
+        let query = [topic, id.unwrap_or_default(), at.unwrap_or_default()].concat();
+        let report: RecoveryReport = run_recovery_job(&self.admin, query.trim_start_matches('&'))?;
+        printer.rows(
+            COLUMNS,
+            &partition_rows(&report),
+            "the topic has no partitions",
+        )?;
+        note_moved_files(&report);
         note_warnings(&report);
         for ms in report.topics.iter().filter_map(|topic| topic.retention_ms) {
             note(&format!(
@@ -222,11 +218,44 @@ impl Undelete {
     }
 }
 
+fn start_fresh(admin: &Admin) -> Result<(), CliError> {
+    let report: ArchiveLocation = run_recovery_job(admin, "fresh=true")?;
+    if let Some(archive) = report.archive {
+        note(&format!(
+            "the cluster starts empty, and {archive} stays as it is; to archive topics, set klamm.archive.url to \
+             another location"
+        ));
+    }
+    Ok(())
+}
+
+/// Tells the operator what a recovery loses, and what to check or repeat afterwards.
+fn note_consequences(report: &RecoveryReport) {
+    if let Some(loss) = describe_loss(report) {
+        note(&loss);
+    }
+    if let Some(time) = format_time(report.written) {
+        note(&format!(
+            "the archive has topics, settings, users and ACLs as of {time}: repeat later changes, such as revocations"
+        ));
+    }
+    note_moved_files(report);
+    note_warnings(report);
+    if let Some(positions) = &report.positions {
+        note_group_positions(positions);
+    }
+    if report.users == Some(UsersState::OtherSecret) {
+        note(
+            "users cannot be restored: the archive has them encrypted with another klamm.cluster.secret",
+        );
+    }
+}
+
 /// Says which work the consumer groups repeat or may skip, and how to move them.
-fn note_positions(positions: &[GroupPosition]) {
+fn note_group_positions(positions: &[GroupPosition]) {
     for position in positions {
         let (name, repeated) = (printable(&position.group), position.repeated);
-        let place = match time_of(position.as_of) {
+        let place = match format_time(position.as_of) {
             Some(time) => format!("its offsets of {time}"),
             None => "the beginning of its partitions".to_owned(),
         };
@@ -253,7 +282,7 @@ fn note_warnings(report: &RecoveryReport) {
 }
 
 /// Lists the files that are moved out of tables.
-fn note_moved(report: &RecoveryReport) {
+fn note_moved_files(report: &RecoveryReport) {
     for file in report.topics.iter().flat_map(|topic| &topic.moved_files) {
         note(&format!(
             "writing a table was interrupted: rows of records that were not archived are now only in the archive's \
@@ -263,30 +292,35 @@ fn note_moved(report: &RecoveryReport) {
 }
 
 /// Starts a recovery job on the controller, and waits for its report.
-fn order<T: DeserializeOwned>(admin: &Admin, query: &str) -> Result<T, CliError> {
+fn run_recovery_job<T: DeserializeOwned>(admin: &Admin, query: &str) -> Result<T, CliError> {
     let (port, answer) = admin.post_to_controller(&format!("/recovery?{query}"), "")?;
     BrokerResponse::from_json(admin.await_job(&port, "/recovery", &answer)?)
         .map(BrokerResponse::into_fields)
 }
 
 fn with_readable_times(mut topic: BrokerResponse<DeletedTopic>) -> BrokerResponse<DeletedTopic> {
-    topic.json["deleted"] = time_of(topic.deleted).into();
-    topic.json["newest"] = time_of(topic.newest).into();
-    topic.json["kept_until"] = time_of(topic.kept_until).into();
+    topic.json["deleted"] = format_time(topic.deleted).into();
+    topic.json["newest"] = format_time(topic.newest).into();
+    topic.json["kept_until"] = format_time(topic.kept_until).into();
     topic
 }
 
 /// Converts `[topic, partition, offset]`, with the offset limited to the end of the partition.
 /// `None` if there is no such partition.
-fn clamped(report: &RecoveryReport, entry: &Value) -> Option<(Partition, i64)> {
+fn clamp_offset(report: &RecoveryReport, entry: &Value) -> Option<(Partition, i64)> {
     let (topic, partition, offset) = <(String, i32, i64)>::deserialize(entry).ok()?;
-    let found = report.topics.iter().find(|found| found.topic == topic)?;
-    let found = found.partitions.get(usize::try_from(partition).ok()?)?;
-    let end = found.next.unwrap_or(found.end);
+    let restored_topic = report
+        .topics
+        .iter()
+        .find(|restored| restored.topic == topic)?;
+    let restored = restored_topic
+        .partitions
+        .get(usize::try_from(partition).ok()?)?;
+    let end = restored.next.unwrap_or(restored.end);
     Some(((topic, partition), offset.min(end)))
 }
 
-fn rows(report: &RecoveryReport) -> Vec<Value> {
+fn partition_rows(report: &RecoveryReport) -> Vec<Value> {
     let rows = report.topics.iter().flat_map(|topic| {
         let partitions = topic.partitions.iter().enumerate();
         partitions.map(|(number, partition)| {
@@ -295,9 +329,9 @@ fn rows(report: &RecoveryReport) -> Vec<Value> {
                 "partition": number,
                 "start": partition.start,
                 "end": partition.end,
-                "newest": time_of(partition.newest),
-                "complete_until": time_of(partition.complete_until),
-                "missing": missing(topic, partition),
+                "newest": format_time(partition.newest),
+                "complete_until": format_time(partition.complete_until),
+                "missing": describe_missing(topic, partition),
                 "trouble": topic.trouble,
             })
         })
@@ -306,11 +340,11 @@ fn rows(report: &RecoveryReport) -> Vec<Value> {
 }
 
 /// Describes which records of a partition may be lost.
-fn missing(topic: &RestoredTopic, partition: &RestoredPartition) -> String {
+fn describe_missing(topic: &RestoredTopic, partition: &RestoredPartition) -> String {
     if !topic.archived && partition.start == partition.end {
         return "all: it was not archived".to_owned();
     }
-    match (time_of(partition.complete_until), partition.newest) {
+    match (format_time(partition.complete_until), partition.newest) {
         (Some(complete), _) => format!("written after {complete}"),
         (None, Some(0..)) => "written after the newest".to_owned(),
         (None, _) => "all".to_owned(),
@@ -318,16 +352,16 @@ fn missing(topic: &RestoredTopic, partition: &RestoredPartition) -> String {
 }
 
 /// Describes which records of archived topics may be lost.
-fn loss(report: &RecoveryReport) -> Option<String> {
+fn describe_loss(report: &RecoveryReport) -> Option<String> {
     let archived = report.topics.iter().filter(|topic| topic.archived);
     let partitions = archived.flat_map(|topic| &topic.partitions);
-    // An unknown time is less than any other.
+    // `None` sorts first, so one partition with an unknown time makes the result unknown.
     Some(
         match partitions.map(|partition| partition.complete_until).min()? {
             complete @ Some(_) => format!(
                 "archived topics are complete up to {}; later records are missing if they had not \
             been archived",
-                time_of(complete)?
+                format_time(complete)?
             ),
             None => "records written after the newest archived record of a partition are missing"
                 .to_owned(),
@@ -336,7 +370,7 @@ fn loss(report: &RecoveryReport) -> Option<String> {
 }
 
 /// A time in ms since 1970, in a readable format.
-fn time_of(ms: Option<i64>) -> Option<String> {
+fn format_time(ms: Option<i64>) -> Option<String> {
     let time = std::time::UNIX_EPOCH + Duration::from_millis(ms?.try_into().ok()?);
     Some(humantime::format_rfc3339_millis(time).to_string())
 }

@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::progress::Progress;
 use super::selection::Selection;
-use super::source::{ReadPlan, cut_short};
+use super::source::{ReadPlan, open_transaction_warning};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -36,21 +36,21 @@ impl Export {
         let cluster = Cluster::connect(&self.connection)?;
         let partitions = self.selection.partitions(&cluster, &self.topic)?;
         let spans = self.selection.spans(&cluster, &self.topic, &partitions)?;
-        cut_short(&self.connection, &self.topic, &spans).inspect(|text| note(text));
+        open_transaction_warning(&self.connection, &self.topic, &spans).inspect(|text| note(text));
         let interrupt = Interrupt::catch()?;
         let mut printer = match &self.file {
             Some(path) => Printer::to(files::create(path)?),
             None => Printer::new(Output::Json),
         };
-        let reading = ReadPlan {
+        let read_plan = ReadPlan {
             cluster: &cluster,
             topic: &self.topic,
             selection: &self.selection,
             spans: &spans,
             skips_copies: false,
         };
-        let progress = Progress::new(&spans, &spans, None);
-        reading.each(progress, &interrupt, |_, message| {
+        let progress = Progress::with_bar(&spans, &spans);
+        read_plan.for_each_record(progress, &interrupt, |_, message| {
             printer.raw(&record::json_line(message))
         })?;
         printer.flush()?;

@@ -13,7 +13,7 @@ use crate::error::CliError;
 use crate::lines::{LineEvent, Lines};
 
 /// Longest gap between heartbeats before the process ends.
-const SILENCE_MAX: Duration = Duration::from_secs(5);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The exit code, as after Ctrl-C: the replay is not finished, and another broker continues it.
 const INTERRUPTED: i32 = 130;
@@ -22,14 +22,14 @@ const INTERRUPTED: i32 = 130;
 /// Returns the client properties.
 pub(super) fn watch() -> Result<Vec<(String, String)>, CliError> {
     let lines = Lines::of(None)?;
-    let LineEvent::Line(first) = lines.next(SILENCE_MAX)? else {
+    let LineEvent::Line(first) = lines.next(HEARTBEAT_TIMEOUT)? else {
         return Err(CliError::Interrupted("the broker is gone".to_owned()));
     };
     let properties: BTreeMap<String, String> = serde_json::from_slice(&first)
         .map_err(|error| CliError::Usage(format!("the first line is no JSON object: {error}")))?;
     let thread = std::thread::Builder::new().name("heartbeat".to_owned());
     thread.spawn(move || {
-        while let Ok(LineEvent::Line(_)) = lines.next(SILENCE_MAX) {}
+        while let Ok(LineEvent::Line(_)) = lines.next(HEARTBEAT_TIMEOUT) {}
         std::process::exit(INTERRUPTED);
     })?;
     Ok(properties.into_iter().collect())

@@ -15,7 +15,7 @@ use crate::interrupt::Interrupt;
 use crate::output::{Printer, TypedColumn, cell};
 
 /// Interval for updating the progress of a replay.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// `klamm replay create`.
 #[derive(Debug, Args)]
@@ -53,7 +53,7 @@ const COLUMNS: &[TypedColumn<Replay>] = &[
     ("TO", |replay| cell(&replay.request["to"])),
     ("STATE", |replay| cell(&replay.state)),
     ("LOOKED AT", |replay| cell(percent(replay))),
-    ("COPIED", |replay| cell(records(replay))),
+    ("COPIED", |replay| cell(describe_copies(replay))),
     ("TROUBLE", |replay| cell(&replay.reason)),
 ];
 
@@ -71,8 +71,8 @@ impl Create {
 }
 
 impl Change {
-    pub(super) fn run(self, what: &str) -> Result<(), CliError> {
-        let path = format!("/replays/{}/{what}", self.name);
+    pub(super) fn run(self, action: &str) -> Result<(), CliError> {
+        let path = format!("/replays/{}/{action}", self.name);
         let (_, answer) = self.admin.post_to_controller(&path, "")?;
         let replay = BrokerResponse::<Replay>::parse(&answer)?;
         let sentence = format!("{} is {}", self.name, replay.state);
@@ -89,7 +89,7 @@ impl Status {
     }
 
     fn show(&self) -> Result<(), CliError> {
-        let rows: Vec<_> = self.wanted()?.into_iter().map(row).collect();
+        let rows: Vec<_> = self.fetch_replays()?.into_iter().map(row).collect();
         if let Some(name) = &self.name
             && rows.is_empty()
         {
@@ -102,7 +102,7 @@ impl Status {
     }
 
     /// The replay with the name, or all replays. Brokers sort them by name.
-    fn wanted(&self) -> Result<Vec<BrokerResponse<Replay>>, CliError> {
+    fn fetch_replays(&self) -> Result<Vec<BrokerResponse<Replay>>, CliError> {
         let answer = self.admin.get_available("/replays")?;
         let mut replays =
             BrokerResponse::<Vec<BrokerResponse<Replay>>>::parse(&answer)?.into_fields();
@@ -117,18 +117,18 @@ impl Status {
             what: format!("replay {name}"),
             why: why.to_owned(),
         };
-        let mut patience = Deadline::after(Duration::ZERO);
+        let mut retry_deadline = Deadline::after(Duration::ZERO);
         while !interrupt.asked() {
-            // The replay survives a change of controller, and so does this.
-            let mut wanted = match self.wanted() {
-                Err(CliError::Unreachable { .. }) if !patience.has_passed() => {
-                    clock::sleep(PAUSE);
+            // The replay continues after a change of controller, so keep polling through a short outage.
+            let mut replays = match self.fetch_replays() {
+                Err(CliError::Unreachable { .. }) if !retry_deadline.has_passed() => {
+                    clock::sleep(POLL_INTERVAL);
                     continue;
                 }
-                wanted => wanted?,
+                replays => replays?,
             };
-            patience = Deadline::after(self.admin.options.timeout);
-            let replay = wanted
+            retry_deadline = Deadline::after(self.admin.options.timeout);
+            let replay = replays
                 .pop()
                 .ok_or_else(|| refused("there is no such replay"))?;
             if let Some((position, end)) = position(&replay) {
@@ -136,11 +136,12 @@ impl Status {
                 bar.set_position(position);
             }
             match &replay.state {
-                ReplayState::Running => clock::sleep(PAUSE),
+                ReplayState::Running => clock::sleep(POLL_INTERVAL),
                 ReplayState::Done => {
                     bar.finish_and_clear();
                     let mut sentence = format!("{name} is done");
-                    sentence.extend(records(&replay).map(|count| format!(": {count} copied")));
+                    sentence
+                        .extend(describe_copies(&replay).map(|count| format!(": {count} copied")));
                     sentence.extend(replay.reason.as_ref().map(|text| format!("; {text}")));
                     return Printer::new(self.admin.options.output).say(&replay.json, &sentence);
                 }
@@ -161,7 +162,7 @@ fn row(mut replay: BrokerResponse<Replay>) -> BrokerResponse<Replay> {
     for field in ["topic", "to"] {
         replay.json[field] = replay.request[field].clone();
     }
-    replay.json["records"] = records(&replay).into();
+    replay.json["records"] = describe_copies(&replay).into();
     replay.json["done"] = percent(&replay).into();
     replay
 }
@@ -176,6 +177,6 @@ fn percent(replay: &Replay) -> Option<String> {
     position(replay).map(|(position, end)| format!("{}%", 100 * position / end.max(1)))
 }
 
-fn records(replay: &Replay) -> Option<String> {
-    progress::records(replay.progress.as_ref()?)
+fn describe_copies(replay: &Replay) -> Option<String> {
+    progress::describe_copies(replay.progress.as_ref()?)
 }

@@ -16,7 +16,8 @@ pub(super) struct Lineage {
     pub(super) topic: String,
     pub(super) partition: i32,
     pub(super) offset: i64,
-    /// `None` if a version without this header has made the copy, or one before it.
+    /// The number of copies in the partition, including this one. `None` if this copy or an earlier one was made by
+    /// a version that does not count.
     pub(super) count: Option<u64>,
 }
 
@@ -33,7 +34,8 @@ impl Lineage {
         let mut source = last(SOURCE)?.rsplitn(3, ':');
         let offset = source.next()?.parse().ok()?;
         let partition = source.next()?.parse().ok()?;
-        // Other clients may add headers, and a copy of a copy has those of both replays.
+        // A copy of a copy has the headers of both replays. A count belongs to the last replay only if it follows
+        // the last source header. Other clients may have appended further headers.
         let ours = headers
             .iter()
             .filter(|header| [SOURCE, COUNT].contains(&header.key));
@@ -50,7 +52,7 @@ impl Lineage {
     }
 
     /// The original headers of `message`, followed by those of the lineage.
-    pub(super) fn behind(&self, message: &impl Message) -> OwnedHeaders {
+    pub(super) fn append_to_headers(&self, message: &impl Message) -> OwnedHeaders {
         let mut headers = OwnedHeaders::new();
         for header in message
             .headers()
@@ -100,10 +102,10 @@ mod tests {
             key: "a",
             value: Some("b"),
         });
-        let copy = message(Some(lineage(9).behind(&message(Some(own)))));
+        let copy = message(Some(lineage(9).append_to_headers(&message(Some(own)))));
         assert_eq!(copy.headers().unwrap().get(0).key, "a");
         assert_eq!(Lineage::of(&copy), Some(lineage(9)));
-        let copy_of_copy = message(Some(lineage(77).behind(&copy)));
+        let copy_of_copy = message(Some(lineage(77).append_to_headers(&copy)));
         assert_eq!(Lineage::of(&copy_of_copy), Some(lineage(77)));
     }
 }

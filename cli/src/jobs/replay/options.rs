@@ -4,7 +4,7 @@
 use clap::Args;
 
 use super::selection::Selection;
-use super::target::Pace;
+use super::target::RateLimits;
 use crate::error::CliError;
 
 /// See the [module](self).
@@ -31,7 +31,7 @@ pub(super) struct Options {
     #[arg(long)]
     pub(super) allow_same_topic: bool,
     #[command(flatten)]
-    pub(super) pace: Pace,
+    pub(super) rate_limits: RateLimits,
     /// Bootstrap address of another cluster to write to: HOST:PORT, or several separated by commas
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) target_bootstrap: Option<String>,
@@ -55,8 +55,8 @@ impl Options {
 
 /// Checks the name of a replay. It must be safe in URLs.
 fn name(text: &str) -> Result<String, String> {
-    let is_fit = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    match !text.is_empty() && text.len() <= 249 && text.chars().all(is_fit) {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    match !text.is_empty() && text.len() <= 249 && text.chars().all(is_allowed) {
         true => Ok(text.to_owned()),
         false => Err(
             "a name must have 1 to 249 characters: letters, digits, '.', '_' and '-'".to_owned(),

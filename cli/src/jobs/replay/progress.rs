@@ -20,46 +20,60 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How far a replay is, and where that is shown.
 pub(super) struct Progress<'a> {
     /// Number of offsets in the whole replay.
-    all: u64,
+    total: u64,
     /// Number of offsets that earlier processes had finished.
-    before: u64,
-    shown: ProgressDisplay<'a>,
+    done_before: u64,
+    display: ProgressDisplay<'a>,
 }
 
 enum ProgressDisplay<'a> {
     Bar(ProgressBar),
-    Lines { next: Deadline, target: &'a Target },
+    Lines {
+        next_line: Deadline,
+        target: &'a Target,
+    },
 }
 
 impl<'a> Progress<'a> {
-    /// The progress of a replay over `whole`, of which `left` remains. With `told`, lines
-    /// report the copies in that target, instead of a bar.
-    pub(super) fn new(whole: &[Span], left: &[Span], told: Option<&'a Target>) -> Self {
-        let (all, left) = (length(whole), length(left));
+    /// Shows a progress bar for a replay of `whole`. Earlier processes have copied all but `remaining`.
+    pub(super) fn with_bar(whole: &[Span], remaining: &[Span]) -> Self {
+        Self::new(
+            whole,
+            remaining,
+            ProgressDisplay::Bar(bar(offset_count(whole))),
+        )
+    }
+
+    /// Prints lines of JSON for the broker instead. They include the number of copies in `target`.
+    pub(super) fn for_broker(whole: &[Span], remaining: &[Span], target: &'a Target) -> Self {
+        let next_line = Deadline::after(Duration::ZERO);
+        Self::new(
+            whole,
+            remaining,
+            ProgressDisplay::Lines { next_line, target },
+        )
+    }
+
+    fn new(whole: &[Span], remaining: &[Span], display: ProgressDisplay<'a>) -> Self {
+        let total = offset_count(whole);
         Self {
-            all,
-            before: all.saturating_sub(left),
-            shown: match told {
-                Some(target) => ProgressDisplay::Lines {
-                    target,
-                    next: Deadline::after(Duration::ZERO),
-                },
-                None => ProgressDisplay::Bar(bar(all)),
-            },
+            total,
+            done_before: total.saturating_sub(offset_count(remaining)),
+            display,
         }
     }
 
     /// Updates the progress: this process has passed `passed` offsets.
-    pub(super) fn at(&mut self, passed: u64) -> Result<(), CliError> {
-        let position = self.before + passed;
-        match &mut self.shown {
+    pub(super) fn update(&mut self, passed: u64) -> Result<(), CliError> {
+        let position = self.done_before + passed;
+        match &mut self.display {
             ProgressDisplay::Bar(bar) => bar.set_position(position),
-            ProgressDisplay::Lines { next, target } if next.has_passed() => {
-                *next = Deadline::after(INTERVAL);
+            ProgressDisplay::Lines { next_line, target } if next_line.has_passed() => {
+                *next_line = Deadline::after(INTERVAL);
                 let line = ReplayProgress {
                     position: Some(position),
-                    end: Some(self.all),
-                    ..copies(target)
+                    end: Some(self.total),
+                    ..target.copy_count()
                 };
                 Printer::new(Output::Json).say(&to_json(&line), "")?;
             }
@@ -69,33 +83,26 @@ impl<'a> Progress<'a> {
     }
 
     pub(super) fn finish(self) {
-        if let ProgressDisplay::Bar(bar) = self.shown {
+        if let ProgressDisplay::Bar(bar) = self.display {
             bar.finish_and_clear();
         }
     }
 }
 
-/// The number of copies, as the broker shows it.
-pub(super) fn copies(target: &Target) -> ReplayProgress {
-    let (copied, is_lower_bound) = target.copied();
-    ReplayProgress {
-        copied: Some(copied),
-        is_lower_bound,
-        ..ReplayProgress::default()
-    }
-}
-
 /// `1400 records`, or `at least 1400 records`; `None` without a number of copies.
-pub(super) fn records(progress: &ReplayProgress) -> Option<String> {
-    let doubt = if progress.is_lower_bound {
+pub(super) fn describe_copies(progress: &ReplayProgress) -> Option<String> {
+    let qualifier = if progress.is_lower_bound {
         "at least "
     } else {
         ""
     };
-    Some(format!("{doubt}{}", counted(progress.copied?, "record")))
+    Some(format!(
+        "{qualifier}{}",
+        counted(progress.copied?, "record")
+    ))
 }
 
-fn length(spans: &[Span]) -> u64 {
+fn offset_count(spans: &[Span]) -> u64 {
     let lengths = spans.iter().map(|span| span.to.saturating_sub(span.from));
     lengths
         .map(|length| u64::try_from(length).unwrap_or(0))

@@ -33,18 +33,18 @@ pub fn replay_arguments(request: &str, bootstrap: &str) -> Result<Vec<String>, S
             "{name} must be a date or milliseconds since 1970: a replay that continues needs the same range"
         ));
     }
-    let words = request.words()?;
+    let words = request.to_arguments()?;
     let command = Options::augment_args(Command::new("replay").no_binary_name(true));
     let options = command
         .try_get_matches_from(&words)
         .and_then(|matches| Options::from_arg_matches(&matches));
     let options = options.map_err(|error| reason(&error))?;
     options.check().map_err(|error| error.to_string())?;
-    let own = ["replay", "run", "--led", "--output=json"].map(str::to_owned);
-    let mut all = Vec::from(own);
-    all.push(format!("--bootstrap={bootstrap}"));
-    all.extend(words);
-    Ok(all)
+    let fixed = ["replay", "run", "--led", "--output=json"].map(str::to_owned);
+    let mut command_line = Vec::from(fixed);
+    command_line.push(format!("--bootstrap={bootstrap}"));
+    command_line.extend(words);
+    Ok(command_line)
 }
 
 /// The text of a command line error in one line, without the usage hints.
@@ -60,14 +60,13 @@ fn arguments() -> Vec<Arg> {
     command.get_arguments().cloned().collect()
 }
 
-fn field(argument: &Arg) -> String {
+fn field_name(argument: &Arg) -> String {
     let name = argument.get_long().unwrap_or(argument.get_id().as_str());
     name.replace('-', "_")
 }
 
 impl Request {
-    /// The fields with times that only the command line understands, such as `10m`, and their
-    /// present meaning.
+    /// The fields with relative times such as `10m`, each with the timestamp that it stands for at this moment.
     fn relative_times(&self) -> impl Iterator<Item = (&'static str, i64)> {
         ["from", "until"].into_iter().filter_map(|name| {
             let value = self.0.get(name)?;
@@ -78,11 +77,11 @@ impl Request {
     }
 
     /// The arguments as one would type them.
-    fn words(&self) -> Result<Vec<String>, String> {
+    fn to_arguments(&self) -> Result<Vec<String>, String> {
         let mut fields = self.0.clone();
-        let (mut words, mut places) = (Vec::new(), Vec::new());
+        let (mut words, mut positionals) = (Vec::new(), Vec::new());
         for argument in arguments() {
-            let name = field(&argument);
+            let name = field_name(&argument);
             let Some(value) = fields.remove(&name) else {
                 continue;
             };
@@ -98,20 +97,20 @@ impl Request {
                     (Some(long), value) if !is_switch => {
                         words.push(format!("--{long}={}", text(&name, value)?));
                     }
-                    (None, value) => places.push(text(&name, value)?),
+                    (None, value) => positionals.push(text(&name, value)?),
                     _ => return Err(format!("{name} must be true or false")),
                 }
             }
         }
         if let Some((unknown, _)) = fields.iter().next() {
-            let known: Vec<_> = arguments().iter().map(field).collect();
+            let known: Vec<_> = arguments().iter().map(field_name).collect();
             return Err(format!(
                 "unknown field {unknown}; known fields are {}",
                 known.join(", ")
             ));
         }
         words.push("--".to_owned());
-        words.append(&mut places);
+        words.append(&mut positionals);
         Ok(words)
     }
 }
@@ -153,9 +152,10 @@ impl FromArgMatches for Request {
                 ArgAction::Append => Some(typed.collect()),
                 _ => typed.next(),
             };
-            Some((field(&argument), value.filter(|_| is_typed)?))
+            Some((field_name(&argument), value.filter(|_| is_typed)?))
         });
         let mut request = Self(typed.collect());
+        // Store absolute times, so that a resumed replay has the same range.
         for (name, millis) in request.relative_times().collect::<Vec<_>>() {
             request
                 .0

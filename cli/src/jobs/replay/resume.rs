@@ -10,11 +10,11 @@ use crate::error::CliError;
 
 /// Number of records at the end of a partition that are searched first. If others write there too,
 /// the copies may be further back, so each further search covers ten times as many.
-const FIRST_LOOK: i64 = 1000;
+const FIRST_SEARCH_OFFSETS: i64 = 1000;
 
 /// The lineage of the last copy, by partition. Partitions without a copy are not
 /// included. `cluster` is that of the target.
-pub(super) fn find(
+pub(super) fn last_copies(
     cluster: &Cluster,
     options: &Options,
     spans: &[Span],
@@ -27,14 +27,14 @@ pub(super) fn find(
     let ends = cluster.offsets(&partitions, END)?;
     let mut found = BTreeMap::new();
     for ((_, partition), (begin, end)) in partitions.iter().zip(begins.into_iter().zip(ends)) {
-        if let Some(last) = find_in(cluster, options, *partition, begin..end)? {
+        if let Some(last) = last_copy_in(cluster, options, *partition, begin..end)? {
             found.insert(*partition, last);
         }
     }
     Ok(found)
 }
 
-fn find_in(
+fn last_copy_in(
     cluster: &Cluster,
     options: &Options,
     partition: i32,
@@ -42,7 +42,7 @@ fn find_in(
 ) -> Result<Option<Lineage>, CliError> {
     // Copies of another topic may have the same replay name, and their offsets say nothing here.
     let is_ours = |copy: &Lineage| copy.replay == options.name && copy.topic == options.topic;
-    let (mut to, mut count) = (offsets.end, FIRST_LOOK);
+    let (mut to, mut count) = (offsets.end, FIRST_SEARCH_OFFSETS);
     while to > offsets.start {
         let from = to.saturating_sub(count).max(offsets.start);
         let spans = [Span {

@@ -10,7 +10,7 @@ use super::heartbeat;
 use super::options::Options;
 use super::progress::{self, Progress};
 use super::resume;
-use super::source::{ReadPlan, Span, cut_short};
+use super::source::{ReadPlan, Span, open_transaction_warning};
 use super::target::Target;
 use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
@@ -50,44 +50,52 @@ impl Run {
     pub(super) fn run(self) -> Result<(), CliError> {
         let options = &self.options;
         options.check()?;
+        // 1. Watch the heartbeats before anything that can block. This process has to end before another broker
+        //    takes over the replay.
         let login = match self.led {
             true => heartbeat::watch()?,
             false => Vec::new(),
         };
         let source = self.connection.to(None, &login);
         let cluster = Cluster::connect(&source)?;
+        // 2. Fix the offset ranges. Records that arrive later are not part of this run.
         let partitions = options.selection.partitions(&cluster, &options.topic)?;
         let whole = options
             .selection
             .spans(&cluster, &options.topic, &partitions)?;
-        let trouble = cut_short(&source, &options.topic, &whole).inspect(|text| note(text));
+        let warning =
+            open_transaction_warning(&source, &options.topic, &whole).inspect(|text| note(text));
         let interrupt = Interrupt::catch()?;
         if self.dry_run {
             return self.count(&cluster, &whole, &interrupt);
         }
         let connection = match &options.target_bootstrap {
             None => source.to(None, &self.target_property),
-            // The login is for the brokers that started this process.
+            // The login is valid only in the cluster that started this process.
             other => self.connection.to(other.as_deref(), &self.target_property),
         };
-        let width = Cluster::partitions(cluster.topic(&options.topic)?).len();
-        let mut target = Target::open(&connection, options, width)?;
-        let left = self.left(&mut target, &whole)?;
-        let progress = Progress::new(&whole, &left, self.led.then_some(&target));
-        let delivered = self.copy(&cluster, &target, &left, progress, &interrupt)?;
-        self.report(&target, delivered, trouble)
+        let partition_count = Cluster::partitions(cluster.topic(&options.topic)?).len();
+        let mut target = Target::open(&connection, options, partition_count)?;
+        // 3. Skip what earlier processes have copied, and copy the rest.
+        let remaining = self.remaining_spans(&mut target, &whole)?;
+        let progress = match self.led {
+            true => Progress::for_broker(&whole, &remaining, &target),
+            false => Progress::with_bar(&whole, &remaining),
+        };
+        let delivered = self.copy(&cluster, &target, &remaining, progress, &interrupt)?;
+        self.report(&target, delivered, warning)
     }
 
     /// The part of `whole` that earlier processes with the same name have not copied.
-    fn left(&self, target: &mut Target, whole: &[Span]) -> Result<Vec<Span>, CliError> {
-        let done = resume::find(&target.cluster, &self.options, whole)?;
-        target.continue_after(&done);
-        if !done.is_empty() {
+    fn remaining_spans(&self, target: &mut Target, whole: &[Span]) -> Result<Vec<Span>, CliError> {
+        let last_copies = resume::last_copies(&target.cluster, &self.options, whole)?;
+        target.continue_after(&last_copies);
+        if !last_copies.is_empty() {
             let name = &self.options.name;
             note(&format!("continuing {name} where it was interrupted"));
         }
-        let left = whole.iter().map(|span| {
-            let next = done
+        let remaining = whole.iter().map(|span| {
+            let next = last_copies
                 .get(&span.partition)
                 .map_or(span.from, |last| last.offset + 1);
             Span {
@@ -95,7 +103,7 @@ impl Run {
                 ..*span
             }
         });
-        Ok(left.collect())
+        Ok(remaining.collect())
     }
 
     /// Counts the records that a replay would copy.
@@ -106,9 +114,9 @@ impl Run {
         interrupt: &Interrupt,
     ) -> Result<(), CliError> {
         let mut counts = vec![(0_u64, 0_u64); spans.len()];
-        let progress = Progress::new(spans, spans, None);
-        self.reading(cluster, spans)
-            .each(progress, interrupt, |index, message| {
+        let progress = Progress::with_bar(spans, spans);
+        self.read_plan(cluster, spans)
+            .for_each_record(progress, interrupt, |index, message| {
                 let (records, bytes) = &mut counts[index];
                 *records += 1;
                 *bytes += size(message);
@@ -135,54 +143,55 @@ impl Run {
         progress: Progress<'_>,
         interrupt: &Interrupt,
     ) -> Result<u64, CliError> {
-        let reading = self.reading(cluster, spans);
-        let copied = reading.each(progress, interrupt, |_, message| {
+        let read_plan = self.read_plan(cluster, spans);
+        let copied = read_plan.for_each_record(progress, interrupt, |_, message| {
             target.send(&self.options, message, interrupt)
         });
+        // Wait for the copies in flight even if reading has failed, so that the next run finds all of them.
         let delivered = target.finish()?;
         copied?;
         if interrupt.asked() {
-            let window = self.options.selection.window();
-            let window = if window.is_empty() {
-                window
+            let time_arguments = self.options.selection.time_arguments();
+            let time_arguments = if time_arguments.is_empty() {
+                time_arguments
             } else {
-                format!(", with{window}")
+                format!(", with{time_arguments}")
             };
             return Err(CliError::Interrupted(format!(
-                "{} copied; run the same command to continue{window}",
+                "{} copied; run the same command to continue{time_arguments}",
                 counted_were(delivered, "record")
             )));
         }
         Ok(delivered)
     }
 
-    /// Prints the result of a replay of which this process has `delivered` the last copies.
+    /// Prints the result. `delivered` counts only the copies that this process has made.
     fn report(
         &self,
         target: &Target,
         delivered: u64,
-        trouble: Option<String>,
+        warning: Option<String>,
     ) -> Result<(), CliError> {
         let Options {
             name, topic, to, ..
         } = &self.options;
-        let (mut printer, mut in_all) = (
-            Printer::new(self.connection.output),
-            progress::copies(target),
-        );
+        let mut printer = Printer::new(self.connection.output);
+        let mut overall = target.copy_count();
         if self.led {
-            in_all.trouble = Some(trouble);
-            return printer.say(&to_json(&in_all), "");
+            overall.trouble = Some(warning);
+            return printer.say(&to_json(&overall), "");
         }
         let mut sentence = format!("{} of {topic} copied to {to}", counted(delivered, "record"));
-        if let Some(all) = progress::records(&in_all).filter(|_| in_all.copied != Some(delivered)) {
-            sentence += &format!("; {all} with those of earlier runs");
+        if let Some(total) =
+            progress::describe_copies(&overall).filter(|_| overall.copied != Some(delivered))
+        {
+            sentence += &format!("; {total} with those of earlier runs");
         }
         let object = json!({"name": name, "topic": topic, "to": to, "copied": delivered});
         printer.say(&object, &sentence)
     }
 
-    fn reading<'a>(&'a self, cluster: &'a Cluster, spans: &'a [Span]) -> ReadPlan<'a> {
+    fn read_plan<'a>(&'a self, cluster: &'a Cluster, spans: &'a [Span]) -> ReadPlan<'a> {
         ReadPlan {
             cluster,
             topic: &self.options.topic,

@@ -60,13 +60,13 @@ impl FromStr for PartitionOffset {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let parts = text.split_once(':');
-        let at = parts.and_then(|(partition, offset)| {
+        let point = parts.and_then(|(partition, offset)| {
             Some(Self {
                 partition: partition.parse().ok()?,
                 offset: offset.parse().ok()?,
             })
         });
-        at.ok_or_else(|| "expected PARTITION:OFFSET".to_owned())
+        point.ok_or_else(|| "expected PARTITION:OFFSET".to_owned())
     }
 }
 
@@ -112,11 +112,11 @@ impl Selection {
         Ok(())
     }
 
-    /// The options for the time range, without times that depend on now.
-    pub(super) fn window(&self) -> String {
+    /// The time range as command line arguments, with relative times such as `10m` made absolute.
+    pub(super) fn time_arguments(&self) -> String {
         let times = [("from", self.from), ("until", self.until)].into_iter();
         let options =
-            times.filter_map(|(name, at)| Some(format!(" --{name} {}", time::format(at?))));
+            times.filter_map(|(name, point)| Some(format!(" --{name} {}", time::format(point?))));
         options.collect()
     }
 
@@ -125,15 +125,15 @@ impl Selection {
         let existing = Cluster::partitions(cluster.topic(topic)?);
         let named = self.partition.iter();
         let offsets = self.from_offset.iter().chain(&self.until_offset);
-        let mut named = named.copied().chain(offsets.map(|at| at.partition));
+        let mut named = named.copied().chain(offsets.map(|point| point.partition));
         if let Some(unknown) = named.find(|id| !existing.contains(id)) {
             return Err(CliError::Refused {
                 what: format!("topic {topic}"),
                 why: format!("it has no partition {unknown}"),
             });
         }
-        let is_meant = |id: &i32| self.partition.is_empty() || self.partition.contains(id);
-        Ok(existing.into_iter().filter(is_meant).collect())
+        let is_selected = |id: &i32| self.partition.is_empty() || self.partition.contains(id);
+        Ok(existing.into_iter().filter(is_selected).collect())
     }
 
     /// The offset range of each partition that contains all selected records up to now. Timestamps
@@ -161,8 +161,8 @@ impl Selection {
             None => cluster.offsets(&named, END)?,
         };
         let offset = |list: &[PartitionOffset], partition| {
-            let found = list.iter().find(|at| at.partition == partition);
-            found.map(|at| at.offset)
+            let found = list.iter().find(|point| point.partition == partition);
+            found.map(|point| point.offset)
         };
         let found = partitions.iter().zip(starts.into_iter().zip(ends));
         let spans = found.map(|(&partition, (from, to))| {
@@ -180,11 +180,11 @@ impl Selection {
     /// Refuses offsets that are obviously meant as times, and reports others beyond the end.
     fn check_offsets(&self, cluster: &Cluster, topic: &str) -> Result<(), CliError> {
         // A range may end beyond the end of the partition.
-        let is_time = |at: &&PartitionOffset| time::likely(at.offset).is_some();
+        let is_time = |point: &&PartitionOffset| time::likely(point.offset).is_some();
         let ends = self.until_offset.iter().filter(is_time);
-        for at in self.from_offset.iter().chain(ends) {
-            let partition = [(topic.to_owned(), at.partition)];
-            check_end(at.offset, &partition, &cluster.offsets(&partition, END)?)?;
+        for point in self.from_offset.iter().chain(ends) {
+            let partition = [(topic.to_owned(), point.partition)];
+            check_end(point.offset, &partition, &cluster.offsets(&partition, END)?)?;
         }
         Ok(())
     }
@@ -196,7 +196,7 @@ impl Selection {
     }
 
     /// Whether a record within the spans is selected.
-    pub(super) fn wants(&self, message: &BorrowedMessage<'_>) -> bool {
+    pub(super) fn matches(&self, message: &BorrowedMessage<'_>) -> bool {
         let time = message.timestamp().to_millis();
         let is_in_time = self.from.is_none_or(|from| time >= Some(from))
             && self.until.is_none_or(|until| time < Some(until));

@@ -29,8 +29,12 @@ pub(super) struct Span {
     pub(super) to: i64,
 }
 
-/// Says so if one of these ranges ends only because a transaction is open there.
-pub(super) fn cut_short(connection: &Connection, topic: &str, spans: &[Span]) -> Option<String> {
+/// Returns a warning if one of the ranges ends early, at an open transaction.
+pub(super) fn open_transaction_warning(
+    connection: &Connection,
+    topic: &str,
+    spans: &[Span],
+) -> Option<String> {
     let partitions: Vec<_> = spans
         .iter()
         .map(|span| (topic.to_owned(), span.partition))
@@ -61,26 +65,26 @@ pub(super) struct ReadPlan<'a> {
 }
 
 impl ReadPlan<'_> {
-    /// Calls `take` for each selected record, with the index of its partition in `spans`.
-    pub(super) fn each(
+    /// Calls `handle` for each selected record, with the index of its partition in `spans`.
+    pub(super) fn for_each_record(
         &self,
         mut progress: Progress<'_>,
         interrupt: &Interrupt,
-        mut take: impl FnMut(usize, &BorrowedMessage<'_>) -> Result<(), CliError>,
+        mut handle: impl FnMut(usize, &BorrowedMessage<'_>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
         let mut source = Source::open(self.cluster, self.topic, self.spans)?;
         while !interrupt.asked() {
             match source.next()? {
                 ReadOutcome::Record(index, message) => {
                     let is_copy = self.skips_copies && Lineage::of(&message).is_some();
-                    if !is_copy && self.selection.wants(&message) {
-                        take(index, &message)?;
+                    if !is_copy && self.selection.matches(&message) {
+                        handle(index, &message)?;
                     }
                 }
                 ReadOutcome::Nothing => {}
                 ReadOutcome::End => break,
             }
-            progress.at(source.passed())?;
+            progress.update(source.passed())?;
         }
         progress.finish();
         Ok(())
@@ -93,9 +97,14 @@ pub(super) struct Source<'a> {
     topic: String,
     consumer: BaseConsumer<Watch>,
     spans: &'a [Span],
-    /// The partitions that are not read to the end yet, each with its index in `spans` and its next
-    /// offset.
-    open: BTreeMap<i32, (usize, i64)>,
+    /// The partitions that are not read to the end yet.
+    unfinished: BTreeMap<i32, Cursor>,
+}
+
+/// The read position in one partition.
+struct Cursor {
+    span_index: usize,
+    next_offset: i64,
 }
 
 /// The result of reading.
@@ -126,13 +135,19 @@ impl<'a> Source<'a> {
             .iter()
             .enumerate()
             .filter(|(_, span)| span.from < span.to);
-        let open: BTreeMap<_, _> = spans_left
-            .map(|(index, span)| (span.partition, (index, span.from)))
+        let unfinished: BTreeMap<_, _> = spans_left
+            .map(|(span_index, span)| {
+                let cursor = Cursor {
+                    span_index,
+                    next_offset: span.from,
+                };
+                (span.partition, cursor)
+            })
             .collect();
         let mut begin_at = TopicPartitionList::new();
         let failed = |error: KafkaError| cluster.failed(format!("topic {topic}"), &error);
-        for (partition, (_, from)) in &open {
-            let from = Offset::Offset(*from);
+        for (partition, cursor) in &unfinished {
+            let from = Offset::Offset(cursor.next_offset);
             begin_at
                 .add_partition_offset(topic, *partition, from)
                 .map_err(failed)?;
@@ -143,18 +158,18 @@ impl<'a> Source<'a> {
             topic: topic.to_owned(),
             consumer,
             spans,
-            open,
+            unfinished,
         })
     }
 
     /// The number of offsets that have been passed.
     pub(super) fn passed(&self) -> u64 {
         let passed = self.spans.iter().map(|span| {
-            let at = self
-                .open
+            let position = self
+                .unfinished
                 .get(&span.partition)
-                .map_or(span.to, |(_, at)| *at);
-            u64::try_from(at - span.from).unwrap_or(0)
+                .map_or(span.to, |cursor| cursor.next_offset);
+            u64::try_from(position - span.from).unwrap_or(0)
         });
         passed.sum()
     }
@@ -162,14 +177,14 @@ impl<'a> Source<'a> {
     /// # Errors
     /// The error is permanent. Unreachable brokers are waited for instead.
     pub(super) fn next(&mut self) -> Result<ReadOutcome<'_>, CliError> {
-        if self.open.is_empty() {
+        if self.unfinished.is_empty() {
             return Ok(ReadOutcome::End);
         }
         let message = match self.consumer.poll(TURN) {
             None => return Ok(ReadOutcome::Nothing),
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 // The last offsets of a partition may have no records, so the end is reached here.
-                self.open.remove(&partition);
+                self.unfinished.remove(&partition);
                 return Ok(ReadOutcome::Nothing);
             }
             Some(Err(error)) if is_lasting(&error) => {
@@ -179,17 +194,18 @@ impl<'a> Source<'a> {
             Some(Err(_)) => return Ok(ReadOutcome::Nothing),
             Some(Ok(message)) => message,
         };
-        let Some((index, at)) = self.open.get_mut(&message.partition()) else {
+        let Some(cursor) = self.unfinished.get_mut(&message.partition()) else {
             return Ok(ReadOutcome::Nothing);
         };
-        // After such a reset, the client may return records again.
-        if message.offset() < *at {
+        // After `auto.offset.reset` has moved the client to the oldest record, it may return records twice.
+        if message.offset() < cursor.next_offset {
             return Ok(ReadOutcome::Nothing);
         }
-        let (index, to) = (*index, self.spans[*index].to);
-        *at = message.offset() + 1;
-        if *at >= to {
-            self.open.remove(&message.partition());
+        let index = cursor.span_index;
+        let to = self.spans[index].to;
+        cursor.next_offset = message.offset() + 1;
+        if cursor.next_offset >= to {
+            self.unfinished.remove(&message.partition());
         }
         match message.offset() < to {
             true => Ok(ReadOutcome::Record(index, message)),

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use klamm_admin_api::replay::ReplayProgress;
 use klamm_model::wording::counted;
 use parking_lot::Mutex;
 use rdkafka::ClientContext;
@@ -32,7 +33,7 @@ const TURN: Duration = Duration::from_millis(100);
 
 /// Limits for the speed of copying.
 #[derive(Debug, Args)]
-pub(super) struct Pace {
+pub(super) struct RateLimits {
     /// Copy at most this many records per second
     #[arg(long, value_name = "RECORDS", value_parser = clap::value_parser!(u64).range(1..))]
     rate: Option<u64>,
@@ -48,7 +49,7 @@ pub(super) struct Target {
     started: Instant,
     records: Cell<u64>,
     bytes: Cell<u64>,
-    /// The number of copies in each partition that has any, if it is known.
+    /// The number of copies in each partition that has any. `None` if its last copy has no count in its headers.
     counts: RefCell<BTreeMap<i32, Option<u64>>>,
     /// The known copies of earlier processes.
     copied_before: u64,
@@ -67,34 +68,21 @@ impl Target {
             create(&cluster, &options.to, partitions)?;
             cluster = Cluster::connect(connection)?;
         }
-        let there = Cluster::partitions(cluster.topic(&options.to)?).len();
-        if there < partitions {
+        let target_partitions = Cluster::partitions(cluster.topic(&options.to)?).len();
+        if target_partitions < partitions {
             return Err(CliError::Refused {
                 what: format!("topic {}", options.to),
                 why: format!(
                     "it has {}, and the source {partitions}: each needs a partition of the same number",
-                    counted(there, "partition")
+                    counted(target_partitions, "partition")
                 ),
             });
         }
         if !options.timestamps_now {
             check_settings(&cluster, options)?;
         }
-        let mut config = cluster.config();
-        for (key, value) in [
-            ("enable.idempotence", "true"),
-            ("acks", "all"),
-            // After a refused record, the client must not write those behind it.
-            ("enable.gapless.guarantee", "true"),
-            // No timeout: a record that is given up would leave a gap, and the replay could not
-            // continue after it.
-            ("message.timeout.ms", "0"),
-            ("linger.ms", "20"),
-        ] {
-            config.set(key, value);
-        }
         Ok(Self {
-            producer: cluster::client_with(&config, Deliveries::default())?,
+            producer: gapless_producer(&cluster)?,
             cluster,
             started: clock::now(),
             records: Cell::default(),
@@ -113,15 +101,19 @@ impl Target {
         self.counts = RefCell::new(counts.collect());
     }
 
-    /// The delivered copies of this process and earlier ones, and whether there may be more.
-    pub(super) fn copied(&self) -> (u64, bool) {
+    /// Counts the delivered copies of this process and of earlier ones.
+    pub(super) fn copy_count(&self) -> ReplayProgress {
         let delivered = self.producer.context().delivered.load(Ordering::Relaxed);
         let is_lower_bound = self.counts.borrow().values().any(Option::is_none);
-        (self.copied_before + delivered, is_lower_bound)
+        ReplayProgress {
+            copied: Some(self.copied_before + delivered),
+            is_lower_bound,
+            ..ReplayProgress::default()
+        }
     }
 
     /// Counts the next copy in a partition.
-    fn count(&self, partition: i32) -> Option<u64> {
+    fn count_next_copy(&self, partition: i32) -> Option<u64> {
         let mut counts = self.counts.borrow_mut();
         let count = counts.entry(partition).or_insert(Some(0));
         *count = count.map(|count| count + 1);
@@ -140,27 +132,27 @@ impl Target {
             topic: options.topic.clone(),
             partition: message.partition(),
             offset: message.offset(),
-            count: self.count(message.partition()),
+            count: self.count_next_copy(message.partition()),
         };
         let mut copy: BaseRecord<'_, [u8], [u8]> =
             BaseRecord::to(&options.to).partition(message.partition());
         copy.key = message.key();
         copy.payload = message.payload();
-        copy.headers = Some(lineage.behind(message));
+        copy.headers = Some(lineage.append_to_headers(message));
         copy.timestamp = message
             .timestamp()
             .to_millis()
             .filter(|_| !options.timestamps_now)
             .map(sent_timestamp);
-        self.wait_for_turn(&options.pace, size(message), interrupt);
+        self.throttle(&options.rate_limits, size(message), interrupt);
         while !interrupt.asked() {
             self.producer.poll(Duration::ZERO);
-            self.check()?;
+            self.check_no_refusal()?;
             match self.producer.send(copy) {
                 Ok(()) => return Ok(()),
-                Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), back)) => {
+                Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), unsent)) => {
                     self.producer.poll(TURN);
-                    copy = back;
+                    copy = unsent;
                 }
                 Err((error, _)) => return Err(self.cluster.failed("the copy of a record", &error)),
             }
@@ -168,14 +160,15 @@ impl Target {
         Ok(())
     }
 
-    fn wait_for_turn(&self, pace: &Pace, bytes: u64, interrupt: &Interrupt) {
+    fn throttle(&self, rate_limits: &RateLimits, bytes: u64, interrupt: &Interrupt) {
         self.records.set(self.records.get() + 1);
         self.bytes.set(self.bytes.get() + bytes);
-        let at = |count: u64, rate: Option<u64>| {
+        let allowed_at = |count: u64, rate: Option<u64>| {
             let seconds = rate.map_or(0.0, |rate| count as f64 / rate as f64);
             self.started + Duration::from_secs_f64(seconds)
         };
-        let due = at(self.records.get(), pace.rate).max(at(self.bytes.get(), pace.byte_rate));
+        let due = allowed_at(self.records.get(), rate_limits.rate)
+            .max(allowed_at(self.bytes.get(), rate_limits.byte_rate));
         while !interrupt.asked() {
             let left = due.saturating_duration_since(clock::now());
             if left.is_zero() {
@@ -188,25 +181,45 @@ impl Target {
     /// Waits until all copies are delivered, and returns their number.
     pub(super) fn finish(&self) -> Result<u64, CliError> {
         while self.producer.in_flight_count() > 0 {
-            self.check()?;
+            self.check_no_refusal()?;
             self.producer.poll(TURN);
         }
-        self.check()?;
+        self.check_no_refusal()?;
         match self.producer.client().fatal_error() {
-            Some((_, why)) => Err(stopped(why)),
+            Some((_, why)) => Err(refusal_error(why)),
             None => Ok(self.producer.context().delivered.load(Ordering::Relaxed)),
         }
     }
 
     /// # Errors
     /// A record was refused. The records after it must not be written either.
-    fn check(&self) -> Result<(), CliError> {
+    fn check_no_refusal(&self) -> Result<(), CliError> {
         let refused = self.producer.context().refused.lock();
-        refused.clone().map_or(Ok(()), |why| Err(stopped(why)))
+        refused
+            .clone()
+            .map_or(Ok(()), |why| Err(refusal_error(why)))
     }
 }
 
-fn stopped(why: String) -> CliError {
+/// A producer that never skips or reorders a record. Resuming after the last copy depends on that.
+fn gapless_producer(cluster: &Cluster) -> Result<BaseProducer<Deliveries>, CliError> {
+    let mut config = cluster.config();
+    for (key, value) in [
+        ("enable.idempotence", "true"),
+        ("acks", "all"),
+        // After a refused record, the client must not write those behind it.
+        ("enable.gapless.guarantee", "true"),
+        // No timeout: a record that is given up would leave a gap, and the replay could not
+        // continue after it.
+        ("message.timeout.ms", "0"),
+        ("linger.ms", "20"),
+    ] {
+        config.set(key, value);
+    }
+    cluster::client_with(&config, Deliveries::default())
+}
+
+fn refusal_error(why: String) -> CliError {
     CliError::Refused {
         what: "a record was refused, and copying has stopped there".to_owned(),
         why,
@@ -275,7 +288,7 @@ impl ProducerContext for Deliveries {
             Ok(_) => {
                 self.delivered.fetch_add(1, Ordering::Relaxed);
             }
-            // The client gives up the records behind a refused one. That is not the reason.
+            // The client drops the records that follow a refused one. Their error would hide the real cause.
             Err((error, _)) if error::code(error) == Some(RDKafkaErrorCode::PurgeQueue) => {}
             Err((error, _)) => {
                 self.refused

@@ -123,14 +123,14 @@ impl Search {
         let limit = self.limit.map(|limit| limit.to_string());
         let [from, until] =
             [&self.from, &self.until].map(|position| position.as_ref().map(Position::to_string));
-        let is_new = |_: &&str| self.cursor.is_none();
+        let has_no_cursor = |_: &&str| self.cursor.is_none();
         let reads_uncommitted = self.isolation == Isolation::ReadUncommitted;
         let parameters = [
             ("events", Some("true")),
-            ("from", from.as_deref().filter(is_new)),
-            ("until", until.as_deref().filter(is_new)),
-            ("late_by", self.late_by.as_deref().filter(is_new)),
-            ("partition", partitions.as_deref().filter(is_new)),
+            ("from", from.as_deref().filter(has_no_cursor)),
+            ("until", until.as_deref().filter(has_no_cursor)),
+            ("late_by", self.late_by.as_deref().filter(has_no_cursor)),
+            ("partition", partitions.as_deref().filter(has_no_cursor)),
             ("cursor", self.cursor.as_deref()),
             ("key", self.key.as_deref()),
             ("text", self.text.as_deref()),

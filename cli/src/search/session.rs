@@ -22,7 +22,7 @@ use crate::output::{Printer, note, printable, quoted};
 /// Longest wait for a line before checking for an interrupt.
 const TURN: Duration = Duration::from_millis(100);
 /// Number of values whose decoding problem is reported.
-const UNDECODED_TOLD: u64 = 5;
+const DECODE_NOTES_MAX: u64 = 5;
 
 /// The state of the command between two lines of the response.
 pub(super) struct Session<'a> {
@@ -30,16 +30,17 @@ pub(super) struct Session<'a> {
     printer: Printer,
     /// Hidden until the search begins, and whenever standard error is not a terminal.
     bar: ProgressBar,
-    /// The position of the last event. `None` before the first one, and if nothing is left.
+    /// The cursor in the last event, from which another search can continue. `None` before the first event, and
+    /// when nothing is left to search.
     cursor: Option<String>,
     /// Whether records were printed after the last event. The cursor would repeat them.
     is_past_cursor: bool,
     /// Number of partitions that could not be read.
-    problems: u64,
+    failed_partitions: u64,
     /// Number of printed values that could not be decoded.
     undecoded: u64,
-    /// The partitions and first offsets of the open transactions that have been named.
-    transactions: Vec<(i32, i64)>,
+    /// The partition and first offset of each open transaction that was last reported.
+    reported_transactions: Vec<(i32, i64)>,
     has_ended: bool,
 }
 
@@ -60,9 +61,9 @@ impl<'a> Session<'a> {
             bar: ProgressBar::hidden(),
             cursor: None,
             is_past_cursor: false,
-            problems: 0,
+            failed_partitions: 0,
             undecoded: 0,
-            transactions: Vec::new(),
+            reported_transactions: Vec::new(),
             has_ended: false,
         }
     }
@@ -70,7 +71,7 @@ impl<'a> Session<'a> {
     pub(super) fn run(mut self, stream: &Stream, interrupt: &Interrupt) -> Result<(), CliError> {
         let read = self.read(stream, interrupt);
         self.bar.finish_and_clear();
-        // If the output has failed, the cursor is past records that nobody has seen.
+        // If the output has failed, do not print the cursor: it would skip records that the user has not seen.
         if matches!(read, Err(CliError::Stream(_))) {
             return read;
         }
@@ -81,20 +82,21 @@ impl<'a> Session<'a> {
                 quoted(cursor)
             ));
         }
-        read.and_then(|()| self.verdict())
+        read.and_then(|()| self.check_complete())
     }
 
     fn read(&mut self, stream: &Stream, interrupt: &Interrupt) -> Result<(), CliError> {
         let timeout = self.search.options.timeout;
-        let mut patience = Deadline::after(timeout);
-        // After an interrupt, the next event is at most a second away, and its cursor is exact.
+        let mut deadline = Deadline::after(timeout);
+        // If records were printed since the last cursor, read on even after an interrupt. The next event is at most
+        // a second away, and its cursor does not repeat them.
         while !self.has_ended && (self.is_past_cursor || !interrupt.asked()) {
             match self.next(stream)? {
                 Some(received) => {
                     self.handle(received)?;
-                    patience = Deadline::after(timeout);
+                    deadline = Deadline::after(timeout);
                 }
-                None if patience.has_passed() => {
+                None if deadline.has_passed() => {
                     let what = format!("the search at {}", self.search.port());
                     let seconds = timeout.as_secs();
                     return Err(CliError::TimedOut { what, seconds });
@@ -125,32 +127,32 @@ impl<'a> Session<'a> {
         };
         let details: LineDetails = parse(&line)?;
         match details.event {
-            Some(_) => self.event(parse(&line)?),
+            Some(_) => self.handle_event(parse(&line)?),
             None => self.print(&line, &details),
         }
     }
 
-    fn event(&mut self, event: Event) -> Result<(), CliError> {
+    fn handle_event(&mut self, event: Event) -> Result<(), CliError> {
         // The bar is drawn on a line of its own, so no record may be half written.
         self.printer.flush()?;
         match event {
             Event::Plan(plan) => {
-                if let Some(estimate) = estimate(plan.archived, plan.archive_requests) {
+                if let Some(estimate) = archive_cost_note(plan.archived, plan.archive_requests) {
                     note(&estimate);
                 }
                 self.bar = bar();
-                self.reach(plan.cursor);
+                self.set_cursor(plan.cursor);
             }
             Event::Progress(progress) => {
                 self.bar.set_message(summary(&progress));
-                self.reach(progress.cursor);
+                self.set_cursor(progress.cursor);
             }
             Event::Problem(problem) => {
-                self.problems += 1;
+                self.failed_partitions += 1;
                 let why = printable(&problem.error);
                 self.note(&format!("partition {}: {why}", problem.partition));
             }
-            Event::Held(held) => self.name_transactions(held),
+            Event::Held(held) => self.note_open_transactions(held),
             Event::End(end) => {
                 if let deleted @ 1.. = end.deleted {
                     self.note(&format!(
@@ -164,32 +166,35 @@ impl<'a> Session<'a> {
                     ));
                 }
                 self.has_ended = true;
-                self.reach(end.cursor);
+                self.set_cursor(end.cursor);
             }
             Event::Unknown => {}
         }
         Ok(())
     }
 
-    fn reach(&mut self, cursor: Option<String>) {
-        (self.cursor, self.is_past_cursor) = (cursor, false);
+    fn set_cursor(&mut self, cursor: Option<String>) {
+        self.cursor = cursor;
+        self.is_past_cursor = false;
     }
 
-    /// A search that follows hears of the same transactions again and again, but names them once.
-    fn name_transactions(&mut self, held: HeldOffsets) {
-        let (offsets, all) = (held.offsets, held.transactions);
-        let places = all
+    /// Reports open transactions. With `--follow` the broker repeats them, so they are printed only when they
+    /// change.
+    fn note_open_transactions(&mut self, held: HeldOffsets) {
+        let offsets = held.offsets;
+        let starts = held
+            .transactions
             .iter()
             .map(|transaction| (transaction.partition, transaction.first_offset));
-        let named = std::mem::replace(&mut self.transactions, places.collect());
-        if offsets == 0 || (!named.is_empty() && named == self.transactions) {
+        let previous = std::mem::replace(&mut self.reported_transactions, starts.collect());
+        if offsets == 0 || (!previous.is_empty() && previous == self.reported_transactions) {
             return;
         }
         self.note(&format!(
             "{offsets} offsets are not searched, because they wait behind open transactions; \
              --isolation read_uncommitted includes them"
         ));
-        for transaction in all {
+        for transaction in held.transactions {
             let name = match &transaction.transactional_id {
                 Some(id) => format!("the transaction {}", printable(id)),
                 None => "a transaction".to_owned(),
@@ -215,10 +220,10 @@ impl<'a> Session<'a> {
         if self.printer.is_json() {
             return self.printer.raw(line);
         }
-        let message = message(&self.search.topic, line, details).map_err(not_understood)?;
+        let message = parse_record(&self.search.topic, line, details).map_err(not_understood)?;
         if let Some(problem) = &details.problem {
             self.undecoded += 1;
-            if self.undecoded <= UNDECODED_TOLD {
+            if self.undecoded <= DECODE_NOTES_MAX {
                 let (partition, offset) = (message.partition(), message.offset());
                 self.printer.flush()?;
                 self.note(&format!(
@@ -234,12 +239,12 @@ impl<'a> Session<'a> {
         self.bar.suspend(|| note(text));
     }
 
-    fn verdict(&self) -> Result<(), CliError> {
-        if self.problems > 0 {
+    fn check_complete(&self) -> Result<(), CliError> {
+        if self.failed_partitions > 0 {
             let why = "the search is incomplete: not all partitions could be read";
             return Err(CliError::rejected(PARTLY, why.to_owned()));
         }
-        // Ctrl-C is the normal way to end a search that follows.
+        // With `--follow`, Ctrl-C is the normal way to end the search.
         if self.has_ended || self.search.follow {
             Ok(())
         } else {
@@ -256,7 +261,7 @@ fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, CliError> {
 }
 
 /// The record in a line, with its decoded value if it has one.
-fn message(topic: &str, line: &[u8], details: &LineDetails) -> Result<OwnedMessage, String> {
+fn parse_record(topic: &str, line: &[u8], details: &LineDetails) -> Result<OwnedMessage, String> {
     let record = Input::parse(line)?;
     let place = record.partition.zip(details.offset);
     let (partition, offset) = place.ok_or("a record has no partition or no offset")?;
@@ -284,7 +289,7 @@ fn message(topic: &str, line: &[u8], details: &LineDetails) -> Result<OwnedMessa
     ))
 }
 
-/// A line that appears with its first message.
+/// A status line, which stays invisible until it gets a message.
 fn bar() -> ProgressBar {
     let style = ProgressStyle::with_template("{wide_msg}").expect("the template is valid");
     ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_style(style)
@@ -292,12 +297,12 @@ fn bar() -> ProgressBar {
 
 fn summary(progress: &Progress) -> String {
     let (searched, matched) = (progress.searched, progress.matched);
-    // A search that follows grows beyond its plan.
+    // With `--follow`, the search goes beyond the planned total.
     let total = progress.total.max(searched);
     format!("{searched} of {total} offsets searched, {matched} found")
 }
 
-fn estimate(archived: u64, requests: u64) -> Option<String> {
+fn archive_cost_note(archived: u64, requests: u64) -> Option<String> {
     (archived > 0).then(|| {
         format!("{archived} offsets are only in the archive; searching them takes about {requests} requests, or more if its objects are small")
     })
@@ -315,15 +320,16 @@ fn refusal(search: &Search, status: StatusCode, body: &str) -> CliError {
         return not_understood(format!("status {status}"));
     };
     let error = printable(&body.error);
-    // The place of an error outside the filter is empty.
+    // Position and length are both 0 if the error is not about the filter.
     let place = body
         .position
         .zip(body.length)
         .filter(|place| *place != (0, 0));
     match (status, search.filter.as_deref().zip(place)) {
-        (StatusCode::BAD_REQUEST, Some((filter, (position, length)))) => {
-            CliError::Usage(format!("{error}\n{}", underlined(filter, position, length)))
-        }
+        (StatusCode::BAD_REQUEST, Some((filter, (position, length)))) => CliError::Usage(format!(
+            "{error}\n{}",
+            underline_mistake(filter, position, length)
+        )),
         (StatusCode::BAD_REQUEST, None) => CliError::Usage(error),
         (StatusCode::UNAUTHORIZED, _) => {
             let hint = "set sasl.username and sasl.password with --client-config or -X; passwords for \
@@ -336,7 +342,7 @@ fn refusal(search: &Search, status: StatusCode, body: &str) -> CliError {
 }
 
 /// The filter on one line, and carets under its mistake.
-fn underlined(filter: &str, position: usize, length: usize) -> String {
+fn underline_mistake(filter: &str, position: usize, length: usize) -> String {
     let filter = filter.replace(char::is_control, " ");
     let characters = filter.chars().count();
     let position = position.min(characters);
@@ -398,7 +404,9 @@ mod tests {
                     .handle(StreamEvent::Line(event.as_bytes().to_vec()))
                     .expect("valid");
             }
-            let found = session.verdict().map_or_else(|error| error.code(), |()| 0);
+            let found = session
+                .check_complete()
+                .map_or_else(|error| error.code(), |()| 0);
             assert_eq!(
                 (session.cursor.as_deref(), found),
                 (cursor, code),
@@ -423,7 +431,7 @@ mod tests {
     fn a_decoded_value_is_printed_instead_of_its_bytes() {
         let line = br#"{"headers": [{"key": "h", "value": "1"}], "key": "k", "offset": 9,
             "partition": 3, "timestamp": null, "value_base64": "/w==", "decoded": "{\"a\":1}"}"#;
-        let message = message("t", line, &parse(line).expect("valid")).expect("valid");
+        let message = parse_record("t", line, &parse(line).expect("valid")).expect("valid");
         let printed = search(&["--format", "%t-%p:%o %T %h %k %s"])
             .format
             .fill(&message);

@@ -14,7 +14,7 @@ use ureq::http::StatusCode;
 use crate::admin::{Client, HttpResult, describe_http_error};
 
 /// Lines that are read ahead. Few, because one may have many megabytes.
-const WAITING_MAX: usize = 32;
+const READ_AHEAD_LINES: usize = 32;
 /// Limit for a line: a record of 32 MiB in which every byte needs an escape, and its decoded value.
 const LINE_BYTES_MAX: u64 = 384 << 20;
 /// Limit for the body of an error.
@@ -37,7 +37,7 @@ pub(super) struct Stream(Receiver<StreamEvent>);
 impl Stream {
     /// Sends the request.
     pub(super) fn open(client: Client, port: String, path: String) -> Self {
-        let (sender, receiver) = sync_channel(WAITING_MAX);
+        let (sender, receiver) = sync_channel(READ_AHEAD_LINES);
         std::thread::spawn(move || {
             let last = forward(client.get(&port, &path), &sender);
             // Fails only if the command has ended.
@@ -48,13 +48,13 @@ impl Stream {
         Self(receiver)
     }
 
-    /// Waits up to `patience` for the next part.
-    pub(super) fn next(&self, patience: Duration) -> Option<StreamEvent> {
-        self.0.recv_timeout(patience).ok()
+    /// Waits up to `timeout` for the next part.
+    pub(super) fn next(&self, timeout: Duration) -> Option<StreamEvent> {
+        self.0.recv_timeout(timeout).ok()
     }
 }
 
-/// Sends all lines, and returns the last part.
+/// Passes the lines of the response to `sender`. Returns the event that ends the stream.
 fn forward(
     answer: HttpResult,
     sender: &SyncSender<StreamEvent>,

@@ -74,7 +74,7 @@ impl Connection {
     pub(crate) fn properties(&self) -> Result<ClientConfig, CliError> {
         let mut config = ClientConfig::new();
         config.set("client.id", "klamm");
-        // Brokers show this software all types of groups as classic ones.
+        // Klamm's brokers recognise this name, and present all types of groups to it as classic groups.
         config.set("client.software.name", "klamm");
         config.set("bootstrap.servers", BOOTSTRAP);
         // These errors are not printed, but included in the message if the cluster does not answer.
@@ -94,10 +94,12 @@ impl Connection {
             .unwrap_or_default()
             .to_lowercase();
         let has_own_login = self.property.iter().any(|(key, _)| key == "sasl.password");
-        file.require(
-            protocol.starts_with("sasl") && !has_own_login,
-            protocol.ends_with("ssl"),
-        )?;
+        if protocol.starts_with("sasl") && !has_own_login {
+            file.check_login()?;
+        }
+        if protocol.ends_with("ssl") {
+            file.check_tls()?;
+        }
         look_for_certificates(&mut config);
         Ok(config)
     }
@@ -127,7 +129,7 @@ impl Connection {
     }
 
     /// A connection with exactly these properties, which another process has determined.
-    pub(crate) fn of(property: Vec<(String, String)>, timeout: Duration) -> Self {
+    pub(crate) fn from_properties(property: Vec<(String, String)>, timeout: Duration) -> Self {
         Self {
             bootstrap: None,
             client_config: None,
@@ -139,7 +141,11 @@ impl Connection {
 
     /// The same connection with additional properties, and to another cluster if `bootstrap` is
     /// given.
-    pub(crate) fn to(&self, bootstrap: Option<&str>, property: &[(String, String)]) -> Self {
+    pub(crate) fn with_overrides(
+        &self,
+        bootstrap: Option<&str>,
+        property: &[(String, String)],
+    ) -> Self {
         let mut other = self.clone();
         other.bootstrap = bootstrap.map(str::to_owned).or(other.bootstrap);
         other.property.extend_from_slice(property);
@@ -147,7 +153,7 @@ impl Connection {
     }
 
     /// A connection to an unrelated cluster: no property of this one applies to it.
-    pub(crate) fn elsewhere(
+    pub(crate) fn for_other_cluster(
         &self,
         bootstrap: Option<String>,
         client_config: Option<PathBuf>,

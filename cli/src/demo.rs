@@ -177,5 +177,5 @@ fn connection(bootstrap: &str) -> Connection {
         ("enable.idempotence", "true"),
     ];
     let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
-    Connection::of(properties.map(owned).to_vec(), PATIENCE)
+    Connection::from_properties(properties.map(owned).to_vec(), PATIENCE)
 }

@@ -28,7 +28,7 @@ impl Isolation {
             Self::ReadCommitted => "read_committed",
             Self::ReadUncommitted => "read_uncommitted",
         };
-        connection.to(None, &[(PROPERTY.to_owned(), level.to_owned())])
+        connection.with_overrides(None, &[(PROPERTY.to_owned(), level.to_owned())])
     }
 }
 

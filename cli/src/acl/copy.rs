@@ -56,7 +56,7 @@ type Outcomes = BTreeMap<Binding, Outcome>;
 
 impl Copy {
     pub(super) fn run(self, target: &Connection, printer: &mut Printer) -> Result<(), CliError> {
-        let source = target.elsewhere(self.from, self.from_config, self.from_property);
+        let source = target.for_other_cluster(self.from, self.from_config, self.from_property);
         let all = [Binding::default()];
         let wanted = find(&Cluster::connect(&source)?, &all)?;
         let target = Cluster::connect(target)?;

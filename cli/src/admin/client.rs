@@ -60,7 +60,11 @@ impl HttpOptions {
     /// The same options for Kafka's protocol.
     pub(crate) fn connection(&self) -> Connection {
         let (file, property) = (self.client_config.clone(), self.property.clone());
-        Connection::of(Vec::new(), self.timeout).elsewhere(self.bootstrap.clone(), file, property)
+        Connection::from_properties(Vec::new(), self.timeout).for_other_cluster(
+            self.bootstrap.clone(),
+            file,
+            property,
+        )
     }
 }
 
@@ -83,8 +87,10 @@ impl Client {
     ) -> Result<Self, CliError> {
         let file = ClientFile::read(options.client_config.as_deref())?;
         let has_tls = ports.iter().any(|port| port.starts_with("https://"));
+        if has_tls {
+            file.check_tls()?;
+        }
         // An unusable login is only a warning, because the port may not need one.
-        file.require(false, has_tls)?;
         file.errors().for_each(|error| note(error));
         let pairs = file.properties.into_iter().chain(options.property.clone());
         Self::with(Properties(pairs.collect()), has_tls, timeout)

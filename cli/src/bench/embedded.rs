@@ -106,7 +106,7 @@ impl EmbeddedLoad<'_> {
         // The map itself has placeholders instead of passwords.
         let names = self.client.config_map().into_keys();
         let pair = |name: &str| Some((name.to_owned(), self.client.get(name)?.to_owned()));
-        Connection::of(names.filter_map(pair).collect(), PATIENCE)
+        Connection::from_properties(names.filter_map(pair).collect(), PATIENCE)
     }
 }
 

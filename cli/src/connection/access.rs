@@ -10,12 +10,7 @@ use crate::error::CliError;
 use crate::files;
 
 pub(crate) fn convert(properties: &Properties) -> Result<(SourceAccess, SourceSecrets), CliError> {
-    let get = |key: &str| {
-        properties
-            .get(key)
-            .filter(|value| !value.is_empty())
-            .cloned()
-    };
+    let get = |key: &str| non_empty(properties, key);
     let servers = get("bootstrap.servers")
         .ok_or_else(|| CliError::Usage("name the other cluster with --from".to_owned()))?;
     let addresses = servers
@@ -38,30 +33,48 @@ pub(crate) fn convert(properties: &Properties) -> Result<(SourceAccess, SourceSe
         ));
     }
     if protocol.ends_with("ssl") {
-        let pem = |name: &str| match (
-            get(&format!("ssl.{name}.pem")),
-            get(&format!("ssl.{name}.location")),
-        ) {
-            (None, Some(path)) => files::read_text(Path::new(&path)).map(Some),
-            (text, _) => Ok(text),
-        };
-        if get("ssl.keystore.location").is_some() {
-            return Err(CliError::Usage(
-                "the keystore's encryption is not supported: convert it to PEM".to_owned(),
-            ));
-        }
-        (access.tls, access.trusted, access.certificate) = (true, pem("ca")?, pem("certificate")?);
-        access.accepts_any_host =
-            get("ssl.endpoint.identification.algorithm").is_some_and(|name| name == "none");
-        (secrets.key, secrets.key_password) = (pem("key")?, get("ssl.key.password"));
-        // A certificate is shown to others, and may share its file with the key.
-        access.certificate = access.certificate.map(|text| certificates_in(&text));
-        access.trusted = access.trusted.map(|text| certificates_in(&text));
+        add_tls(properties, &mut access, &mut secrets)?;
     }
     if protocol.starts_with("sasl") {
         add_login(properties, &mut access, &mut secrets).map_err(CliError::Usage)?;
     }
     Ok((access, secrets))
+}
+
+fn non_empty(properties: &Properties, key: &str) -> Option<String> {
+    properties
+        .get(key)
+        .filter(|value| !value.is_empty())
+        .cloned()
+}
+
+fn add_tls(
+    properties: &Properties,
+    access: &mut SourceAccess,
+    secrets: &mut SourceSecrets,
+) -> Result<(), CliError> {
+    let get = |key: &str| non_empty(properties, key);
+    let pem = |name: &str| match (
+        get(&format!("ssl.{name}.pem")),
+        get(&format!("ssl.{name}.location")),
+    ) {
+        (None, Some(path)) => files::read_text(Path::new(&path)).map(Some),
+        (text, _) => Ok(text),
+    };
+    if get("ssl.keystore.location").is_some() {
+        return Err(CliError::Usage(
+            "the keystore's encryption is not supported: convert it to PEM".to_owned(),
+        ));
+    }
+    access.tls = true;
+    // `access` is not secret, but a certificate may share its file with the private key. Take only the certificates.
+    access.trusted = pem("ca")?.map(|text| certificates_in(&text));
+    access.certificate = pem("certificate")?.map(|text| certificates_in(&text));
+    access.accepts_any_host =
+        get("ssl.endpoint.identification.algorithm").is_some_and(|name| name == "none");
+    secrets.key = pem("key")?;
+    secrets.key_password = get("ssl.key.password");
+    Ok(())
 }
 
 fn certificates_in(pem: &str) -> String {
@@ -92,54 +105,56 @@ fn add_login(
         .transpose()
         .map_err(|error| format!("sasl.jaas.config: {error}"))?;
     let options = module.map(|module| module.options).unwrap_or_default();
-    let first = |keys: &[&str]| {
+    let first_value = |keys: &[&str]| {
         keys.iter()
             .find_map(|key| options.get(*key).or(properties.get(*key)))
             .cloned()
     };
-    let mechanism = first(&["sasl.mechanism", "sasl.mechanisms"])
+    let mechanism = first_value(&["sasl.mechanism", "sasl.mechanisms"])
         .ok_or("sasl.mechanism is missing")?
         .to_uppercase();
-    let is_of_msk = first(&["sasl.login.callback.handler.class"])
+    let uses_msk_handler = first_value(&["sasl.login.callback.handler.class"])
         .is_some_and(|class| class.starts_with("software.amazon.msk."));
-    let mechanism = if is_of_msk {
+    let mechanism = if uses_msk_handler {
         "AWS_MSK_IAM".to_owned()
     } else {
         mechanism
     };
     (access.user, secrets.password) = match mechanism.as_str() {
         "OAUTHBEARER" => (
-            first(&[
+            first_value(&[
                 "sasl.oauthbearer.client.credentials.client.id",
                 "clientId",
                 "sasl.oauthbearer.client.id",
             ]),
-            first(&[
+            first_value(&[
                 "sasl.oauthbearer.client.credentials.client.secret",
                 "clientSecret",
                 "sasl.oauthbearer.client.secret",
             ]),
         ),
-        "AWS_MSK_IAM" if first(&["awsRoleArn", "awsProfileName"]).is_some() => {
+        "AWS_MSK_IAM" if first_value(&["awsRoleArn", "awsProfileName"]).is_some() => {
             return Err(
                 "mirrors assume no roles and read no profiles: give awsAccessKeyId and \
                 awsSecretAccessKey, or use the brokers' own role"
                     .to_owned(),
             );
         }
-        "AWS_MSK_IAM" => (first(&["awsAccessKeyId"]), first(&["awsSecretAccessKey"])),
+        "AWS_MSK_IAM" => (
+            first_value(&["awsAccessKeyId"]),
+            first_value(&["awsSecretAccessKey"]),
+        ),
         _ => (
-            first(&["username", "sasl.username"]),
-            first(&["password", "sasl.password"]),
+            first_value(&["username", "sasl.username"]),
+            first_value(&["password", "sasl.password"]),
         ),
     };
     access.is_delegation_token =
-        first(&["tokenauth"]).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    (access.token_url, access.scope) = (
-        first(&["sasl.oauthbearer.token.endpoint.url"]),
-        first(&["sasl.oauthbearer.scope", "scope"]),
-    );
-    (access.mechanism, access.region) = (Some(mechanism), first(&["awsRegion"]));
+        first_value(&["tokenauth"]).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    access.token_url = first_value(&["sasl.oauthbearer.token.endpoint.url"]);
+    access.scope = first_value(&["sasl.oauthbearer.scope", "scope"]);
+    access.mechanism = Some(mechanism);
+    access.region = first_value(&["awsRegion"]);
     Ok(())
 }
 

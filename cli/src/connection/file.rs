@@ -17,8 +17,8 @@ use crate::{files, properties};
 /// Names and values of client properties.
 pub(super) type Properties = BTreeMap<String, String>;
 
-/// How the names of other programs begin, which often share a file with Kafka's client.
-const OF_OTHER_PROGRAMS: [&str; 5] = [
+/// Prefixes of the properties of other programs, which often share a file with Kafka's client.
+const FOREIGN_PREFIXES: [&str; 5] = [
     "schema.registry.",
     "basic.auth.",
     "bearer.auth.",
@@ -33,91 +33,114 @@ pub(crate) struct ClientFile {
     pub(crate) properties: Properties,
     /// Why the login cannot be used. As in Java, that matters only to connections that need one.
     login_error: Option<String>,
-    /// The same for the keystore and the truststore.
+    /// Why the keystore or the truststore cannot be used. That matters only to connections with TLS.
     tls_error: Option<String>,
+}
+
+/// Whether the `sasl.*` properties are converted for librdkafka.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LoginHandling {
+    Convert,
+    Keep,
 }
 
 impl ClientFile {
     /// Reads the file, if there is one.
     pub(crate) fn read(path: Option<&Path>) -> Result<Self, CliError> {
         path.map_or(Ok(Self::default()), |path| {
-            Self::parse(&files::read_text(path)?, path)
+            Self::parse(&files::read_text(path)?, path, LoginHandling::Convert)
         })
     }
 
-    /// Like [`read`](Self::read), but leaves the properties of the login as they are. A broker will use
-    /// them, which has more mechanisms than this client.
+    /// Like [`read`](Self::read), but leaves the `sasl.*` properties as they are. They are meant for the client of
+    /// mirrors, which supports more mechanisms than librdkafka.
     pub(crate) fn read_with_login(path: Option<&Path>) -> Result<Self, CliError> {
         path.map_or(Ok(Self::default()), |path| {
-            Self::parse_with(&files::read_text(path)?, path, true)
+            Self::parse(&files::read_text(path)?, path, LoginHandling::Keep)
         })
     }
 
-    fn parse(text: &str, path: &Path) -> Result<Self, CliError> {
-        Self::parse_with(text, path, false)
-    }
+    fn parse(text: &str, path: &Path, login: LoginHandling) -> Result<Self, CliError> {
+        let with_path = |why: String| format!("{}: {why}", path.display());
+        let note_ignored =
+            |key: &str, why| note(&with_path(format!("{} is ignored: {why}", printable(key))));
 
-    fn parse_with(text: &str, path: &Path, keeps_login: bool) -> Result<Self, CliError> {
-        let named = |why: String| format!("{}: {why}", path.display());
+        // 1. Choose the syntax. A backslash is an escape for Java, but an ordinary character for librdkafka.
         let lines = klamm_properties::parse(text)
             .unwrap_or_default()
             .into_iter();
-        let of_java: Properties = lines.map(|(key, value, _)| (key, value)).collect();
-        let is_java = java::is_java(text, &of_java);
+        let java_properties: Properties = lines.map(|(key, value, _)| (key, value)).collect();
+        let is_java = java::is_java(text, &java_properties);
         let mut properties = match is_java {
-            true => of_java,
+            true => java_properties,
             false => properties::parse(text, path)?.into_iter().collect(),
         };
-        let leave_out =
-            |key: &str, why| note(&named(format!("{} is ignored: {why}", printable(key))));
+
+        // 2. Drop the properties that this client does not have. Their references need not be resolvable.
         properties.retain(|key, value| {
-            if keeps_login && key.starts_with("sasl.") {
+            if login == LoginHandling::Keep && key.starts_with("sasl.") {
                 return true;
             }
-            let is_foreign = OF_OTHER_PROGRAMS.iter().any(|start| key.starts_with(start));
+            let is_foreign = FOREIGN_PREFIXES
+                .iter()
+                .any(|prefix| key.starts_with(prefix));
             if is_foreign || (is_java && java::is_ignored(key, value)) {
                 return false;
             }
             let is_known = java::is_converted(key)
                 || try_property(key, "") != RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN;
             if !is_known {
-                leave_out(key, "this client has no such property");
+                note_ignored(key, "this client has no such property");
             }
             is_known
         });
+
+        // 3. Resolve references such as `${file:...}`, before the values are checked.
         if properties.contains_key(PROVIDERS) {
             let resolved = providers::resolve(&properties, &environment(), stores::read_store);
-            properties = resolved.map_err(|error| CliError::Usage(named(error.to_string())))?;
+            properties = resolved.map_err(|error| CliError::Usage(with_path(error.to_string())))?;
         }
         properties.retain(|key, _| !key.starts_with(PROVIDERS));
+
+        // 4. Drop the values that only Java accepts, except for security settings.
         if is_java {
             properties.retain(|key, value| {
                 *value = value.trim().to_owned();
                 let is_security = ["security.", "sasl.", "ssl."]
                     .iter()
-                    .any(|start| key.starts_with(start));
+                    .any(|prefix| key.starts_with(prefix));
                 let is_usable =
                     is_security || try_property(key, value) == RDKafkaConfRes::RD_KAFKA_CONF_OK;
                 if !is_usable {
-                    leave_out(key, "this client does not accept its value");
+                    note_ignored(key, "this client does not accept its value");
                 }
                 is_usable
             });
         }
+
+        // 5. Convert Java's login and stores.
+        let login_error = match login {
+            LoginHandling::Convert => java::convert_login(&mut properties).err(),
+            LoginHandling::Keep => None,
+        };
         Ok(Self {
-            login_error: (!keeps_login)
-                .then(|| java::convert_login(&mut properties).err())
-                .flatten()
-                .map(named),
-            tls_error: stores::convert(&mut properties).err().map(named),
+            login_error: login_error.map(with_path),
+            tls_error: stores::convert(&mut properties).err().map(with_path),
             properties,
         })
     }
 
-    /// Fails if the connection needs a part of the file that cannot be used.
-    pub(crate) fn require(&self, login: bool, tls: bool) -> Result<(), CliError> {
-        let login = self.login_error.iter().filter(|_| login);
-        match login.chain(self.tls_error.iter().filter(|_| tls)).next() {
+    /// Fails if the file has a login that cannot be used.
+    pub(crate) fn check_login(&self) -> Result<(), CliError> {
+        match &self.login_error {
+            Some(error) => Err(CliError::Usage(error.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if the file has a keystore or truststore that cannot be used.
+    pub(crate) fn check_tls(&self) -> Result<(), CliError> {
+        match &self.tls_error {
             Some(error) => Err(CliError::Usage(error.clone())),
             None => Ok(()),
         }
@@ -129,7 +152,7 @@ impl ClientFile {
     }
 }
 
-/// What librdkafka says to a property.
+/// Asks librdkafka whether it knows a property and accepts the value.
 fn try_property(key: &str, value: &str) -> RDKafkaConfRes {
     match ClientConfig::new().set(key, value).create_native_config() {
         Ok(_) => RDKafkaConfRes::RD_KAFKA_CONF_OK,
@@ -154,7 +177,8 @@ mod tests {
         "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required";
 
     fn parse(text: &str) -> ClientFile {
-        ClientFile::parse(text, Path::new("file")).unwrap_or_else(|error| panic!("{error}"))
+        ClientFile::parse(text, Path::new("file"), LoginHandling::Convert)
+            .unwrap_or_else(|error| panic!("{error}"))
     }
 
     #[test]
@@ -197,11 +221,12 @@ mod tests {
     fn a_part_that_cannot_be_used_is_an_error_only_where_it_is_needed() {
         let check = |text: &str, is_login: bool, expected: &str| {
             let file = parse(text);
-            assert!(file.require(!is_login, is_login).is_ok(), "{text}");
-            let why = file
-                .require(is_login, !is_login)
-                .expect_err(text)
-                .to_string();
+            let (broken, intact) = match is_login {
+                true => (file.check_login(), file.check_tls()),
+                false => (file.check_tls(), file.check_login()),
+            };
+            assert!(intact.is_ok(), "{text}");
+            let why = broken.expect_err(text).to_string();
             assert!(why.contains(expected) && !why.contains("secret"), "{why}");
         };
         check(

@@ -42,7 +42,7 @@ pub(super) fn is_java(text: &str, properties: &Properties) -> bool {
 
 /// Whether the property is replaced by others.
 pub(super) fn is_converted(key: &str) -> bool {
-    key == JAAS || key.starts_with("config.providers") || stores::is_of_store(key)
+    key == JAAS || key.starts_with("config.providers") || stores::is_store_property(key)
 }
 
 /// Whether a Java client's property makes no difference to this client.

@@ -20,7 +20,7 @@ const STORE_BYTES_MAX: u64 = 64 << 20;
 const LINE_LENGTH: usize = 64;
 const HOST_CHECK: &str = "ssl.endpoint.identification.algorithm";
 
-pub(super) fn is_of_store(key: &str) -> bool {
+pub(super) fn is_store_property(key: &str) -> bool {
     const PARTS: [&str; 6] = [
         "location",
         "password",
@@ -46,13 +46,14 @@ pub(crate) fn read_store(path: &Path) -> io::Result<Vec<u8>> {
 /// Replaces the properties of stores by their keys and certificates.
 pub(super) fn convert(properties: &mut Properties) -> Result<(), String> {
     let tls = ClientTls::from_settings(&|name| properties.get(name).cloned());
-    properties.retain(|key, value| !is_of_store(key) && (key != HOST_CHECK || !value.is_empty()));
+    properties
+        .retain(|key, value| !is_store_property(key) && (key != HOST_CHECK || !value.is_empty()));
     let tls = tls.map_err(|error| error.to_string())?;
     let mut set = |key: &str, value: String| drop(properties.insert(key.to_owned(), value));
     if tls.accepts_any_host {
         set(HOST_CHECK, "none".to_owned());
     }
-    // OpenSSL reads some files that neither Java nor the broker does; it gets these as they are.
+    // OpenSSL can read some files that our parser rejects. librdkafka gets the paths of those files.
     let text = |path: &Path| path.display().to_string();
     if let Some(truststore) = &tls.truststore {
         match (truststore.read(read_store), truststore) {

@@ -37,7 +37,9 @@ impl SourceOptions {
                 .map(|from| ("bootstrap.servers".to_owned(), from)),
         );
         let (access, secrets) = access::convert(&file.properties)?;
-        file.require(false, access.tls)?;
+        if access.tls {
+            file.check_tls()?;
+        }
         Ok(Some((access, secrets)))
     }
 

@@ -89,7 +89,7 @@ fn obey(leader: &mut Leader) -> Result<(), CliError> {
         timeout,
         source,
     } = *task;
-    let cluster = Cluster::connect(&Connection::of(properties, timeout))?;
+    let cluster = Cluster::connect(&Connection::from_properties(properties, timeout))?;
     let payload = plan.messages(source.as_ref())?;
     drop(source);
     leader.say(&Report::Ready)?;

@@ -56,7 +56,7 @@ impl Run {
             true => heartbeat::watch()?,
             false => Vec::new(),
         };
-        let source = self.connection.to(None, &login);
+        let source = self.connection.with_overrides(None, &login);
         let cluster = Cluster::connect(&source)?;
         // 2. Fix the offset ranges. Records that arrive later are not part of this run.
         let partitions = options.selection.partitions(&cluster, &options.topic)?;
@@ -70,9 +70,11 @@ impl Run {
             return self.count(&cluster, &whole, &interrupt);
         }
         let connection = match &options.target_bootstrap {
-            None => source.to(None, &self.target_property),
+            None => source.with_overrides(None, &self.target_property),
             // The login is valid only in the cluster that started this process.
-            other => self.connection.to(other.as_deref(), &self.target_property),
+            other => self
+                .connection
+                .with_overrides(other.as_deref(), &self.target_property),
         };
         let partition_count = Cluster::partitions(cluster.topic(&options.topic)?).len();
         let mut target = Target::open(&connection, options, partition_count)?;

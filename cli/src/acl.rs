@@ -23,7 +23,7 @@ use crate::connection::Connection;
 use crate::error::CliError;
 use crate::native::{acls, users};
 use crate::output::{Column, Printer, note};
-use crate::topic::verdict;
+use crate::topic::report_refusals;
 
 /// `klamm acl`.
 #[derive(Debug, Args)]
@@ -54,7 +54,7 @@ enum Action {
     /// With the name of a topic, group or transactional id, all ACLs that affect it are listed,
     /// including those for prefixes and '*'.
     List(Terms),
-    /// Allows or denies users something.
+    /// Adds ACLs that allow or deny operations.
     Add(Terms),
     /// Removes all ACLs that match all options, and shows them.
     ///
@@ -160,7 +160,7 @@ fn check_that_acls_are_visible(cluster: &Cluster) -> Result<(), CliError> {
     let Some(broker) = cluster.metadata.brokers().first() else {
         return Ok(());
     };
-    // Whoever may not see settings gets an empty list of ACLs.
+    // If the user may not read the settings, accept the empty list of ACLs as it is.
     let settings = config::entries(cluster, &Resource::Broker(broker.id())).unwrap_or_default();
     let authorizer = settings
         .iter()
@@ -189,7 +189,7 @@ fn add(cluster: &Cluster, acls: &[Binding], printer: &mut Printer) -> Result<(),
     if !added.is_empty() {
         printer.rows(COLUMNS, &added, "")?;
     }
-    verdict("ACL", acls.len(), refusals)
+    report_refusals("ACL", acls.len(), refusals)
 }
 
 fn remove(cluster: &Cluster, filters: &[Binding], printer: &mut Printer) -> Result<(), CliError> {
@@ -203,5 +203,5 @@ fn remove(cluster: &Cluster, filters: &[Binding], printer: &mut Printer) -> Resu
     removed.sort();
     removed.dedup();
     printer.rows(COLUMNS, &rows(&removed), "there are no such ACLs")?;
-    verdict("ACL", removed.len() + refusals.len(), refusals)
+    report_refusals("ACL", removed.len() + refusals.len(), refusals)
 }

@@ -140,7 +140,7 @@ fn alone(plan: &Plan, connection: &Connection) -> Result<(Outcome, bool), CliErr
     let load = Load::prepare(plan, &cluster, &topic, share, stamp::new_run(), None);
     let measured = load.map(|load| load.run_alone(&payload, &interrupt));
     topic.clean_up(&cluster);
-    Ok((measured?, interrupt.asked()))
+    Ok((measured?, interrupt.is_requested()))
 }
 
 impl Files {

@@ -1,6 +1,6 @@
 //! A cluster that has answered: its topics, the offsets of its partitions, and clients for it.
 
-mod watch;
+mod recorder;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,17 +12,17 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::metadata::{Metadata, MetadataPartition, MetadataTopic};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-pub(crate) use self::watch::Watch;
+pub(crate) use self::recorder::ErrorRecorder;
 use crate::clock::{self, Deadline};
 use crate::connection::Connection;
-use crate::error::{CliError, UNREACHABLE, words};
+use crate::error::{CliError, UNREACHABLE, error_text};
 use crate::output::note;
 
 /// How long one attempt to reach the cluster takes before checking for errors.
-const ATTEMPT: Duration = Duration::from_millis(500);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to keep trying after all addresses have failed. A host name may have two addresses, and
 /// the second one may work although the first one refuses connections.
-const SECOND_ADDRESS: Duration = Duration::from_secs(2);
+const SECOND_ADDRESS_WAIT: Duration = Duration::from_secs(2);
 /// Pause before asking again for the leader of a partition.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -35,7 +35,7 @@ pub(crate) type Bounds = (i64, i64);
 pub(crate) struct Cluster {
     config: ClientConfig,
     timeout: Duration,
-    consumer: BaseConsumer<Watch>,
+    consumer: BaseConsumer<ErrorRecorder>,
     /// The metadata from the first answer.
     pub(crate) metadata: Metadata,
 }
@@ -64,8 +64,8 @@ impl Cluster {
         let mut own = config.clone();
         // Describing a topic must not create it.
         own.set("allow.auto.create.topics", "false");
-        let consumer: BaseConsumer<Watch> = client(&own)?;
-        let metadata = first_answer(&consumer, connection, &config)?;
+        let consumer: BaseConsumer<ErrorRecorder> = client(&own)?;
+        let metadata = fetch_first_metadata(&consumer, connection, &config)?;
         Ok(Self {
             config,
             timeout: connection.timeout,
@@ -80,7 +80,7 @@ impl Cluster {
     }
 
     /// A client for requests about topics, settings and groups.
-    pub(crate) fn admin(&self) -> Result<AdminClient<Watch>, CliError> {
+    pub(crate) fn admin(&self) -> Result<AdminClient<ErrorRecorder>, CliError> {
         client(&self.config)
     }
 
@@ -96,7 +96,7 @@ impl Cluster {
     }
 
     /// A consumer that belongs to no group.
-    pub(crate) fn consumer(&self) -> &BaseConsumer<Watch> {
+    pub(crate) fn consumer(&self) -> &BaseConsumer<ErrorRecorder> {
         &self.consumer
     }
 
@@ -105,8 +105,8 @@ impl Cluster {
         let error = CliError::of_cluster(what, error, self.timeout.as_secs());
         if error.code() == UNREACHABLE {
             while self.consumer.poll(Duration::ZERO).is_some() {}
-            let watch = self.consumer.client().context();
-            if let Some(why) = watch.why().filter(|_| watch.is_refused()) {
+            let recorder = self.consumer.client().context();
+            if let Some(why) = recorder.last_error().filter(|_| recorder.is_refused()) {
                 note(&format!("TLS or the login has failed at a broker: {why}"));
             }
         }
@@ -281,10 +281,10 @@ pub(crate) const END: i64 = -1;
 ///
 /// # Errors
 /// librdkafka does not know or accept a property.
-pub(crate) fn client<T: FromClientConfigAndContext<Watch>>(
+pub(crate) fn client<T: FromClientConfigAndContext<ErrorRecorder>>(
     config: &ClientConfig,
 ) -> Result<T, CliError> {
-    client_with(config, Watch::default())
+    client_with(config, ErrorRecorder::default())
 }
 
 /// Like [`client`], with another context.
@@ -326,38 +326,43 @@ fn has_no_leader_yet(code: RDKafkaErrorCode) -> bool {
     )
 }
 
-fn first_answer(
-    consumer: &BaseConsumer<Watch>,
+fn fetch_first_metadata(
+    consumer: &BaseConsumer<ErrorRecorder>,
     connection: &Connection,
     config: &ClientConfig,
 ) -> Result<Metadata, CliError> {
     let deadline = Deadline::after(connection.timeout);
-    let second_address = Deadline::after(SECOND_ADDRESS.min(connection.timeout));
-    let watch = consumer.client().context();
+    let second_address = Deadline::after(SECOND_ADDRESS_WAIT.min(connection.timeout));
+    let recorder = consumer.client().context();
     loop {
-        let error = match consumer.fetch_metadata(None, ATTEMPT.min(deadline.left())) {
+        let error = match consumer.fetch_metadata(None, ATTEMPT_TIMEOUT.min(deadline.left())) {
             Ok(metadata) => return Ok(metadata),
             Err(error) => error,
         };
         // Errors that the client noticed meanwhile wait in its queue, and reach the context through
         // `poll`.
         while consumer.poll(Duration::ZERO).is_some() {}
-        let hopeless = watch.is_refused() || watch.is_down() && second_address.has_passed();
-        if hopeless || deadline.has_passed() {
-            return Err(unanswered(watch, config, &error));
+        let is_permanent =
+            recorder.is_refused() || recorder.is_down() && second_address.has_passed();
+        if is_permanent || deadline.has_passed() {
+            return Err(connection_error(recorder, config, &error));
         }
     }
 }
 
 /// Why there is no first answer.
-fn unanswered(watch: &Watch, config: &ClientConfig, error: &KafkaError) -> CliError {
+fn connection_error(
+    recorder: &ErrorRecorder,
+    config: &ClientConfig,
+    error: &KafkaError,
+) -> CliError {
     /// librdkafka takes the first bytes of `HTTP/1.1` for the size of a response.
     const HTTP_AS_SIZE: &str = "Invalid response size 1213486160";
     let bootstrap = config.get("bootstrap.servers").unwrap_or_default();
-    let mut why = watch.why().unwrap_or_else(|| words(error));
-    let text = match watch.failed_login() {
+    let mut why = recorder.last_error().unwrap_or_else(|| error_text(error));
+    let text = match recorder.failed_login() {
         Some(why) => format!("the login at {bootstrap} has failed: {why}"),
-        None if watch.is_refused() => format!("TLS with {bootstrap} has failed: {why}"),
+        None if recorder.is_refused() => format!("TLS with {bootstrap} has failed: {why}"),
         None if why.contains(HTTP_AS_SIZE) => format!(
             "{bootstrap} speaks HTTP, like an admin port: --bootstrap takes the port for Kafka's clients"
         ),

@@ -247,7 +247,7 @@ impl Config {
     }
 }
 
-/// The meaning of no [`entries`]: librdkafka drops the error.
+/// The explanation for an empty result of [`entries`]. librdkafka drops the broker's error.
 pub(crate) const HIDDEN: &str =
     "the cluster does not show them; that needs the permission describe-configs";
 

@@ -13,7 +13,7 @@ use rdkafka::message::BorrowedMessage;
 use rdkafka::{Message as _, Offset, TopicPartitionList};
 
 pub(crate) use self::template::Template;
-use crate::cluster::{self, Cluster, Partition, Watch};
+use crate::cluster::{self, Cluster, ErrorRecorder, Partition};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -84,7 +84,7 @@ const EXAMPLES: &str = "Examples:\n  \
     or end, and applies only to partitions without a committed offset.";
 
 /// Longest wait for a record before checking for an interrupt.
-const TURN: Duration = Duration::from_millis(100);
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Consume {
     pub(crate) fn run(mut self) -> Result<(), CliError> {
@@ -109,7 +109,7 @@ impl Consume {
         };
         let read = self.read(&mut reading, &interrupt);
         if self.exit_at_end && read.is_ok() {
-            self.note_held(&reading);
+            self.note_open_transactions(&reading);
         }
         if self.group.is_some() {
             reading.commit(&self)?;
@@ -118,18 +118,26 @@ impl Consume {
         read
     }
 
-    /// Says so if the end that was reached is only an open transaction.
-    fn note_held(&self, reading: &ReadProgress<'_>) {
+    /// Warns if reading has ended at an open transaction, before the real end of a partition.
+    fn note_open_transactions(&self, reading: &ReadProgress<'_>) {
         let config = reading.cluster.config();
         if config.get(isolation::PROPERTY) != Some("read_uncommitted") {
             let partitions = reading.at_end.iter().map(|id| (self.topic.clone(), *id));
             let effect = "--isolation read_uncommitted shows them";
-            isolation::note_held(&self.connection, &partitions.collect::<Vec<_>>(), effect);
+            isolation::note_open_transactions(
+                &self.connection,
+                &partitions.collect::<Vec<_>>(),
+                effect,
+            );
         }
     }
 
     /// A consumer of the chosen partitions that belongs to no group.
-    fn reader(&self, cluster: &Cluster, existing: &[i32]) -> Result<BaseConsumer<Watch>, CliError> {
+    fn reader(
+        &self,
+        cluster: &Cluster,
+        existing: &[i32],
+    ) -> Result<BaseConsumer<ErrorRecorder>, CliError> {
         let chosen = match self.partition.as_slice() {
             [] => existing,
             chosen => chosen,
@@ -144,8 +152,12 @@ impl Consume {
     }
 
     /// A consumer that joins the group.
-    fn member(&self, cluster: &Cluster, group: &str) -> Result<BaseConsumer<Watch>, CliError> {
-        let otherwise = match self.from {
+    fn member(
+        &self,
+        cluster: &Cluster,
+        group: &str,
+    ) -> Result<BaseConsumer<ErrorRecorder>, CliError> {
+        let offset_reset = match self.from {
             Position::Beginning => "earliest",
             Position::End => "latest",
             Position::Offset(_) | Position::BeforeEnd(_) | Position::Time(_) => {
@@ -157,14 +169,14 @@ impl Consume {
         let mut config = properties(cluster);
         for (key, value) in [
             ("group.id", group),
-            ("auto.offset.reset", otherwise),
+            ("auto.offset.reset", offset_reset),
             // Records that were read but not printed must be delivered again.
             ("enable.auto.offset.store", "false"),
             ("enable.auto.commit", "true"),
         ] {
             config.set(key, value);
         }
-        let consumer: BaseConsumer<Watch> = cluster::client(&config)?;
+        let consumer: BaseConsumer<ErrorRecorder> = cluster::client(&config)?;
         consumer
             .subscribe(&[&self.topic])
             .map_err(|error| cluster.failed(format!("group {group}"), &error))?;
@@ -178,7 +190,7 @@ impl Consume {
             _ => None,
         };
         let window = Window { from, until: None };
-        while !interrupt.asked() && self.count.is_none_or(|count| reading.printed < count) {
+        while !interrupt.is_requested() && self.count.is_none_or(|count| reading.printed < count) {
             let Some(next) = reading.next(&mut printer)? else {
                 continue;
             };
@@ -191,7 +203,7 @@ impl Consume {
                         break;
                     }
                 }
-                Err(error) => reading.pass_over(self, &error)?,
+                Err(error) => reading.ignore_if_transient(self, &error)?,
             }
         }
         printer.flush()
@@ -224,7 +236,7 @@ pub(crate) fn reader(
     topic: &str,
     chosen: &[i32],
     from: &Position,
-) -> Result<BaseConsumer<Watch>, CliError> {
+) -> Result<BaseConsumer<ErrorRecorder>, CliError> {
     let chosen: Vec<Partition> = chosen.iter().map(|id| (topic.to_owned(), *id)).collect();
     let mut begin_at = TopicPartitionList::new();
     for ((topic, id), offset) in chosen.iter().zip(from.offsets(cluster, &chosen)?) {
@@ -232,7 +244,7 @@ pub(crate) fn reader(
             .add_partition_offset(topic, *id, Offset::Offset(offset))
             .map_err(|error| cluster.failed("offsets", &error))?;
     }
-    let consumer: BaseConsumer<Watch> = cluster::client(&properties(cluster))?;
+    let consumer: BaseConsumer<ErrorRecorder> = cluster::client(&properties(cluster))?;
     consumer
         .assign(&begin_at)
         .map_err(|error| cluster.failed(format!("topic {topic}"), &error))?;
@@ -260,7 +272,7 @@ fn properties(cluster: &Cluster) -> rdkafka::ClientConfig {
 
 /// Progress of reading.
 struct ReadProgress<'a> {
-    consumer: &'a BaseConsumer<Watch>,
+    consumer: &'a BaseConsumer<ErrorRecorder>,
     cluster: &'a Cluster,
     group: bool,
     /// Partitions whose end was reached. Records written to them after that are not waited for.
@@ -278,7 +290,7 @@ impl<'a> ReadProgress<'a> {
             return Ok(Some(next));
         }
         printer.flush()?;
-        Ok(self.consumer.poll(TURN))
+        Ok(self.consumer.poll(INTERRUPT_CHECK_INTERVAL))
     }
 
     fn is_at_end(&self) -> Result<bool, CliError> {
@@ -293,13 +305,13 @@ impl<'a> ReadProgress<'a> {
 
     /// Ignores errors that the client recovers from, such as an unreachable broker. Returns all
     /// others.
-    fn pass_over(&self, consume: &Consume, error: &KafkaError) -> Result<(), CliError> {
-        let watch = self.consumer.client().context();
+    fn ignore_if_transient(&self, consume: &Consume, error: &KafkaError) -> Result<(), CliError> {
+        let recorder = self.consumer.client().context();
         match error {
-            KafkaError::MessageConsumption(_) if !watch.is_refused() => {
+            KafkaError::MessageConsumption(_) if !recorder.is_refused() => {
                 // librdkafka also looks for the coordinator of a group that it does not join.
                 let denied = Some(rdkafka::error::RDKafkaErrorCode::GroupAuthorizationFailed);
-                if is_lasting(error) || self.group && error.rdkafka_error_code() == denied {
+                if is_permanent(error) || self.group && error.rdkafka_error_code() == denied {
                     let what = format!("topic {}", consume.topic);
                     return Err(self.cluster.failed(what, error));
                 }
@@ -307,7 +319,7 @@ impl<'a> ReadProgress<'a> {
             }
             error => Err(CliError::Refused {
                 what: format!("topic {}", consume.topic),
-                why: watch.why().unwrap_or_else(|| error.to_string()),
+                why: recorder.last_error().unwrap_or_else(|| error.to_string()),
             }),
         }
     }
@@ -329,7 +341,7 @@ impl<'a> ReadProgress<'a> {
 }
 
 /// Whether the error is permanent, so that waiting does not help.
-pub(crate) fn is_lasting(error: &KafkaError) -> bool {
+pub(crate) fn is_permanent(error: &KafkaError) -> bool {
     use rdkafka::error::RDKafkaErrorCode as Code;
     matches!(
         error.rdkafka_error_code(),
@@ -357,7 +369,7 @@ mod tests {
         mock.0.request_errors(Fetch, &[OUT_OF_RANGE]);
         let consume: Consume = mock.arguments(&[TOPIC]);
         let consumer = consume.reader(&mock.connect(), &[0]).expect("it exists");
-        let first = std::iter::repeat_with(|| consumer.poll(TURN))
+        let first = std::iter::repeat_with(|| consumer.poll(INTERRUPT_CHECK_INTERVAL))
             .flatten()
             .next();
         let first = first

@@ -24,7 +24,7 @@ use self::brokers::{BROKERS, Brokers};
 use self::deliveries::Deliveries;
 use self::progress::Progress;
 use self::report::Results;
-use self::script::{Act, Script};
+use self::script::{Script, ScriptStep};
 use crate::bench::{self, Totals};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
@@ -63,7 +63,7 @@ const AFTER: &str = "Starts three brokers as separate processes, in a temporary 
 const TOPIC: &str = "demo";
 const PARTITIONS: i32 = 6;
 /// Longest wait for one answer.
-const PATIENCE: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long after the last message was due missing messages are given up.
 const DRAIN: &str = "20s";
 
@@ -77,9 +77,9 @@ impl Demo {
         ));
         brokers.wait_until_ready(&interrupt)?;
         note(&format!("the brokers are ready at {}", brokers.bootstrap()));
-        let results = self.play(&mut brokers, &interrupt)?;
+        let results = self.run_load(&mut brokers, &interrupt)?;
         results.print(&mut Printer::new(Output::Table))?;
-        if interrupt.asked() {
+        if interrupt.is_requested() {
             return Err(CliError::Interrupted(
                 "the table covers the time until then".to_owned(),
             ));
@@ -88,9 +88,9 @@ impl Demo {
     }
 
     /// Puts load on the brokers, while one of them is killed and restarted.
-    fn play(&self, brokers: &mut Brokers, interrupt: &Interrupt) -> Result<Results, CliError> {
+    fn run_load(&self, brokers: &mut Brokers, interrupt: &Interrupt) -> Result<Results, CliError> {
         let cluster = Cluster::connect(&connection(&brokers.bootstrap()))?;
-        let mut stage = Stage {
+        let mut runner = ScriptRunner {
             script: Script::of(Duration::from_secs(self.seconds.into())),
             cluster: &cluster,
             others: None,
@@ -103,16 +103,16 @@ impl Demo {
         bench::run_observed(&self.words(), &cluster, observer, interrupt, |totals| {
             progress.show(totals);
             sent = totals.sent;
-            if interrupt.asked() {
+            if interrupt.is_requested() {
                 return Ok(());
             }
-            stage.brokers.check()?;
-            if let Some(happened) = stage.act(totals)? {
+            runner.brokers.check()?;
+            if let Some(happened) = runner.advance(totals)? {
                 progress.note(totals, &happened);
             }
             Ok(())
         })?;
-        Ok(Results::of(sent, &stage.script, &deliveries))
+        Ok(Results::of(sent, &runner.script, &deliveries))
     }
 
     /// The equivalent arguments of `klamm bench`.
@@ -130,7 +130,7 @@ impl Demo {
 }
 
 /// The brokers, and the script that they follow.
-struct Stage<'a> {
+struct ScriptRunner<'a> {
     script: Script,
     cluster: &'a Cluster,
     /// A client that knows only the brokers that were not killed. The killed broker might return
@@ -139,24 +139,24 @@ struct Stage<'a> {
     brokers: &'a mut Brokers,
 }
 
-impl Stage<'_> {
+impl ScriptRunner<'_> {
     /// Performs the next step of the script if it is due. Returns a description of what happened.
-    fn act(&mut self, totals: &Totals) -> Result<Option<String>, CliError> {
+    fn advance(&mut self, totals: &Totals) -> Result<Option<String>, CliError> {
         let (script, brokers) = (&mut self.script, &mut *self.brokers);
         let happened = match script.due(totals.at) {
             None => None,
-            Some(Act::Kill) => brokers.kill_leader(self.cluster, TOPIC)?.map(|victim| {
+            Some(ScriptStep::Kill) => brokers.kill_leader(self.cluster, TOPIC)?.map(|victim| {
                 let happened = format!("{} was killed", victim.name);
                 script.killed(totals.at, victim);
                 happened
             }),
-            Some(Act::Start) => {
+            Some(ScriptStep::Start) => {
                 self.others = Some(Cluster::connect(&connection(&brokers.bootstrap()))?);
                 brokers.start_killed()?;
                 script.started(totals.at);
                 Some("it was restarted".to_owned())
             }
-            Some(Act::Look) => {
+            Some(ScriptStep::CheckInSync) => {
                 let mut others = self.others.iter();
                 let in_sync = others.any(|others| brokers.are_in_sync(others, TOPIC));
                 in_sync.then(|| {
@@ -177,5 +177,5 @@ fn connection(bootstrap: &str) -> Connection {
         ("enable.idempotence", "true"),
     ];
     let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
-    Connection::from_properties(properties.map(owned).to_vec(), PATIENCE)
+    Connection::from_properties(properties.map(owned).to_vec(), REQUEST_TIMEOUT)
 }

@@ -78,7 +78,7 @@ impl CliError {
             Some(RDKafkaErrorCode::OperationTimedOut | RDKafkaErrorCode::MessageTimedOut) => {
                 Self::TimedOut { what, seconds }
             }
-            Some(code) if is_silence(code) => Self::Silent {
+            Some(code) if is_unreachable(code) => Self::Silent {
                 who: "a broker".to_owned(),
                 why: format!("{what}: {}", reason(code)),
             },
@@ -128,7 +128,7 @@ impl CliError {
 }
 
 /// Whether the code means that a broker is unreachable, as opposed to refusing a request.
-fn is_silence(code: RDKafkaErrorCode) -> bool {
+fn is_unreachable(code: RDKafkaErrorCode) -> bool {
     use RDKafkaErrorCode as Code;
     matches!(
         code,
@@ -149,7 +149,7 @@ pub(crate) fn code(error: &KafkaError) -> Option<RDKafkaErrorCode> {
 }
 
 /// librdkafka's text for an error.
-pub(crate) fn words(error: &KafkaError) -> String {
+pub(crate) fn error_text(error: &KafkaError) -> String {
     code(error).map_or_else(|| error.to_string(), reason)
 }
 

@@ -17,14 +17,14 @@ use serde_json::{Value, json};
 
 use self::reset::Reset;
 pub(crate) use self::reset::commit;
-use crate::cluster::{self, Bounds, Cluster, Partition, Watch};
+use crate::cluster::{self, Bounds, Cluster, ErrorRecorder, Partition};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::isolation;
 use crate::native::offsets;
 use crate::native::topics::Refusal;
 use crate::output::{Column, Printer, TypedColumn, cell, note};
-use crate::topic::tell;
+use crate::topic::print_answers;
 
 /// `klamm group`.
 #[derive(Debug, Args)]
@@ -68,7 +68,7 @@ enum Action {
 const OFFSETS: &str = "__consumer_offsets";
 
 /// Names the broker that did not answer, when any coordinator may be the one.
-const ANY: &str = "a coordinator of consumer groups";
+const ANY_COORDINATOR: &str = "a coordinator of consumer groups";
 
 const LIST: &[Column] = &[
     ("GROUP", "group"),
@@ -119,25 +119,26 @@ impl Group {
 }
 
 fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
-    let mut groups = fetch(cluster, None).map_err(|error| silent(ANY.to_owned(), error))?;
+    let mut groups = fetch(cluster, None)
+        .map_err(|error| name_unresponsive_broker(ANY_COORDINATOR.to_owned(), error))?;
     groups.sort_by(|group, other| group.name.cmp(&other.name));
     let lags = groups.iter().zip(totals(cluster, &groups));
     let rows = lags.map(|(group, lag)| {
         let mut row = group.summary();
         row["lag"] = match printer.is_json() || lag.exact.is_some() {
             true => json!(lag.exact),
-            false => json!(in_words(lag)),
+            false => json!(describe_lag(lag)),
         };
         row["lag_at_least"] = json!(lag.at_least);
         row
     });
     let rows: Vec<_> = rows.collect();
-    match without_coordinator(cluster) {
+    match leaderless_offsets_partitions(cluster) {
         0 => printer.rows(LIST, &rows, "there are no groups that this client may see"),
         missing => {
             printer.rows(LIST, &rows, "no groups are known")?;
             Err(CliError::Silent {
-                who: ANY.to_owned(),
+                who: ANY_COORDINATOR.to_owned(),
                 why: format!("{missing} partitions of {OFFSETS} have no leader"),
             })
         }
@@ -170,7 +171,7 @@ fn totals(cluster: &Cluster, groups: &[Description]) -> Vec<Total> {
 }
 
 /// `5` or `at least 5`; `None` if nothing is known, or only that it is not negative.
-fn in_words(total: Total) -> Option<String> {
+fn describe_lag(total: Total) -> Option<String> {
     match total.exact {
         Some(exact) => Some(exact.to_string()),
         None => total
@@ -181,7 +182,7 @@ fn in_words(total: Total) -> Option<String> {
 }
 
 /// Number of partitions of `__consumer_offsets` without a leader. Their groups have no coordinator.
-fn without_coordinator(cluster: &Cluster) -> usize {
+fn leaderless_offsets_partitions(cluster: &Cluster) -> usize {
     let mut topics = cluster.topics();
     let offsets = topics.find(|topic| topic.name() == OFFSETS);
     let partitions = offsets.map_or(&[][..], |topic| topic.partitions());
@@ -221,14 +222,16 @@ fn description(group: &GroupInfo) -> Description {
 ///
 /// # Errors
 /// The coordinator does not respond.
-fn ask_coordinator(cluster: &Cluster, group: &str) -> Result<(), CliError> {
+fn check_coordinator_responds(cluster: &Cluster, group: &str) -> Result<(), CliError> {
     offsets::committed(cluster, group)
         .map(|_| ())
-        .map_err(|error| silent(format!("the coordinator of group {group}"), error))
+        .map_err(|error| {
+            name_unresponsive_broker(format!("the coordinator of group {group}"), error)
+        })
 }
 
 /// Turns a timeout into an error that names the broker that did not answer.
-fn silent(who: String, error: CliError) -> CliError {
+fn name_unresponsive_broker(who: String, error: CliError) -> CliError {
     let why = match error {
         CliError::Silent { why, .. } => why,
         CliError::TimedOut { seconds, .. } => format!("no answer within {seconds} s"),
@@ -245,7 +248,7 @@ fn find(cluster: &Cluster, list: Vec<Description>, name: &str) -> Result<Descrip
     {
         return Ok(group);
     }
-    ask_coordinator(cluster, name)?;
+    check_coordinator_responds(cluster, name)?;
     Err(CliError::Refused {
         what: format!("group {name}"),
         why: "there is no such group; `klamm group list` names those that exist".to_owned(),
@@ -260,7 +263,7 @@ fn describe(
 ) -> Result<(), CliError> {
     let list = fetch(cluster, Some(name)).or_else(|error| {
         // All brokers were asked, and the one that failed may not be this group's coordinator.
-        ask_coordinator(cluster, name)?;
+        check_coordinator_responds(cluster, name)?;
         Err(error)
     })?;
     let group = find(cluster, list, name)?;
@@ -276,7 +279,7 @@ fn describe(
         .filter(|row| row.lag != Some(0) && row.end.is_some())
         .map(|row| (row.topic.clone(), row.partition));
     let effect = "consumers with read_committed cannot read them yet";
-    isolation::note_held(connection, &behind.collect::<Vec<_>>(), effect);
+    isolation::note_open_transactions(connection, &behind.collect::<Vec<_>>(), effect);
     let members = group.member_rows();
     let mut object = group.summary();
     object["lag"] = json!(total.exact);
@@ -289,7 +292,7 @@ fn describe(
         return printer.say(&object, "");
     }
     let state = &group.state;
-    let behind = match (in_words(total), in_words(seconds)) {
+    let behind = match (describe_lag(total), describe_lag(seconds)) {
         (Some(total), Some(seconds)) if seconds != "0" => {
             format!(
                 "{} behind, the oldest is {seconds} s old",
@@ -429,7 +432,10 @@ fn unread(committed: Option<i64>, bounds: Option<Bounds>) -> Option<i64> {
 }
 
 /// A consumer with the group's id that does not join the group.
-pub(crate) fn consumer_of(cluster: &Cluster, group: &str) -> Result<BaseConsumer<Watch>, CliError> {
+pub(crate) fn consumer_of(
+    cluster: &Cluster,
+    group: &str,
+) -> Result<BaseConsumer<ErrorRecorder>, CliError> {
     let mut config = cluster.config();
     config.set("group.id", group);
     config.set("enable.auto.commit", "false");
@@ -444,7 +450,7 @@ fn delete(cluster: &Cluster, groups: &[String], printer: &mut Printer) -> Result
     let answers = answers
         .into_iter()
         .map(|answer| answer.map_err(Refusal::of_code));
-    tell(printer, "group", answers.collect(), "deleted", None)
+    print_answers(printer, "group", answers.collect(), "deleted", None)
 }
 
 #[cfg(test)]

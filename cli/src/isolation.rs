@@ -33,7 +33,7 @@ impl Isolation {
 }
 
 /// The offsets from the oldest open transaction to the end, in the partitions that have one.
-pub(crate) fn held(
+pub(crate) fn unstable_offsets(
     connection: &Connection,
     partitions: &[Partition],
 ) -> Result<BTreeMap<Partition, Range<i64>>, CliError> {
@@ -43,23 +43,30 @@ pub(crate) fn held(
     let ends = |isolation: Isolation| {
         Cluster::connect(&isolation.apply(connection))?.known_offsets(partitions, END)
     };
-    // In this order, so that records that arrive in between do not look like a transaction.
-    let all = ends(Isolation::ReadUncommitted)?;
+    // Read the high watermarks first. Otherwise records that arrive between the two requests would look like an
+    // open transaction.
+    let high_watermarks = ends(Isolation::ReadUncommitted)?;
     let stable = ends(Isolation::ReadCommitted)?;
-    let ranges = partitions.iter().zip(stable.into_iter().zip(all));
+    let ranges = partitions
+        .iter()
+        .zip(stable.into_iter().zip(high_watermarks));
     let ranges =
         ranges.filter_map(|(partition, (stable, end))| Some((partition.clone(), stable?..end?)));
     Ok(ranges.filter(|(_, range)| !range.is_empty()).collect())
 }
 
-/// Says which offsets a reader of committed records does not get. `effect` is what follows for the
-/// command.
-pub(crate) fn note_held(connection: &Connection, partitions: &[Partition], effect: &str) {
-    let held = match held(connection, partitions) {
-        Ok(held) => held,
+/// Warns about the offsets that open transactions hide from readers of committed records. `effect` says what that
+/// means for the command.
+pub(crate) fn note_open_transactions(
+    connection: &Connection,
+    partitions: &[Partition],
+    effect: &str,
+) {
+    let unstable = match unstable_offsets(connection, partitions) {
+        Ok(unstable) => unstable,
         Err(error) => return note(&format!("cannot check for open transactions: {error}")),
     };
-    for ((topic, partition), Range { start, end }) in held {
+    for ((topic, partition), Range { start, end }) in unstable {
         note(&format!(
             "{topic}-{partition}: offsets {start} to {} wait behind an open transaction; {effect}",
             end - 1

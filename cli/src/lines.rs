@@ -42,9 +42,9 @@ impl Lines {
         Ok(Self(receiver))
     }
 
-    /// Waits up to `patience` for the next line.
-    pub(crate) fn next(&self, patience: Duration) -> Result<LineEvent, CliError> {
-        match self.0.recv_timeout(patience) {
+    /// Waits up to `timeout` for the next line.
+    pub(crate) fn next(&self, timeout: Duration) -> Result<LineEvent, CliError> {
+        match self.0.recv_timeout(timeout) {
             Ok(line) => Ok(LineEvent::Line(line?)),
             Err(RecvTimeoutError::Timeout) => Ok(LineEvent::Nothing),
             Err(RecvTimeoutError::Disconnected) => Ok(LineEvent::End),

@@ -91,9 +91,9 @@ fn answer(
     }
     send(client, options.0, queue.0);
     // librdkafka applies the timeout itself. One more second lets its own error arrive.
-    let patience = cluster.timeout() + Duration::from_secs(1);
+    let timeout = cluster.timeout() + Duration::from_secs(1);
     // SAFETY: the queue is valid; the event that comes, or null, is ours.
-    let event = unsafe { native::rd_kafka_queue_poll(queue.0, milliseconds(patience)) };
+    let event = unsafe { native::rd_kafka_queue_poll(queue.0, milliseconds(timeout)) };
     Ok(Event(event))
 }
 

@@ -17,7 +17,7 @@ use crate::output::printable;
 
 /// Where Kubernetes puts the credentials of a pod's service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// The kubelet repeats a container that has failed.
+/// There is no retry after this timeout, because the kubelet restarts a failed container.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// `klamm node-label`.
@@ -34,7 +34,7 @@ pub struct NodeLabel {
     /// The host of the API server
     #[arg(long, value_name = "HOST", env = "KUBERNETES_SERVICE_HOST")]
     api_host: String,
-    /// Its port
+    /// The port of the API server
     #[arg(long, value_name = "PORT", env = "KUBERNETES_SERVICE_PORT")]
     api_port: u16,
 }

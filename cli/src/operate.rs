@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use ureq::http::Method;
 
 pub(crate) use self::show::size;
-use self::waiting::{Step, Wait};
+use self::waiting::{Wait, WorkStatus};
 use crate::admin::{Admin, BrokerResponse};
 use crate::clock::{self, Deadline};
 use crate::connection::duration;
@@ -275,7 +275,7 @@ impl Drain {
         let order = json!({"duty": duty, "reason": self.reason, "fewer_racks": self.fewer_racks});
         let state = set_duty(admin, &self.broker, &order)?;
         let id = state.broker;
-        let judge = |state: &Broker| {
+        let work_status = |state: &Broker| {
             let is_empty = state.left.replicas_left == Some(0);
             let is_done = match (&state.duty, &duty) {
                 // A removed broker has no duty.
@@ -290,16 +290,16 @@ impl Drain {
                 (_, Duty::Leaves) => false,
                 _ => state.leaders_left == Some(0),
             };
-            Ok(Step::of(is_done, &state.left))
+            Ok(WorkStatus::of(is_done, &state.left))
         };
         let work = waiting::Work {
             path: path_of(id),
             done: format!("broker {id} {result}"),
-            going_on: format!(
+            in_progress: format!(
                 "the drain of broker {id} continues: `klamm cluster status` shows it, `klamm cluster undrain {id}` cancels it"
             ),
         };
-        self.wait.follow(admin, printer, &work, state, judge)
+        self.wait.follow(admin, printer, &work, state, work_status)
     }
 }
 
@@ -312,13 +312,13 @@ impl Remove {
         let work = waiting::Work {
             path: path_of(id),
             done: format!("broker {id} has been removed"),
-            going_on: format!(
+            in_progress: format!(
                 "broker {id} has been removed, and its replicas are being rebuilt: `klamm cluster status` shows the progress"
             ),
         };
-        let judge =
-            |Broker { left, .. }: &Broker| Ok(Step::of(left.replicas_left == Some(0), left));
-        self.wait.follow(admin, printer, &work, state, judge)
+        let work_status =
+            |Broker { left, .. }: &Broker| Ok(WorkStatus::of(left.replicas_left == Some(0), left));
+        self.wait.follow(admin, printer, &work, state, work_status)
     }
 }
 
@@ -340,19 +340,19 @@ impl Balance {
         let work = waiting::Work {
             path: PATH.to_owned(),
             done: "the cluster is balanced".to_owned(),
-            going_on: "balancing continues: `klamm cluster status` shows it, `klamm cluster balance --stop` ends it".to_owned(),
+            in_progress: "balancing continues: `klamm cluster status` shows it, `klamm cluster balance --stop` ends it".to_owned(),
         };
-        let judge = |plan: &BalancePlan| {
+        let work_status = |plan: &BalancePlan| {
             let (has_ended, left) = (plan.balancing == Some(false), plan.moves.len());
-            // A changing load leaves a few moves, too, so this is no failure.
+            // This is not a failure: when the load changes, a few moves remain even after a complete run.
             if has_ended && left > 0 {
-                return Ok(Step::Ended(format!(
+                return Ok(WorkStatus::Ended(format!(
                     "balancing has ended or was stopped, and {left} more moves would improve the balance: see --dry-run"
                 )));
             }
-            Ok(Step::of(has_ended, &plan.left))
+            Ok(WorkStatus::of(has_ended, &plan.left))
         };
-        self.wait.follow(admin, printer, &work, plan, judge)
+        self.wait.follow(admin, printer, &work, plan, work_status)
     }
 }
 
@@ -385,7 +385,7 @@ impl Health {
         let deadline = Deadline::after(self.wait.unwrap_or_default());
         loop {
             let reply = admin.send(method.clone(), &path, "");
-            // A wrong request or login does not get better.
+            // Retrying does not help with an invalid request or login.
             let may_pass_later = match &reply {
                 Ok(reply) => reply.body.well == Some(false) || reply.is_transient(),
                 Err(error) => matches!(error, CliError::Unreachable { .. }),

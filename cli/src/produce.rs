@@ -19,7 +19,7 @@ use serde_json::json;
 use crate::clock::Deadline;
 use crate::cluster::{self, Cluster};
 use crate::connection::{Connection, pair};
-use crate::error::{CliError, reason, words};
+use crate::error::{CliError, error_text, reason};
 use crate::interrupt::Interrupt;
 use crate::lines::{LineEvent, Lines};
 use crate::output::{Printer, note};
@@ -141,11 +141,11 @@ impl Acks {
 }
 
 /// Longest wait for a line, or for room in the client's queue, before checking for an interrupt.
-const TURN: Duration = Duration::from_millis(100);
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a missing topic may take to appear, in case the cluster creates it on first use.
-const TOPIC_APPEARS: Duration = Duration::from_secs(5);
+const TOPIC_CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of failed records that are reported one by one.
-const REFUSALS_TOLD: u64 = 5;
+const REFUSAL_NOTES_MAX: u64 = 5;
 
 impl Produce {
     pub(crate) fn run(mut self) -> Result<(), CliError> {
@@ -158,7 +158,7 @@ impl Produce {
         }
         let cluster = Cluster::connect(&self.connection)?;
         let producer = self.producer(&cluster)?;
-        self.look_at_topic(&cluster, &producer)?;
+        self.check_topic_exists(&cluster, &producer)?;
         // Without a second answer, librdkafka waits for half a second before it requests the id of
         // an idempotent producer. The answer itself is not needed.
         let _ = producer
@@ -173,12 +173,12 @@ impl Produce {
         let delivered = deliveries.delivered.load(Ordering::Relaxed);
         let failed = deliveries.failed.load(Ordering::Relaxed);
         let unknown = u64::try_from(producer.in_flight_count()).unwrap_or(0);
-        self.tell(delivered, failed + unknown)?;
+        self.print_summary(delivered, failed + unknown)?;
         if unknown > 0 || deliveries.has_timed_out.load(Ordering::Relaxed) {
             note("records without an answer count as not delivered, but may have been written");
         }
         sent?;
-        if interrupt.asked() {
+        if interrupt.is_requested() {
             return Err(CliError::Interrupted(format!(
                 "{} delivered",
                 counted_were(delivered, "record")
@@ -196,7 +196,7 @@ impl Produce {
         {
             return Err(cluster.failed(counted(unknown, "record"), &error));
         }
-        verdict(delivered, failed)
+        check_all_delivered(delivered, failed)
     }
 
     fn producer(&self, cluster: &Cluster) -> Result<BaseProducer<Deliveries>, CliError> {
@@ -231,12 +231,12 @@ impl Produce {
 
     /// Fails early if the topic does not exist; otherwise each record would wait until it times
     /// out.
-    fn look_at_topic(
+    fn check_topic_exists(
         &self,
         cluster: &Cluster,
         producer: &BaseProducer<Deliveries>,
     ) -> Result<(), CliError> {
-        let deadline = Deadline::after(TOPIC_APPEARS.min(self.connection.timeout));
+        let deadline = Deadline::after(TOPIC_CREATION_TIMEOUT.min(self.connection.timeout));
         loop {
             let metadata = producer
                 .client()
@@ -252,7 +252,7 @@ impl Produce {
                             self.topic
                         ));
                     }
-                    return self.look_at_partition(count);
+                    return self.check_partition_exists(count);
                 }
                 Err(why) if why == reason(RDKafkaErrorCode::TopicAuthorizationFailed) => {
                     let what = format!("topic {}", self.topic);
@@ -268,12 +268,12 @@ impl Produce {
                     });
                 }
                 // The cluster may be creating it right now.
-                Err(_) => producer.poll(TURN),
+                Err(_) => producer.poll(INTERRUPT_CHECK_INTERVAL),
             }
         }
     }
 
-    fn look_at_partition(&self, count: usize) -> Result<(), CliError> {
+    fn check_partition_exists(&self, count: usize) -> Result<(), CliError> {
         match self.partition.map(usize::try_from) {
             Some(Ok(partition)) if partition >= count => Err(CliError::Refused {
                 what: format!("topic {}", self.topic),
@@ -293,9 +293,9 @@ impl Produce {
         interrupt: &Interrupt,
     ) -> Result<(), CliError> {
         let mut number = 0_u64;
-        while !interrupt.asked() && producer.client().fatal_error().is_none() {
+        while !interrupt.is_requested() && producer.client().fatal_error().is_none() {
             producer.poll(Duration::ZERO);
-            let line = match lines.next(TURN)? {
+            let line = match lines.next(INTERRUPT_CHECK_INTERVAL)? {
                 LineEvent::Line(line) => line,
                 LineEvent::Nothing => continue,
                 LineEvent::End => break,
@@ -347,21 +347,23 @@ impl Produce {
             match producer.send(waiting) {
                 Ok(()) => return Ok(()),
                 Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), record)) => {
-                    producer.poll(TURN);
-                    if interrupt.asked() {
+                    producer.poll(INTERRUPT_CHECK_INTERVAL);
+                    if interrupt.is_requested() {
                         return Ok(());
                     }
                     waiting = record;
                 }
                 Err((error, _)) => {
-                    producer.context().refused(&crate::error::words(&error));
+                    producer
+                        .context()
+                        .refused(&crate::error::error_text(&error));
                     return Ok(());
                 }
             }
         }
     }
 
-    fn tell(&self, delivered: u64, failed: u64) -> Result<(), CliError> {
+    fn print_summary(&self, delivered: u64, failed: u64) -> Result<(), CliError> {
         let topic = &self.topic;
         let object = json!({"topic": topic, "delivered": delivered, "failed": failed});
         let mut sentence = match self.acks {
@@ -380,7 +382,7 @@ impl Produce {
     }
 }
 
-fn verdict(delivered: u64, failed: u64) -> Result<(), CliError> {
+fn check_all_delivered(delivered: u64, failed: u64) -> Result<(), CliError> {
     match (delivered, failed) {
         (_, 0) => Ok(()),
         (0, failed) => Err(CliError::Refused {
@@ -442,7 +444,7 @@ struct Deliveries {
 impl Deliveries {
     fn refused(&self, why: &str) {
         let before = self.failed.fetch_add(1, Ordering::Relaxed);
-        if before < REFUSALS_TOLD {
+        if before < REFUSAL_NOTES_MAX {
             note(&format!("a record was not delivered: {why}"));
         }
     }
@@ -465,7 +467,7 @@ impl ProducerContext for Deliveries {
                 if error.rdkafka_error_code() == Some(RDKafkaErrorCode::MessageTimedOut) {
                     self.has_timed_out.store(true, Ordering::Relaxed);
                 }
-                self.refused(&words(error));
+                self.refused(&error_text(error));
             }
         }
     }

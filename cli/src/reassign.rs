@@ -15,7 +15,7 @@ use crate::admin::{Admin, BrokerResponse};
 use crate::error::CliError;
 use crate::files;
 use crate::operate::size;
-use crate::operate::waiting::{Step, Wait, Work};
+use crate::operate::waiting::{Wait, Work, WorkStatus};
 use crate::output::{Printer, TypedColumn, cell, note};
 use crate::topic::TWO_REPLICAS;
 
@@ -165,19 +165,19 @@ impl Reassign {
         }
         let named = items(&request["partitions"]).iter().chain([request]);
         let topics: BTreeSet<_> = named.filter_map(|entry| entry["topic"].as_str()).collect();
-        let judge = |state: &State| {
+        let work_status = |state: &State| {
             let all = state.reassignments.iter();
             let ours = Vec::from_iter(all.filter(|reassignment| match self.from_factor {
                 Some(factor) => reassignment.from.len() == usize::from(factor),
                 None => topics.contains(reassignment.topic.as_str()),
             }));
             if ours.is_empty() {
-                return Ok(Step::Done);
+                return Ok(WorkStatus::Done);
             }
             let causes = ours
                 .iter()
                 .filter_map(|reassignment| reassignment.waits_because.clone());
-            Ok(Step::Left {
+            Ok(WorkStatus::Left {
                 partitions: ours.len() as u64,
                 bytes: ours
                     .iter()
@@ -188,11 +188,12 @@ impl Reassign {
         };
         let work = Work {
             path: PATH.to_owned(),
-            // It ends, too, if somebody cancels it.
+            // Not "succeeded": a cancelled reassignment disappears from the list in the same way.
             done: "the reassignment has ended".to_owned(),
-            going_on: "the reassignment continues: `klamm reassign list` shows it, `klamm reassign cancel` cancels it".to_owned(),
+            in_progress: "the reassignment continues: `klamm reassign list` shows it, `klamm reassign cancel` cancels it".to_owned(),
         };
-        self.wait.follow(&self.admin, printer, &work, state, judge)
+        self.wait
+            .follow(&self.admin, printer, &work, state, work_status)
     }
 }
 

@@ -290,10 +290,10 @@ impl Create {
         if self.replication == Some(2) && answers.iter().any(Result::is_ok) {
             note(TWO_REPLICAS);
         }
-        let forgive = self
+        let tolerated = self
             .if_not_exists
             .then_some((RDKafkaErrorCode::TopicAlreadyExists, "existed already"));
-        tell(printer, "topic", answers, "created", forgive)
+        print_answers(printer, "topic", answers, "created", tolerated)
     }
 }
 
@@ -311,8 +311,9 @@ fn delete(
         .into_iter()
         .map(|answer| answer.map_err(Refusal::of_code));
     let answers = answers.collect();
-    let forgive = if_exists.then_some((RDKafkaErrorCode::UnknownTopicOrPartition, "did not exist"));
-    tell(printer, "topic", answers, "deleted", forgive)
+    let tolerated =
+        if_exists.then_some((RDKafkaErrorCode::UnknownTopicOrPartition, "did not exist"));
+    print_answers(printer, "topic", answers, "deleted", tolerated)
 }
 
 fn grow(cluster: &Cluster, topic: &str, total: u32, printer: &mut Printer) -> Result<(), CliError> {
@@ -329,25 +330,25 @@ fn grow(cluster: &Cluster, topic: &str, total: u32, printer: &mut Printer) -> Re
     }
     let answers = topics::grow(cluster, topic, total)?;
     let done = format!("has {total} partitions");
-    tell(printer, "topic", answers, &done, None)
+    print_answers(printer, "topic", answers, &done, None)
 }
 
 /// Prints the cluster's answer for each resource: one line or JSON object each, and refusals to
-/// standard error, too. A refusal with the code `forgive` counts as success.
-pub(crate) fn tell(
+/// standard error, too. A refusal with the code `tolerated` counts as success.
+pub(crate) fn print_answers(
     printer: &mut Printer,
     noun: &str,
     answers: Vec<Answer>,
     done: &str,
-    forgive: Option<(RDKafkaErrorCode, &str)>,
+    tolerated: Option<(RDKafkaErrorCode, &str)>,
 ) -> Result<(), CliError> {
     let total = answers.len();
     let mut refusals = Vec::new();
     for answer in answers {
         let (name, result) = match answer {
             Ok(name) => (name, done),
-            Err(refusal) => match forgive {
-                Some((forgiven, what)) if forgiven == refusal.code => (refusal.name, what),
+            Err(refusal) => match tolerated {
+                Some((code, what)) if code == refusal.code => (refusal.name, what),
                 _ => {
                     if printer.is_json() {
                         printer.say(&refused(noun, &refusal), "")?;
@@ -362,7 +363,7 @@ pub(crate) fn tell(
             &format!("{noun} {name} {result}"),
         )?;
     }
-    verdict(noun, total, refusals)
+    report_refusals(noun, total, refusals)
 }
 
 /// A refusal as a JSON object.
@@ -373,7 +374,11 @@ fn refused(noun: &str, refusal: &Refusal) -> Value {
 
 /// Returns the refusal itself if there was only one resource. Otherwise prints each refusal, and
 /// returns how many there were.
-pub(crate) fn verdict(noun: &str, total: usize, refusals: Vec<Refusal>) -> Result<(), CliError> {
+pub(crate) fn report_refusals(
+    noun: &str,
+    total: usize,
+    refusals: Vec<Refusal>,
+) -> Result<(), CliError> {
     let failed = refusals.len();
     let mut errors: Vec<_> = refusals
         .into_iter()
@@ -404,10 +409,10 @@ mod tests {
     #[test]
     fn the_verdict_distinguishes_success_failure_and_partial_success() {
         let refusal = || Refusal::of_code(("a".to_owned(), RDKafkaErrorCode::InvalidTopic));
-        assert!(verdict("topic", 2, vec![]).is_ok());
-        let partly = verdict("topic", 2, vec![refusal()]);
+        assert!(report_refusals("topic", 2, vec![]).is_ok());
+        let partly = report_refusals("topic", 2, vec![refusal()]);
         assert!(matches!(partly, Err(CliError::Partly { failed: 1, .. })));
-        let refused = verdict("topic", 1, vec![refusal()]).expect_err("refused");
+        let refused = report_refusals("topic", 1, vec![refusal()]).expect_err("refused");
         assert!(refused.to_string().starts_with("topic a: "), "{refused}");
         assert!(matches!(refused, CliError::Refused { .. }));
     }

@@ -14,7 +14,7 @@ use crate::error::CliError;
 use crate::native::topics::Answer;
 use crate::native::users;
 use crate::output::{Column, Printer};
-use crate::topic::{tell, verdict};
+use crate::topic::{print_answers, report_refusals};
 
 /// `klamm user`.
 #[derive(Debug, Args)]
@@ -114,7 +114,7 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
     }
     rows.sort_by_key(|row| ["user", "mechanism"].map(|field| row[field].to_string()));
     printer.rows(COLUMNS, &rows, "there are no users with SCRAM passwords")?;
-    verdict("user", total, refusals)
+    report_refusals("user", total, refusals)
 }
 
 impl Set {
@@ -132,7 +132,13 @@ impl Set {
                 &cluster, &self.user, *mechanism, iterations, &password,
             )?);
         }
-        tell(printer, "user", merged(answers), "has a new password", None)
+        print_answers(
+            printer,
+            "user",
+            merge_by_user(answers),
+            "has a new password",
+            None,
+        )
     }
 }
 
@@ -159,11 +165,11 @@ fn delete(cluster: &Cluster, users: &[String], printer: &mut Printer) -> Result<
             answers.extend(users::delete(cluster, &users, *mechanism)?);
         }
     }
-    tell(printer, "user", merged(answers), "deleted", None)
+    print_answers(printer, "user", merge_by_user(answers), "deleted", None)
 }
 
-/// One answer for each user, from those for the single mechanisms. A refusal counts more.
-fn merged(answers: Vec<Answer>) -> Vec<Answer> {
+/// Merges the answers for the mechanisms into one for each user. A refusal overrides a success.
+fn merge_by_user(answers: Vec<Answer>) -> Vec<Answer> {
     let mut merged = BTreeMap::new();
     for answer in answers {
         let name = match &answer {

@@ -60,7 +60,7 @@ impl Copy {
         let all = [Binding::default()];
         let wanted = find(&Cluster::connect(&source)?, &all)?;
         let target = Cluster::connect(target)?;
-        let mut outcomes = compared(wanted, find(&target, &all)?);
+        let mut outcomes = compare(wanted, find(&target, &all)?);
         if !self.dry_run {
             create(&target, &mut outcomes)?;
         }
@@ -68,7 +68,7 @@ impl Copy {
     }
 }
 
-fn compared(wanted: Vec<Binding>, existing: Vec<Binding>) -> Outcomes {
+fn compare(wanted: Vec<Binding>, existing: Vec<Binding>) -> Outcomes {
     let existing = existing.into_iter().map(|acl| (acl, Outcome::TargetOnly));
     let mut outcomes: Outcomes = existing.collect();
     for acl in wanted {
@@ -165,7 +165,7 @@ mod tests {
             host: Some("*".to_owned()),
         };
         let read = |user| acl(user, Some(Operation::Read));
-        let outcomes = compared(
+        let outcomes = compare(
             vec![read("both"), read("new"), acl("odd", None)],
             vec![read("both"), read("old")],
         );

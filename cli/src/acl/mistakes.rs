@@ -24,31 +24,34 @@ pub(super) fn check(acls: &[Binding]) -> Result<BTreeSet<String>, CliError> {
             .principal
             .as_deref()
             .and_then(|principal| principal.strip_prefix("User:"));
-        warnings.extend(user.and_then(|user| Some(literal("user", user, of_user(user)?))));
+        warnings
+            .extend(user.and_then(|user| Some(literal_warning("user", user, user_advice(user)?))));
         let (Some(resource), Some(name)) = (acl.resource, acl.name.as_deref()) else {
             continue;
         };
         if resource == Resource::Topic && !is_topic(name) {
-            let advice = of_name(name)
+            let advice = name_advice(name)
                 .unwrap_or("their names have up to 249 letters, digits, '.', '_' and '-'");
             return Err(CliError::Usage(format!(
                 "--topic '{}' matches no topic: {advice}",
                 printable(name)
             )));
         }
-        warnings.extend(of_name(name).map(|advice| literal(&label(resource), name, advice)));
+        warnings.extend(
+            name_advice(name).map(|advice| literal_warning(&label(resource), name, advice)),
+        );
     }
     Ok(warnings)
 }
 
-fn literal(option: &str, name: &str, advice: &str) -> String {
+fn literal_warning(option: &str, name: &str, advice: &str) -> String {
     format!(
         "--{option} '{}' is taken literally: {advice}",
         printable(name)
     )
 }
 
-/// The cluster checks ranges.
+/// Checks only the address. The cluster checks the prefix length of a range.
 fn is_host(host: &str) -> bool {
     let address = host.split('/').next().unwrap_or_default();
     host == "*" || address.parse::<IpAddr>().is_ok()
@@ -60,7 +63,7 @@ fn is_topic(name: &str) -> bool {
 }
 
 /// Advice if a name looks like a pattern or a list.
-fn of_name(name: &str) -> Option<&'static str> {
+fn name_advice(name: &str) -> Option<&'static str> {
     match name {
         "*" => None,
         _ if name.contains('*') => {
@@ -72,7 +75,7 @@ fn of_name(name: &str) -> Option<&'static str> {
     }
 }
 
-fn of_user(user: &str) -> Option<&'static str> {
+fn user_advice(user: &str) -> Option<&'static str> {
     let kind = user.split_once(':').map(|(kind, _)| kind.to_lowercase());
     // The subject of a certificate may contain commas, and a wildcard host.
     let is_subject = user.contains('=');
@@ -84,7 +87,7 @@ fn of_user(user: &str) -> Option<&'static str> {
             has_spaces.then_some("write the subject of a certificate as CN=alice,O=Acme")
         }
         _ if user != "*" && user.contains('*') => Some("'*' is a wildcard only on its own"),
-        _ => of_name(user),
+        _ => name_advice(user),
     }
 }
 

@@ -42,16 +42,16 @@ struct Refusal {
     rule: String,
 }
 
-/// How often it was refused.
+/// How often an operation was refused, and when last.
 #[derive(Debug, Default)]
-struct Times {
+struct Occurrences {
     count: u64,
     last: Option<String>,
 }
 
 #[derive(Debug, Default)]
 struct Refusals {
-    found: BTreeMap<Refusal, Times>,
+    found: BTreeMap<Refusal, Occurrences>,
     omitted: u64,
 }
 
@@ -108,22 +108,22 @@ impl Refusals {
             operation,
             rule,
         };
-        let times = self.found.entry(refusal).or_default();
-        times.count += count.unwrap_or(1);
-        times.last = time.max(times.last.take());
+        let occurrences = self.found.entry(refusal).or_default();
+        occurrences.count += count.unwrap_or(1);
+        occurrences.last = time.max(occurrences.last.take());
     }
 }
 
-fn row((refusal, times): (&Refusal, &Times)) -> Value {
+fn row((refusal, occurrences): (&Refusal, &Occurrences)) -> Value {
     let (kind, name) = refusal
         .resource
         .split_once(':')
         .unwrap_or(("", &refusal.resource));
-    let resource = named::<Resource>(kind);
-    let operation = named::<Operation>(&refusal.operation);
+    let resource = from_audit_name::<Resource>(kind);
+    let operation = from_audit_name::<Operation>(&refusal.operation);
     json!({
-        "count": times.count,
-        "last": times.last,
+        "count": occurrences.count,
+        "last": occurrences.last,
         "principal": refusal.principal,
         "operation": operation.map_or_else(|| refusal.operation.clone(), label),
         "resource": resource.map_or_else(|| kind.to_owned(), label),
@@ -133,8 +133,8 @@ fn row((refusal, times): (&Refusal, &Times)) -> Value {
     })
 }
 
-/// The command that allows it; `None` if an ACL denies it, or if `klamm acl add` does not know the kind
-/// of resource.
+/// The command that would allow a refused operation. `None` if an ACL denies the operation, or if `klamm acl add`
+/// does not know the kind of resource.
 fn command(
     refusal: &Refusal,
     resource: Option<Resource>,
@@ -155,7 +155,7 @@ fn command(
 const NO_ACL: &str = "no ACL applies";
 
 /// Finds a value by its name in the audit log: `TransactionalId` for `transactional-id`.
-fn named<T: ValueEnum>(name: &str) -> Option<T> {
+fn from_audit_name<T: ValueEnum>(name: &str) -> Option<T> {
     let is_named = |value: &&T| {
         let own = value
             .to_possible_value()

@@ -23,7 +23,7 @@ const COLUMNS: &[TypedColumn<PartitionStatus>] = &[
     }),
     ("END", |status| cell(status.log_end)),
     ("WAITS", |status| cell(delay(status))),
-    ("TROUBLE", |status| cell(trouble(status))),
+    ("TROUBLE", |status| cell(first_error(status))),
 ];
 
 const TABLES: &[Column] = &[
@@ -54,7 +54,7 @@ pub(super) fn run(admin: &Admin, topics: &[String]) -> Result<(), CliError> {
         };
         let mut status = parse(&answer)?;
         if !topics.is_empty() {
-            leave_out_others(&mut status, topics);
+            retain_topics(&mut status, topics);
         }
         if printer.is_json() {
             printer.say(&status, "")?;
@@ -87,7 +87,7 @@ pub(super) fn run(admin: &Admin, topics: &[String]) -> Result<(), CliError> {
 }
 
 /// Removes the partitions and costs of all other topics. Fields about the whole broker stay.
-fn leave_out_others(status: &mut Value, topics: &[String]) {
+fn retain_topics(status: &mut Value, topics: &[String]) {
     let is_wanted = |entry: &Value| topics.iter().any(|topic| entry["topic"] == topic.as_str());
     for list in ["partitions", "topics"] {
         if let Some(list) = status[list].as_array_mut() {
@@ -143,11 +143,11 @@ fn delay(partition: &PartitionStatus) -> String {
 }
 
 /// The first error of the log, the table, or reads.
-fn trouble(partition: &PartitionStatus) -> Option<&String> {
-    let of_reads = partition.reading.as_ref().map(|record| &record.trouble);
+fn first_error(partition: &PartitionStatus) -> Option<&String> {
+    let read_error = partition.reading.as_ref().map(|record| &record.trouble);
     tasks(partition)
         .find_map(|task| task.trouble.as_ref())
-        .or(of_reads)
+        .or(read_error)
 }
 
 /// The rows of [`TABLES`]. `has_all` is whether all brokers have answered.
@@ -163,10 +163,10 @@ fn tables(partitions: &[PartitionStatus], has_all: bool) -> Vec<Value> {
     }
     let row = |(topic, parts): (&String, Vec<(i32, &RowCounts)>)| {
         let is_complete = has_all && parts.iter().all(|(_, counts)| counts.is_complete);
-        let doubt = if is_complete { "" } else { "at least " };
+        let qualifier = if is_complete { "" } else { "at least " };
         let sum = |count_of: fn(&RowCounts) -> u64| {
             let sum: u64 = parts.iter().map(|(_, counts)| count_of(counts)).sum();
-            format!("{doubt}{sum}")
+            format!("{qualifier}{sum}")
         };
         let errors = parts.iter();
         let errors = errors.filter_map(|(at, counts)| Some((at, counts.last_error.as_ref()?)));
@@ -208,7 +208,7 @@ mod tests {
     fn unreadable_records_are_reported() {
         let partition =
             json!({"log": {"trouble": null}, "reading": {"offset": 5, "trouble": "damaged"}});
-        assert_eq!(trouble(&read(partition)).unwrap(), "damaged");
+        assert_eq!(first_error(&read(partition)).unwrap(), "damaged");
     }
 
     #[test]
@@ -234,7 +234,7 @@ mod tests {
         let of = |topic: &str| json!({"topic": topic, "partition": 0});
         let all = [of("orders"), of("again")];
         let mut status = json!({"broker": 1, "partitions": all, "topics": all});
-        leave_out_others(&mut status, &["again".to_owned()]);
+        retain_topics(&mut status, &["again".to_owned()]);
         let left = [of("again")];
         assert_eq!(
             status,

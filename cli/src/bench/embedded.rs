@@ -25,7 +25,7 @@ use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
 /// Longest wait for one answer while the clients connect.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval for checking whether the last message has arrived.
 const POLL: Duration = Duration::from_millis(10);
 
@@ -70,9 +70,9 @@ impl EmbeddedLoad<'_> {
         let load = load.map_err(failed)?;
         let (origin, interrupt) = (clock::now() + START, Interrupt::default());
         let follow = |run: &Run| {
-            let result = meanwhile(origin, &|| interrupt.ask());
+            let result = meanwhile(origin, &|| interrupt.request());
             let planned = self.schedule.due(self.schedule.total());
-            let end = if interrupt.asked() {
+            let end = if interrupt.is_requested() {
                 run.elapsed()
             } else {
                 planned
@@ -106,7 +106,7 @@ impl EmbeddedLoad<'_> {
         // The map itself has placeholders instead of passwords.
         let names = self.client.config_map().into_keys();
         let pair = |name: &str| Some((name.to_owned(), self.client.get(name)?.to_owned()));
-        Connection::from_properties(names.filter_map(pair).collect(), PATIENCE)
+        Connection::from_properties(names.filter_map(pair).collect(), REQUEST_TIMEOUT)
     }
 }
 

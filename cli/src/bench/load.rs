@@ -25,12 +25,12 @@ use super::share::Share;
 use super::topic::Topic;
 use super::totals::EndDetector;
 use crate::clock;
-use crate::cluster::{self, Cluster, Watch};
+use crate::cluster::{self, Cluster, ErrorRecorder};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
 type Producer = ThreadedProducer<Acknowledgements>;
-type Consumer = BaseConsumer<Watch>;
+type Consumer = BaseConsumer<ErrorRecorder>;
 
 /// Limit for messages that wait in a producer while the cluster is slow. They remain due.
 const QUEUED_MAX: &str = "1000000";
@@ -127,7 +127,7 @@ impl<'a> Load<'a> {
                 clock::sleep(POLL_INTERVAL);
                 let totals = run.totals();
                 progress.show(&totals);
-                if ending.has_come(&totals) {
+                if ending.is_over(&totals) {
                     return;
                 }
             }

@@ -72,10 +72,10 @@ pub(crate) fn run(
             clock::sleep(POLL_INTERVAL);
             let totals = run.totals();
             if let Err(error) = each(&totals) {
-                interrupt.ask();
+                interrupt.request();
                 return Err(error);
             }
-            if ending.has_come(&totals) {
+            if ending.is_over(&totals) {
                 return Ok(());
             }
         }

@@ -54,7 +54,7 @@ impl EndDetector {
     }
 
     /// Whether the load is over with these totals.
-    pub(super) fn has_come(&mut self, totals: &Totals) -> bool {
+    pub(super) fn is_over(&mut self, totals: &Totals) -> bool {
         if totals.sending > 0 {
             return false;
         }
@@ -80,7 +80,7 @@ mod tests {
                 consumed,
                 ..Totals::default()
             };
-            assert_eq!(ending.has_come(&totals), over, "{totals:?}");
+            assert_eq!(ending.is_over(&totals), over, "{totals:?}");
         };
         check(100, 1, 5, 5, false);
         check(110, 0, 5, 4, false);

@@ -26,7 +26,7 @@ const HOST: &str = "127.0.0.1";
 const START_LIMIT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest wait for metadata. It is short, since nothing else is checked meanwhile.
-const PATIENCE: Duration = Duration::from_millis(500);
+const METADATA_TIMEOUT: Duration = Duration::from_millis(500);
 /// The text that a broker logs when it is ready.
 const READY: &str = "is ready";
 /// Number of log lines to show if a broker ends unexpectedly.
@@ -44,9 +44,9 @@ struct Node {
     name: String,
     port: u16,
     /// Arguments of the broker.
-    words: Vec<String>,
+    arguments: Vec<String>,
     /// Number of times the broker was started. Each run has its own log file.
-    lives: u32,
+    start_count: u32,
     child: Option<Child>,
 }
 
@@ -71,13 +71,13 @@ impl Brokers {
 
     fn run(&mut self, index: usize) -> Result<(), CliError> {
         let node = &mut self.nodes[index];
-        node.lives += 1;
+        node.start_count += 1;
         let log = files::create(&node.log(&self.folder))?;
         let mut command = Command::new(&self.program);
         command
             .arg("serve")
             .arg(format!("--with-parent={}", std::process::id()))
-            .args(&node.words)
+            .args(&node.arguments)
             .current_dir(&self.folder)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -115,7 +115,7 @@ impl Brokers {
     pub(super) fn wait_until_ready(&mut self, interrupt: &Interrupt) -> Result<(), CliError> {
         let deadline = Deadline::after(START_LIMIT);
         while let Some(waiting) = self.nodes.iter().find(|node| !node.is_ready(&self.folder)) {
-            if interrupt.asked() {
+            if interrupt.is_requested() {
                 return Err(CliError::Interrupted("nothing was sent yet".to_owned()));
             }
             if deadline.has_passed() {
@@ -184,7 +184,7 @@ impl Brokers {
 
 impl Node {
     fn log(&self, folder: &Path) -> PathBuf {
-        folder.join(format!("{}-{}.log", self.name, self.lives))
+        folder.join(format!("{}-{}.log", self.name, self.start_count))
     }
 
     /// Whether the broker has logged that it is ready since it was last started.
@@ -238,12 +238,12 @@ fn nodes(folder: &Path) -> Result<Vec<Node>, CliError> {
             ("klamm.peer.listener", peer.clone()),
             ("klamm.seed.brokers", seeds.clone()),
         ];
-        let words = settings.map(|(name, value)| format!("--set={name}={value}"));
+        let arguments = settings.map(|(name, value)| format!("--set={name}={value}"));
         Node {
             name,
             port: *port,
-            words: words.to_vec(),
-            lives: 0,
+            arguments: arguments.to_vec(),
+            start_count: 0,
             child: None,
         }
     };
@@ -252,7 +252,9 @@ fn nodes(folder: &Path) -> Result<Vec<Node>, CliError> {
 
 /// The metadata of a topic; `None` if the cluster does not answer in time.
 fn metadata(cluster: &Cluster, topic: &str) -> Option<Metadata> {
-    let asked = cluster.consumer().fetch_metadata(Some(topic), PATIENCE);
+    let asked = cluster
+        .consumer()
+        .fetch_metadata(Some(topic), METADATA_TIMEOUT);
     asked.ok()
 }
 

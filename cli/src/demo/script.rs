@@ -13,11 +13,11 @@ pub(super) struct Victim {
 
 /// A step of the script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Act {
+pub(super) enum ScriptStep {
     Kill,
     Start,
     /// Check whether the broker has caught up.
-    Look,
+    CheckInSync,
 }
 
 /// The plan, and the times of past events, all relative to the first message.
@@ -44,11 +44,11 @@ impl Script {
     }
 
     /// The step that is due at this time, if any.
-    pub(super) fn due(&self, at: Duration) -> Option<Act> {
+    pub(super) fn due(&self, at: Duration) -> Option<ScriptStep> {
         match (&self.killed, self.started, self.caught_up) {
-            (None, ..) => (at >= self.kill_at).then_some(Act::Kill),
-            (Some(_), None, _) => (at >= self.start_at).then_some(Act::Start),
-            (Some(_), Some(_), None) => Some(Act::Look),
+            (None, ..) => (at >= self.kill_at).then_some(ScriptStep::Kill),
+            (Some(_), None, _) => (at >= self.start_at).then_some(ScriptStep::Start),
+            (Some(_), Some(_), None) => Some(ScriptStep::CheckInSync),
             (Some(_), Some(_), Some(_)) => None,
         }
     }
@@ -82,12 +82,12 @@ pub(super) mod tests {
         let seconds = Duration::from_secs;
         let mut script = Script::of(seconds(30));
         assert_eq!(script.due(seconds(9)), None);
-        assert_eq!(script.due(seconds(10)), Some(Act::Kill));
+        assert_eq!(script.due(seconds(10)), Some(ScriptStep::Kill));
         script.killed(seconds(10), victim(&[0]));
         assert_eq!(script.due(seconds(14)), None);
-        assert_eq!(script.due(seconds(15)), Some(Act::Start));
+        assert_eq!(script.due(seconds(15)), Some(ScriptStep::Start));
         script.started(seconds(15));
-        assert_eq!(script.due(seconds(16)), Some(Act::Look));
+        assert_eq!(script.due(seconds(16)), Some(ScriptStep::CheckInSync));
         script.caught_up(seconds(16));
         assert_eq!(script.due(seconds(29)), None);
     }

@@ -12,11 +12,11 @@ use rdkafka::error::{KafkaError, KafkaResult};
 use rdkafka::{Message as _, Offset, TopicPartitionList};
 
 use crate::clock::{self, Deadline};
-use crate::cluster::{self, Bounds, Cluster, Partition, Watch};
-use crate::consume::is_lasting;
+use crate::cluster::{self, Bounds, Cluster, ErrorRecorder, Partition};
+use crate::consume::is_permanent;
 
 /// Longest wait for the records of all partitions.
-const PATIENCE: Duration = Duration::from_secs(3);
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The lag in whole seconds of each partition for which it is known.
 pub(super) fn lag_seconds(
@@ -40,7 +40,7 @@ pub(super) fn lag_seconds(
     if !behind.is_empty()
         && let Some(consumer) = reader(cluster, group)
     {
-        let deadline = Deadline::after(PATIENCE.min(cluster.timeout()));
+        let deadline = Deadline::after(READ_TIMEOUT.min(cluster.timeout()));
         // One topic at a time, because the client reports the end of a partition without its topic.
         for (topic, offsets) in behind {
             let found = read_ages(&consumer, topic, &offsets, deadline).unwrap_or_default();
@@ -55,7 +55,7 @@ pub(super) fn lag_seconds(
 }
 
 /// A consumer that fetches little, and neither joins the group nor commits.
-fn reader(cluster: &Cluster, group: &str) -> Option<BaseConsumer<Watch>> {
+fn reader(cluster: &Cluster, group: &str) -> Option<BaseConsumer<ErrorRecorder>> {
     let mut config = cluster.config();
     for (key, value) in [
         // librdkafka needs a group, and the user may describe this one.
@@ -76,7 +76,7 @@ fn reader(cluster: &Cluster, group: &str) -> Option<BaseConsumer<Watch>> {
 
 /// Reads the first record from each of the offsets, and returns its age by partition.
 fn read_ages(
-    consumer: &BaseConsumer<Watch>,
+    consumer: &BaseConsumer<ErrorRecorder>,
     topic: &str,
     offsets: &[(i32, i64)],
     deadline: Deadline,
@@ -97,7 +97,7 @@ fn read_ages(
             }
             // Only transaction markers are left.
             Some(Err(KafkaError::PartitionEOF(id))) => (id, Some(0)),
-            Some(Err(error)) if is_lasting(&error) => break,
+            Some(Err(error)) if is_permanent(&error) => break,
             Some(Err(_)) | None => continue,
         };
         if waiting.remove(&id) {

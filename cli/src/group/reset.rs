@@ -10,7 +10,7 @@ use rdkafka::{Offset, TopicPartitionList};
 use serde_json::json;
 
 use super::{consumer_of, fetch};
-use crate::cluster::{Cluster, Partition, Watch};
+use crate::cluster::{Cluster, ErrorRecorder, Partition};
 use crate::error::CliError;
 use crate::native::offsets;
 use crate::output::{Column, Printer};
@@ -57,7 +57,7 @@ const COLUMNS: &[Column] = &[
 
 impl Reset {
     pub(super) fn run(&self, cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
-        self.refuse_if_it_has_members(cluster)?;
+        self.check_no_members(cluster)?;
         let partitions = self.partitions(cluster)?;
         let consumer = consumer_of(cluster, &self.group)?;
         let before = offsets::committed(cluster, &self.group)?;
@@ -101,7 +101,7 @@ impl Reset {
         format!("offsets of group {}", self.group)
     }
 
-    fn refuse_if_it_has_members(&self, cluster: &Cluster) -> Result<(), CliError> {
+    fn check_no_members(&self, cluster: &Cluster) -> Result<(), CliError> {
         let list = fetch(cluster, Some(&self.group))?;
         let groups = list.iter().filter(|group| group.name == self.group);
         let members: usize = groups.map(|group| group.members.len()).sum();
@@ -120,7 +120,7 @@ impl Reset {
     fn partitions(&self, cluster: &Cluster) -> Result<Vec<Partition>, CliError> {
         let mut chosen = Vec::new();
         for text in &self.topics {
-            let (topic, ids) = choice(text)?;
+            let (topic, ids) = parse_topic_partitions(text)?;
             let existing = Cluster::partitions(cluster.topic(topic)?);
             let ids = ids.unwrap_or_else(|| existing.clone());
             if let Some(unknown) = ids.iter().find(|id| !existing.contains(id)) {
@@ -140,7 +140,7 @@ impl Reset {
 /// Commits offsets for a group, as one of its consumers would.
 pub(crate) fn commit(
     cluster: &Cluster,
-    consumer: &BaseConsumer<Watch>,
+    consumer: &BaseConsumer<ErrorRecorder>,
     group: &str,
     offsets: &[(Partition, i64)],
 ) -> Result<(), CliError> {
@@ -155,7 +155,7 @@ pub(crate) fn commit(
 }
 
 /// Parses `TOPIC` or `TOPIC:0,1`. Topic names cannot contain a colon.
-fn choice(text: &str) -> Result<(&str, Option<Vec<i32>>), CliError> {
+fn parse_topic_partitions(text: &str) -> Result<(&str, Option<Vec<i32>>), CliError> {
     let Some((topic, ids)) = text.split_once(':') else {
         return Ok((text, None));
     };
@@ -174,8 +174,11 @@ mod tests {
 
     #[test]
     fn partitions_can_be_selected() {
-        assert_eq!(choice("t").expect("valid"), ("t", None));
-        assert_eq!(choice("t:1,0").expect("valid"), ("t", Some(vec![1, 0])));
-        assert!(choice("t:x").is_err());
+        assert_eq!(parse_topic_partitions("t").expect("valid"), ("t", None));
+        assert_eq!(
+            parse_topic_partitions("t:1,0").expect("valid"),
+            ("t", Some(vec![1, 0]))
+        );
+        assert!(parse_topic_partitions("t:x").is_err());
     }
 }

@@ -3,7 +3,7 @@
 use klamm_admin_api::cluster::{BrokerState, Reason, Status};
 use ureq::http::Method;
 
-use super::waiting::{Step, Wait, Work};
+use super::waiting::{Wait, Work, WorkStatus};
 use crate::admin::Admin;
 use crate::error::{CliError, FAILED};
 use crate::output::Printer;
@@ -13,12 +13,12 @@ pub(super) fn run(admin: &Admin, printer: &mut Printer, wait: &Wait) -> Result<(
     let work = Work {
         path: "/cluster".to_owned(),
         done: "all logs were checked, and no damage is left".to_owned(),
-        going_on: "the check continues: `klamm cluster status` shows it".to_owned(),
+        in_progress: "the check continues: `klamm cluster status` shows it".to_owned(),
     };
-    wait.follow(admin, printer, &work, status, judge)
+    wait.follow(admin, printer, &work, status, work_status)
 }
 
-fn judge(status: &Status) -> Result<Step, CliError> {
+fn work_status(status: &Status) -> Result<WorkStatus, CliError> {
     let texts = |codes: &[&str]| -> Vec<String> {
         let all = status.reasons.iter().chain(&status.notes);
         let wanted = all.filter(|reason| codes.contains(&reason.code.as_str()));
@@ -44,11 +44,11 @@ fn judge(status: &Status) -> Result<Step, CliError> {
     let waiting = texts(&["repair", "not_reported"]);
     let checking = texts(&["log_check"]);
     if !waiting.is_empty() || !checking.is_empty() {
-        return Ok(Step::Running { causes: waiting });
+        return Ok(WorkStatus::Running { causes: waiting });
     }
     let damage = texts(&["damage"]);
     match damage.is_empty() {
-        true => Ok(Step::Done),
+        true => Ok(WorkStatus::Done),
         false => Err(CliError::rejected(FAILED, damage.join("\n"))),
     }
 }

@@ -19,7 +19,7 @@ use crate::connection::duration;
 use crate::error::{CliError, FAILED, PARTLY, UNREACHABLE};
 use crate::output::{Printer, note, printable};
 
-/// Tells this command's drains from those of an operator, which it leaves alone.
+/// Marks the drains that this command has started, so that it never cancels those of an operator.
 const REASON: &str = "not among the hosts to keep";
 /// The pause between two requests.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -41,40 +41,46 @@ pub(super) struct Keep {
 }
 
 /// The brokers of a cluster, by whether their host is named.
-struct Sides {
+struct ScaleDown {
     staying: Vec<Broker>,
-    going: Vec<Broker>,
+    leaving: Vec<Broker>,
 }
 
-impl Sides {
+impl ScaleDown {
     fn of(brokers: Vec<Broker>, hosts: &[String]) -> Result<Self, CliError> {
         let is_named = |host: &String| hosts.iter().any(|named| named.eq_ignore_ascii_case(host));
         // A broker whose host is unknown may be one of those named.
         let stays = |broker: &Broker| broker.machine.as_ref().is_none_or(is_named);
-        let (staying, going): (Vec<_>, Vec<_>) = brokers.into_iter().partition(stays);
+        let (staying, leaving): (Vec<_>, Vec<_>) = brokers.into_iter().partition(stays);
         if staying.is_empty() {
-            let known = going.iter().filter_map(|broker| broker.machine.as_deref());
+            let known = leaving
+                .iter()
+                .filter_map(|broker| broker.machine.as_deref());
             let known = Vec::from_iter(known.map(printable).collect::<BTreeSet<_>>()).join(", ");
             let text = format!("no broker is on any of these hosts: name some of {known}");
             return Err(CliError::rejected(FAILED, text));
         }
-        Ok(Self { staying, going })
+        Ok(Self { staying, leaving })
     }
 }
 
 impl Keep {
     pub(super) fn run(self, admin: &Admin, printer: &mut Printer) -> Result<(), CliError> {
         let deadline = self.wait.map(Deadline::after);
-        let sides = patiently(admin, || self.sides(admin))?;
-        let ids: Vec<_> = sides.going.iter().map(|broker| broker.broker).collect();
+        let scale_down = retry_while_unreachable(admin, || self.scale_down(admin))?;
+        let ids: Vec<_> = scale_down
+            .leaving
+            .iter()
+            .map(|broker| broker.broker)
+            .collect();
         if !self.remove {
-            self.set_duties(admin, &sides)?;
+            self.set_duties(admin, &scale_down)?;
         }
         let mut noted = BTreeSet::new();
         for id in &ids {
             let path = path_of(id);
             loop {
-                let broker = patiently(admin, || admin.query::<Broker>(&path))?;
+                let broker = retry_while_unreachable(admin, || admin.query::<Broker>(&path))?;
                 let Some(obstacle) = obstacle(&broker, self.remove)? else {
                     break;
                 };
@@ -88,7 +94,9 @@ impl Keep {
                 clock::sleep(PAUSE);
             }
             if self.remove {
-                patiently(admin, || admin.operate::<Broker>(Method::DELETE, &path, ""))?;
+                retry_while_unreachable(admin, || {
+                    admin.operate::<Broker>(Method::DELETE, &path, "")
+                })?;
             }
         }
         let result = if self.remove { "removed" } else { "drained" };
@@ -99,31 +107,31 @@ impl Keep {
         printer.say(&json!({result: ids}), &sentence)
     }
 
-    fn sides(&self, admin: &Admin) -> Result<Sides, CliError> {
+    fn scale_down(&self, admin: &Admin) -> Result<ScaleDown, CliError> {
         let all = admin.query::<Brokers>("/cluster/brokers")?.into_fields();
-        Sides::of(all.brokers, &self.hosts)
+        ScaleDown::of(all.brokers, &self.hosts)
     }
 
     /// Starts all drains, or none.
-    fn set_duties(&self, admin: &Admin, sides: &Sides) -> Result<(), CliError> {
+    fn set_duties(&self, admin: &Admin, scale_down: &ScaleDown) -> Result<(), CliError> {
         let order = |broker: &Broker, duty: &Duty, reason: &str| {
             let order = json!({"duty": duty, "reason": reason, "fewer_racks": self.fewer_racks});
             let id = broker.broker.to_string();
-            patiently(admin, || set_duty(admin, &id, &order)).map(drop)
+            retry_while_unreachable(admin, || set_duty(admin, &id, &order)).map(drop)
         };
         let is_ours = |broker: &&Broker| broker.duty_reason.as_deref() == Some(REASON);
-        for broker in sides.staying.iter().filter(is_ours) {
+        for broker in scale_down.staying.iter().filter(is_ours) {
             order(broker, &Duty::Full, "")?;
             note(&format!("broker {} has its full duty", broker.broker));
         }
-        let going: Vec<_> = sides
-            .going
+        let leaving: Vec<_> = scale_down
+            .leaving
             .iter()
-            .filter(|broker| !drains(broker))
+            .filter(|broker| !is_draining(broker))
             .collect();
-        for (count, broker) in going.iter().enumerate() {
+        for (count, broker) in leaving.iter().enumerate() {
             if let Err(refusal) = order(broker, &Duty::Drains, REASON) {
-                for earlier in &going[..count] {
+                for earlier in &leaving[..count] {
                     let reason = earlier.duty_reason.as_deref().unwrap_or_default();
                     order(
                         earlier,
@@ -138,16 +146,16 @@ impl Keep {
     }
 }
 
-fn drains(broker: &Broker) -> bool {
+fn is_draining(broker: &Broker) -> bool {
     // A removed broker has no duty.
     matches!(broker.duty, None | Some(Duty::Drains | Duty::Leaves))
 }
 
-/// What the drain or the removal of a broker waits for.
+/// Why the drain or the removal of a broker has to wait; `None` if it does not.
 fn obstacle(broker: &Broker, removes: bool) -> Result<Option<String>, CliError> {
     use BrokerState::{Away, Lost, Removed};
     let id = broker.broker;
-    if !drains(broker) {
+    if !is_draining(broker) {
         let text = format!("broker {id} is not being drained: run this command without --remove");
         return Err(CliError::rejected(FAILED, text));
     }
@@ -164,11 +172,14 @@ fn obstacle(broker: &Broker, removes: bool) -> Result<Option<String>, CliError> 
 }
 
 /// Repeats a request until `--timeout` has passed, since brokers may restart meanwhile.
-fn patiently<T>(admin: &Admin, ask: impl Fn() -> Result<T, CliError>) -> Result<T, CliError> {
-    let patience = Deadline::after(admin.options.timeout);
+fn retry_while_unreachable<T>(
+    admin: &Admin,
+    ask: impl Fn() -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    let retry_deadline = Deadline::after(admin.options.timeout);
     loop {
         match ask() {
-            Err(error) if error.code() == UNREACHABLE && !patience.has_passed() => {
+            Err(error) if error.code() == UNREACHABLE && !retry_deadline.has_passed() => {
                 clock::sleep(PAUSE);
             }
             result => return result,
@@ -188,18 +199,19 @@ mod tests {
 
     #[test]
     fn only_brokers_on_other_hosts_go() {
-        let going = |hosts: &[&str]| {
+        let leaving = |hosts: &[&str]| {
             let machines = ["k-1", "k-10", "k-1"].into_iter().zip(1..);
             let all = machines.map(|(host, id)| broker(json!({"broker": id, "machine": host})));
             let hosts = Vec::from_iter(hosts.iter().map(|host| (*host).to_owned()));
-            let sides = Sides::of(all.collect(), &hosts).map_err(|error| error.to_string())?;
+            let scale_down =
+                ScaleDown::of(all.collect(), &hosts).map_err(|error| error.to_string())?;
             Ok::<_, String>(Vec::from_iter(
-                sides.going.iter().map(|broker| broker.broker),
+                scale_down.leaving.iter().map(|broker| broker.broker),
             ))
         };
-        assert_eq!(going(&["K-1", "k-2"]), Ok(vec![2]));
-        assert_eq!(going(&["k-10"]), Ok(vec![1, 3]));
-        assert!(going(&["k"]).unwrap_err().ends_with("some of k-1, k-10"));
+        assert_eq!(leaving(&["K-1", "k-2"]), Ok(vec![2]));
+        assert_eq!(leaving(&["k-10"]), Ok(vec![1, 3]));
+        assert!(leaving(&["k"]).unwrap_err().ends_with("some of k-1, k-10"));
     }
 
     #[test]

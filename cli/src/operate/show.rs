@@ -51,13 +51,13 @@ fn space(broker: &Broker) -> Option<String> {
 
 fn notes(broker: &Broker) -> String {
     let reason = broker.duty_reason.clone().filter(|text| !text.is_empty());
-    let left = left(&broker.left).map(|left| format!("left: {left}"));
+    let left = describe_remaining(&broker.left).map(|left| format!("left: {left}"));
     Vec::from_iter(reason.into_iter().chain(left)).join("; ")
 }
 
 /// `41 partitions, 18 GB, 5 minutes of copying at the limit`; `None` if nothing is left. The time is
 /// no estimate for the whole: each move takes some more, however small it is.
-fn left(moves: &MovesLeft) -> Option<String> {
+fn describe_remaining(moves: &MovesLeft) -> Option<String> {
     let partitions = moves.replicas_left.filter(|left| *left > 0)?;
     let plural = if partitions == 1 { "" } else { "s" };
     let mut text = format!("{partitions} partition{plural}, {}", size(moves.bytes_left));
@@ -114,7 +114,7 @@ pub(super) fn status(
     if let Some(machines) = machines(&status.brokers) {
         line(printer, &printable(&machines))?;
     }
-    if let Some(left) = left(&status.moves) {
+    if let Some(left) = describe_remaining(&status.moves) {
         line(printer, &format!("left to move: {left}"))?;
     }
     printer.flush()
@@ -150,7 +150,7 @@ pub(super) fn plan(
         return printer.say(&plan.json, "");
     }
     printer.rows(COLUMNS, &plan.moves, "no move would improve the balance")?;
-    if let Some(left) = left(&plan.left) {
+    if let Some(left) = describe_remaining(&plan.left) {
         line(printer, &format!("in all: {left}"))?;
     }
     let mut hints = plan.hints.iter();

@@ -19,7 +19,7 @@ use crate::output::{Printer, note, printable};
 /// Options of commands whose work takes a while.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Wait {
-    /// Wait at most this long, such as 10m, and exit with 4 if the work is not done. It continues
+    /// Wait at most this long, such as 10m, and exit with 4 if the work is not done. The brokers continue it
     #[arg(long, value_name = "TIME", value_parser = duration)]
     wait: Option<Duration>,
     /// Return as soon as the command is accepted
@@ -31,14 +31,14 @@ pub(crate) struct Wait {
 pub(crate) struct Work {
     /// The request that returns its state.
     pub(crate) path: String,
-    /// The sentence for its end.
+    /// The sentence to print when the work is done.
     pub(crate) done: String,
     /// The sentence for work that continues without this command.
-    pub(crate) going_on: String,
+    pub(crate) in_progress: String,
 }
 
-/// What a state says about the work.
-pub(crate) enum Step {
+/// The progress of the work, derived from a broker's response.
+pub(crate) enum WorkStatus {
     Done,
     /// The work has ended with another result, which this sentence names.
     Ended(String),
@@ -55,7 +55,7 @@ pub(crate) enum Step {
     },
 }
 
-impl Step {
+impl WorkStatus {
     pub(crate) fn of(is_done: bool, left: &MovesLeft) -> Self {
         if is_done {
             return Self::Done;
@@ -83,43 +83,46 @@ impl Wait {
         printer: &mut Printer,
         work: &Work,
         mut state: BrokerResponse<T>,
-        judge: impl Fn(&T) -> Result<Step, CliError>,
+        work_status: impl Fn(&T) -> Result<WorkStatus, CliError>,
     ) -> Result<(), CliError> {
         let interrupt = Interrupt::catch()?;
         let deadline = self.wait.map(Deadline::after);
         let mut progress = Progress::new();
-        let mut patience = Deadline::after(admin.options.timeout);
+        let mut retry_deadline = Deadline::after(admin.options.timeout);
         loop {
-            let step = judge(&state)?;
-            let result = match &step {
-                Step::Done => Some(&work.done),
-                Step::Ended(sentence) => Some(sentence),
-                Step::Running { .. } | Step::Left { .. } => None,
+            let status = work_status(&state)?;
+            let result = match &status {
+                WorkStatus::Done => Some(&work.done),
+                WorkStatus::Ended(sentence) => Some(sentence),
+                WorkStatus::Running { .. } | WorkStatus::Left { .. } => None,
             };
             if let Some(sentence) = result {
                 progress.bar.finish_and_clear();
                 return printer.say(&state.json, sentence);
             }
-            progress.show(step);
+            progress.show(status);
             if self.no_wait {
-                return printer.say(&state.json, &work.going_on);
+                return printer.say(&state.json, &work.in_progress);
             }
-            if interrupt.asked() {
-                return Err(CliError::Interrupted(work.going_on.clone()));
+            if interrupt.is_requested() {
+                return Err(CliError::Interrupted(work.in_progress.clone()));
             }
             if deadline.is_some_and(Deadline::has_passed) {
                 if printer.is_json() {
                     printer.say(&state.json, "")?;
                 }
-                return Err(CliError::rejected(PARTLY, work.going_on.clone()));
+                return Err(CliError::rejected(PARTLY, work.in_progress.clone()));
             }
             clock::sleep(PAUSE);
-            // The work survives the restart of a broker or a change of controller, and so does this.
+            // The work continues after a restart or a change of controller, so keep polling through a short outage.
             match admin.query(&work.path) {
-                Ok(newer) => (state, patience) = (newer, Deadline::after(admin.options.timeout)),
+                Ok(newer) => {
+                    state = newer;
+                    retry_deadline = Deadline::after(admin.options.timeout);
+                }
                 Err(error) if error.code() != UNREACHABLE => return Err(error),
-                Err(error) if patience.has_passed() => {
-                    let text = format!("{error}\n{}", work.going_on);
+                Err(error) if retry_deadline.has_passed() => {
+                    let text = format!("{error}\n{}", work.in_progress);
                     return Err(CliError::rejected(UNREACHABLE, text));
                 }
                 Err(_) => {}
@@ -136,7 +139,7 @@ struct Progress {
     noted: BTreeSet<String>,
 }
 
-/// A shorter wait is only a change of leader.
+/// How long a cause must last before it is printed. Shorter waits are only changes of leader.
 const NOTE_AFTER: Duration = Duration::from_secs(2);
 
 impl Progress {
@@ -153,11 +156,11 @@ impl Progress {
         }
     }
 
-    fn show(&mut self, step: Step) {
-        match step {
-            Step::Done | Step::Ended(_) => {}
-            Step::Running { causes } => self.show_causes(causes),
-            Step::Left {
+    fn show(&mut self, status: WorkStatus) {
+        match status {
+            WorkStatus::Done | WorkStatus::Ended(_) => {}
+            WorkStatus::Running { causes } => self.show_causes(causes),
+            WorkStatus::Left {
                 partitions,
                 bytes,
                 causes,
@@ -169,7 +172,7 @@ impl Progress {
     }
 
     fn show_left(&self, partitions: u64, bytes: u64) {
-        // Empty partitions take a moment, too.
+        // Count 1 MiB extra for each partition, because even an empty one takes time to move.
         let left = bytes + (partitions << 20);
         let all = self.bar.length().unwrap_or(0).max(left);
         self.bar.set_length(all);

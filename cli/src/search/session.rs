@@ -20,7 +20,7 @@ use crate::interrupt::Interrupt;
 use crate::output::{Printer, note, printable, quoted};
 
 /// Longest wait for a line before checking for an interrupt.
-const TURN: Duration = Duration::from_millis(100);
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of values whose decoding problem is reported.
 const DECODE_NOTES_MAX: u64 = 5;
 
@@ -90,7 +90,7 @@ impl<'a> Session<'a> {
         let mut deadline = Deadline::after(timeout);
         // If records were printed since the last cursor, read on even after an interrupt. The next event is at most
         // a second away, and its cursor does not repeat them.
-        while !self.has_ended && (self.is_past_cursor || !interrupt.asked()) {
+        while !self.has_ended && (self.is_past_cursor || !interrupt.is_requested()) {
             match self.next(stream)? {
                 Some(received) => {
                     self.handle(received)?;
@@ -113,7 +113,7 @@ impl<'a> Session<'a> {
             return Ok(Some(received));
         }
         self.printer.flush()?;
-        Ok(stream.next(TURN))
+        Ok(stream.next(INTERRUPT_CHECK_INTERVAL))
     }
 
     fn handle(&mut self, received: StreamEvent) -> Result<(), CliError> {

@@ -56,8 +56,8 @@ pub(super) const RENEW_EXAMPLES: &str = "Examples:\n  \
 
 /// The settings for a key without a file, which earlier versions of `klamm secure init` wrote.
 const INLINE_KEY: [&str; 2] = ["ssl.keystore.key", "ssl.keystore.certificate.chain"];
-/// The settings that two brokers cannot share, besides those that each gets.
-const PERSONAL: [&str; 5] = [
+/// Settings that are not copied to a new broker, in addition to those in [`texts::own_settings`].
+const PER_BROKER_SETTINGS: [&str; 5] = [
     "node.id",
     "broker.id",
     "broker.rack",
@@ -88,7 +88,7 @@ impl Add {
         let common = first.text_without(
             &replaced
                 .chain(INLINE_KEY)
-                .chain(PERSONAL)
+                .chain(PER_BROKER_SETTINGS)
                 .collect::<Vec<_>>(),
         );
         let files = [
@@ -186,7 +186,7 @@ impl Renew {
             "ca.p12",
             authority.truststore(texts::TRUSTSTORE_PASSWORD),
         )];
-        // It may have been taken elsewhere, because it contains a password.
+        // The operator may have moved this file elsewhere, because it contains a password.
         if let Ok(properties) = read(&self.dir.join("admin.properties")) {
             let old = texts::property(&read(&self.dir.join("ca.pem"))?);
             let properties = properties.replace(&old, &texts::property(&certificate));
@@ -321,7 +321,7 @@ fn read(path: &Path) -> Result<String, SecureError> {
 )]
 fn replace(path: &Path, file: &NewFile) -> Result<(), SecureError> {
     let new = path.with_extension("new");
-    // It exists only after an attempt that was interrupted.
+    // An interrupted attempt may have left the temporary file behind.
     fs::remove_file(&new).ok();
     let replace = || {
         write(&new, file)?;

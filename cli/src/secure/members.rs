@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 /// The port for clients if none is given.
 const CLIENT_PORT: u16 = 9093;
-/// The distances of the other ports, which leave these at their defaults.
+/// The distances from the client port to the other ports. The default client port yields their defaults.
 const TO_PEER_PORT: u16 = 9192 - CLIENT_PORT;
 const TO_ADMIN_PORT: u16 = 9644 - CLIENT_PORT;
 
@@ -181,7 +181,7 @@ impl Members {
         }
     }
 
-    /// Joins something of all brokers with commas.
+    /// Describes each broker, and joins the results with commas.
     pub(super) fn list(&self, describe: impl Fn(&Member) -> String) -> String {
         let all: Vec<_> = self.0.iter().map(describe).collect();
         all.join(",")

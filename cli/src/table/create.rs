@@ -16,7 +16,7 @@ use crate::clock::Deadline;
 use crate::cluster::Cluster;
 use crate::config::{self, Resource};
 use crate::connection::{duration, pair};
-use crate::consume::{self, is_lasting};
+use crate::consume::{self, is_permanent};
 use crate::error::CliError;
 use crate::native::settings::{Change, alter, validate};
 use crate::output::{Printer, TypedColumn, cell, note};
@@ -192,7 +192,7 @@ fn read_sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 unread.remove(&partition);
             }
-            Some(Err(error)) if is_lasting(&error) => {
+            Some(Err(error)) if is_permanent(&error) => {
                 return Err(cluster.failed(format!("topic {topic}"), &error));
             }
             // librdkafka also reports errors that do not stop it, such as a missing permission for its group.

@@ -4,7 +4,7 @@ use clap::Args;
 use rdkafka::{Offset, TopicPartitionList};
 use serde_json::json;
 
-use super::tell;
+use super::print_answers;
 use crate::cluster::Cluster;
 use crate::error::CliError;
 use crate::output::Printer;
@@ -47,7 +47,7 @@ impl DeleteRecords {
 pub(super) fn empty(cluster: &Cluster, topic: &str, printer: &mut Printer) -> Result<(), CliError> {
     let partitions = Cluster::partitions(cluster.topic(topic)?);
     delete_before(cluster, topic, &partitions, Offset::End, "is not emptied")?;
-    tell(
+    print_answers(
         printer,
         "topic",
         vec![Ok(topic.to_owned())],

@@ -14,19 +14,19 @@ use crate::output::{ask, printable};
 use crate::{files, text};
 
 /// Interval for checking for an interrupt.
-const TURN: Duration = Duration::from_millis(100);
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The password for `user`. Without a file, a person at a terminal is asked for it.
 pub(super) fn read(user: &str, file: Option<&Path>) -> Result<String, CliError> {
     match file {
-        None if stdin().is_terminal() => typed(user),
+        None if stdin().is_terminal() => prompt_twice(user),
         file => only_line(&files::read_text(file.unwrap_or(Path::new("-")))?),
     }
 }
 
 /// Asks twice, because the password is not shown.
-fn typed(user: &str) -> Result<String, CliError> {
-    // Before the question, or what is typed quickly would be shown.
+fn prompt_twice(user: &str) -> Result<String, CliError> {
+    // Turn off the echo before the prompt, so that early keystrokes are hidden, too.
     let _hidden = EchoGuard::new()?;
     let (interrupt, lines) = (Interrupt::catch()?, Lines::of(None)?);
     ask(&format!("New password for {}", printable(user)))?;
@@ -39,8 +39,8 @@ fn typed(user: &str) -> Result<String, CliError> {
 }
 
 fn answer(lines: &Lines, interrupt: &Interrupt) -> Result<String, CliError> {
-    while !interrupt.asked() {
-        match lines.next(TURN)? {
+    while !interrupt.is_requested() {
+        match lines.next(INTERRUPT_CHECK_INTERVAL)? {
             LineEvent::Line(line) => return Ok(text::decode_line(line)),
             LineEvent::Nothing => {}
             LineEvent::End => return Ok(String::new()),

@@ -10,7 +10,7 @@ use super::run::{MeasuredLatencies, Run};
 use crate::bench::stamp::Stamp;
 
 /// Longest wait for a message before checking whether the run has ended.
-const TURN: Duration = Duration::from_millis(20);
+const POLL_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// The results of one consumer.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(super) struct ConsumerResults {
 pub(super) fn receive(run: &Run, consumer: &Consumer) -> ConsumerResults {
     let mut received = ConsumerResults::of(run.schedule.total());
     while !run.has_ended() {
-        match consumer.poll(TURN) {
+        match consumer.poll(POLL_TIMEOUT) {
             None => {}
             Some(Ok(message)) => received.take(run, &message),
             // Temporary errors show as latency, permanent ones as missing messages.
@@ -58,11 +58,11 @@ impl ConsumerResults {
             None => {}
             Some(false) => self.duplicates += 1,
             Some(true) => {
-                let way = self.measured.record(run.schedule, stamp, elapsed);
+                let latency = self.measured.record(run.schedule, stamp, elapsed);
                 if let Some(observer) = run.observer() {
-                    observer.measured(stamp.sequence, stamp.late(), way);
+                    observer.measured(stamp.sequence, stamp.late(), latency);
                 }
-                let us = u64::try_from(way.as_micros()).unwrap_or(u64::MAX);
+                let us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
                 let counters = run.counters();
                 counters.worst_us.fetch_max(us, Ordering::Relaxed);
                 counters.consumed.fetch_add(1, Ordering::Release);

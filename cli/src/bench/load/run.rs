@@ -14,7 +14,7 @@ use crate::bench::schedule::Schedule;
 use crate::bench::stamp::Stamp;
 use crate::bench::totals::Totals;
 use crate::clock;
-use crate::error::words;
+use crate::error::error_text;
 
 /// Limit for the number of different errors. There are fewer error codes than this.
 const ERRORS_MAX: usize = 500;
@@ -176,7 +176,7 @@ impl Run {
     }
 
     pub(super) fn count_error(&self, error: &KafkaError) {
-        let why = words(error);
+        let why = error_text(error);
         let mut errors = self.errors.lock();
         if errors.len() < ERRORS_MAX || errors.contains_key(&why) {
             *errors.entry(why).or_default() += 1;

@@ -22,7 +22,7 @@ use crate::interrupt::Interrupt;
 /// Pause before retrying when the client's queue is full.
 const QUEUE_FULL: Duration = Duration::from_millis(1);
 /// Longest wait before checking for Ctrl-C.
-const TURN: Duration = Duration::from_millis(100);
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The messages that a producer sends: with three producers, the first one sends 0, 3, 6, …
 #[derive(Clone, Copy, Debug)]
@@ -87,10 +87,10 @@ pub(super) fn send(
 fn wait(run: &Run, sequence: u64, doze: Duration, interrupt: &Interrupt) -> bool {
     loop {
         let left = run.until_due(sequence);
-        if left.is_zero() || interrupt.asked() {
-            return !interrupt.asked();
+        if left.is_zero() || interrupt.is_requested() {
+            return !interrupt.is_requested();
         }
-        clock::sleep((left + doze).min(TURN));
+        clock::sleep((left + doze).min(INTERRUPT_CHECK_INTERVAL));
     }
 }
 
@@ -126,7 +126,7 @@ fn send_one(
             Ok(()) => return Some(late),
             // The queue is full because the cluster is too slow. The message remains due.
             Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), _))
-                if run.may_send() && !interrupt.asked() =>
+                if run.may_send() && !interrupt.is_requested() =>
             {
                 clock::sleep(QUEUE_FULL);
             }

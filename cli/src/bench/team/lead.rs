@@ -176,7 +176,7 @@ impl Leader {
     }
 
     fn heed_interrupt(&self) -> Result<(), CliError> {
-        match self.interrupt.asked() {
+        match self.interrupt.is_requested() {
             true => Err(CliError::Interrupted("nothing was measured yet".to_owned())),
             false => Ok(()),
         }
@@ -306,10 +306,10 @@ impl Leader {
             }
             all.at = clock::now().saturating_duration_since(origin);
             progress.show(&all);
-            if ending.has_come(&all) {
+            if ending.is_over(&all) {
                 return Ok(stopped);
             }
-            if self.interrupt.asked() && !stopped {
+            if self.interrupt.is_requested() && !stopped {
                 stopped = true;
                 self.links.tell_all(&Order::Stop);
             }

@@ -98,12 +98,12 @@ impl Links {
         (0..self.links.len()).for_each(|part| self.tell(part, order));
     }
 
-    /// The next report of any part; `None` if there is none within `patience`.
+    /// The next report of any part; `None` if there is none within `timeout`.
     ///
     /// # Errors
     /// A part has failed or ended.
-    pub(super) fn next(&mut self, patience: Duration) -> Result<Option<(usize, Report)>, CliError> {
-        let deadline = Deadline::after(patience);
+    pub(super) fn next(&mut self, timeout: Duration) -> Result<Option<(usize, Report)>, CliError> {
+        let deadline = Deadline::after(timeout);
         loop {
             let (part, output) = match self.output.recv_timeout(deadline.left()) {
                 Ok(output) => output,

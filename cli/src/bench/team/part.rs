@@ -176,7 +176,7 @@ impl Work<'_> {
         let follow = |run: &Run| {
             let followed = follow(leader, run, &interrupt);
             if !matches!(followed, Ok(Order::End)) {
-                interrupt.ask();
+                interrupt.request();
             }
             followed.map(drop)
         };
@@ -192,7 +192,7 @@ fn follow(leader: &mut Leader, run: &Run, interrupt: &Interrupt) -> Result<Order
             LineEvent::Nothing => {}
             LineEvent::End => return Ok(Order::Stop),
             LineEvent::Line(line) => match order(&line)? {
-                Order::Stop => interrupt.ask(),
+                Order::Stop => interrupt.request(),
                 Order::End => return Ok(Order::End),
                 // Only its name: a plan contains passwords.
                 other => {

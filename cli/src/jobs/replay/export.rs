@@ -54,7 +54,7 @@ impl Export {
             printer.raw(&record::json_line(message))
         })?;
         printer.flush()?;
-        match interrupt.asked() {
+        match interrupt.is_requested() {
             true => Err(CliError::Interrupted(
                 "not all records were written".to_owned(),
             )),

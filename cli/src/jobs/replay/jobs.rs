@@ -118,7 +118,7 @@ impl Status {
             why: why.to_owned(),
         };
         let mut retry_deadline = Deadline::after(Duration::ZERO);
-        while !interrupt.asked() {
+        while !interrupt.is_requested() {
             // The replay continues after a change of controller, so keep polling through a short outage.
             let mut replays = match self.fetch_replays() {
                 Err(CliError::Unreachable { .. }) if !retry_deadline.has_passed() => {

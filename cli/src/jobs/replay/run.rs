@@ -152,7 +152,7 @@ impl Run {
         // Wait for the copies in flight even if reading has failed, so that the next run finds all of them.
         let delivered = target.finish()?;
         copied?;
-        if interrupt.asked() {
+        if interrupt.is_requested() {
             let time_arguments = self.options.selection.time_arguments();
             let time_arguments = if time_arguments.is_empty() {
                 time_arguments

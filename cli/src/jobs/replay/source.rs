@@ -11,15 +11,15 @@ use rdkafka::{Offset, TopicPartitionList};
 use super::lineage::Lineage;
 use super::progress::Progress;
 use super::selection::Selection;
-use crate::cluster::{self, Cluster, Watch};
+use crate::cluster::{self, Cluster, ErrorRecorder};
 use crate::connection::Connection;
-use crate::consume::is_lasting;
+use crate::consume::is_permanent;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::isolation;
 
 /// Longest wait for a record before checking for an interrupt.
-const TURN: Duration = Duration::from_millis(100);
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A range of offsets of a partition; `to` is not included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,14 +39,15 @@ pub(super) fn open_transaction_warning(
         .iter()
         .map(|span| (topic.to_owned(), span.partition))
         .collect();
-    let held = match isolation::held(connection, &partitions) {
-        Ok(held) => held,
+    let unstable = match isolation::unstable_offsets(connection, &partitions) {
+        Ok(unstable) => unstable,
         Err(error) => return Some(format!("cannot check for open transactions: {error}")),
     };
     let mut ranges = spans.iter().zip(&partitions);
     let (span, _) = ranges.find(|(span, partition)| {
-        held.get(partition)
-            .is_some_and(|held| held.start == span.to)
+        unstable
+            .get(partition)
+            .is_some_and(|unstable| unstable.start == span.to)
     })?;
     Some(format!(
         "{topic}-{} has an open transaction at offset {}, and later records were not looked at",
@@ -73,7 +74,7 @@ impl ReadPlan<'_> {
         mut handle: impl FnMut(usize, &BorrowedMessage<'_>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
         let mut source = Source::open(self.cluster, self.topic, self.spans)?;
-        while !interrupt.asked() {
+        while !interrupt.is_requested() {
             match source.next()? {
                 ReadOutcome::Record(index, message) => {
                     let is_copy = self.skips_copies && Lineage::of(&message).is_some();
@@ -95,7 +96,7 @@ impl ReadPlan<'_> {
 pub(super) struct Source<'a> {
     cluster: &'a Cluster,
     topic: String,
-    consumer: BaseConsumer<Watch>,
+    consumer: BaseConsumer<ErrorRecorder>,
     spans: &'a [Span],
     /// The partitions that are not read to the end yet.
     unfinished: BTreeMap<i32, Cursor>,
@@ -130,7 +131,7 @@ impl<'a> Source<'a> {
         config.set("auto.offset.reset", "earliest");
         // librdkafka requires a group id even of a consumer that joins no group.
         config.set("group.id", "klamm-replay");
-        let consumer: BaseConsumer<Watch> = cluster::client(&config)?;
+        let consumer: BaseConsumer<ErrorRecorder> = cluster::client(&config)?;
         let spans_left = spans
             .iter()
             .enumerate()
@@ -180,14 +181,14 @@ impl<'a> Source<'a> {
         if self.unfinished.is_empty() {
             return Ok(ReadOutcome::End);
         }
-        let message = match self.consumer.poll(TURN) {
+        let message = match self.consumer.poll(INTERRUPT_CHECK_INTERVAL) {
             None => return Ok(ReadOutcome::Nothing),
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 // The last offsets of a partition may have no records, so the end is reached here.
                 self.unfinished.remove(&partition);
                 return Ok(ReadOutcome::Nothing);
             }
-            Some(Err(error)) if is_lasting(&error) => {
+            Some(Err(error)) if is_permanent(&error) => {
                 let what = format!("topic {}", self.topic);
                 return Err(self.cluster.failed(what, &error));
             }

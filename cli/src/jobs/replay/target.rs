@@ -29,7 +29,7 @@ use crate::record::sent_timestamp;
 use crate::{clock, error};
 
 /// Longest wait for room in the client's queue before checking for an interrupt.
-const TURN: Duration = Duration::from_millis(100);
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Limits for the speed of copying.
 #[derive(Debug, Args)]
@@ -145,13 +145,13 @@ impl Target {
             .filter(|_| !options.timestamps_now)
             .map(sent_timestamp);
         self.throttle(&options.rate_limits, size(message), interrupt);
-        while !interrupt.asked() {
+        while !interrupt.is_requested() {
             self.producer.poll(Duration::ZERO);
             self.check_no_refusal()?;
             match self.producer.send(copy) {
                 Ok(()) => return Ok(()),
                 Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), unsent)) => {
-                    self.producer.poll(TURN);
+                    self.producer.poll(INTERRUPT_CHECK_INTERVAL);
                     copy = unsent;
                 }
                 Err((error, _)) => return Err(self.cluster.failed("the copy of a record", &error)),
@@ -169,12 +169,12 @@ impl Target {
         };
         let due = allowed_at(self.records.get(), rate_limits.rate)
             .max(allowed_at(self.bytes.get(), rate_limits.byte_rate));
-        while !interrupt.asked() {
+        while !interrupt.is_requested() {
             let left = due.saturating_duration_since(clock::now());
             if left.is_zero() {
                 break;
             }
-            self.producer.poll(left.min(TURN));
+            self.producer.poll(left.min(INTERRUPT_CHECK_INTERVAL));
         }
     }
 
@@ -182,7 +182,7 @@ impl Target {
     pub(super) fn finish(&self) -> Result<u64, CliError> {
         while self.producer.in_flight_count() > 0 {
             self.check_no_refusal()?;
-            self.producer.poll(TURN);
+            self.producer.poll(INTERRUPT_CHECK_INTERVAL);
         }
         self.check_no_refusal()?;
         match self.producer.client().fatal_error() {
@@ -293,7 +293,7 @@ impl ProducerContext for Deliveries {
             Err((error, _)) => {
                 self.refused
                     .lock()
-                    .get_or_insert_with(|| error::words(error));
+                    .get_or_insert_with(|| error::error_text(error));
             }
         }
     }

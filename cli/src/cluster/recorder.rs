@@ -12,24 +12,24 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 /// The context of every client that the command line creates. It prints nothing, since a broker
 /// that is unreachable for a moment is not worth reporting.
 #[derive(Debug, Default)]
-pub(crate) struct Watch {
-    why: Mutex<Option<String>>,
+pub(crate) struct ErrorRecorder {
+    last_error: Mutex<Option<String>>,
     down: AtomicBool,
     refused: AtomicBool,
     /// The reason of a failed login. Later errors are only its consequences.
     login: OnceLock<String>,
 }
 
-impl Watch {
+impl ErrorRecorder {
     /// The last error, in librdkafka's words, with address and reason.
-    pub(crate) fn why(&self) -> Option<String> {
-        let why = self.why.lock();
-        why.clone()
+    pub(crate) fn last_error(&self) -> Option<String> {
+        let last_error = self.last_error.lock();
+        last_error.clone()
     }
 
     fn note(&self, reason: &str) {
-        let mut why = self.why.lock();
-        *why = Some(reason.to_owned());
+        let mut last_error = self.last_error.lock();
+        *last_error = Some(reason.to_owned());
     }
 
     /// Why a login has failed, if one has.
@@ -48,7 +48,7 @@ impl Watch {
     }
 }
 
-impl ClientContext for Watch {
+impl ClientContext for ErrorRecorder {
     /// Some failures, such as those of TLS handshakes, are reported only through the log.
     fn log(&self, _: RDKafkaLogLevel, facility: &str, message: &str) {
         if facility == "FAIL" {
@@ -74,7 +74,7 @@ impl ClientContext for Watch {
     }
 }
 
-impl ConsumerContext for Watch {}
+impl ConsumerContext for ErrorRecorder {}
 
 /// Strips the thread's name: `[thrd:a/bootstrap]: a/bootstrap: Connect failed` becomes
 /// `a/bootstrap: Connect failed`.
@@ -91,12 +91,15 @@ mod tests {
 
     #[test]
     fn the_last_reason_is_kept_without_its_thread_name() {
-        let watch = Watch::default();
-        let log = |facility: &str, text: &str| watch.log(RDKafkaLogLevel::Error, facility, text);
+        let recorder = ErrorRecorder::default();
+        let log = |facility: &str, text: &str| recorder.log(RDKafkaLogLevel::Error, facility, text);
         log("FAIL", "[thrd:a/bootstrap]: a/bootstrap: no [thrd: here]");
         log("ERROR", "2/2 brokers are down");
-        assert_eq!(watch.why().as_deref(), Some("a/bootstrap: no [thrd: here]"));
+        assert_eq!(
+            recorder.last_error().as_deref(),
+            Some("a/bootstrap: no [thrd: here]")
+        );
         log("FAIL", "plain");
-        assert_eq!(watch.why().as_deref(), Some("plain"));
+        assert_eq!(recorder.last_error().as_deref(), Some("plain"));
     }
 }

@@ -33,7 +33,7 @@ use crate::cluster::Cluster;
 use crate::error::{CliError, reason};
 
 /// Size of the buffer for librdkafka's description of an invalid request.
-const WORDS_BYTES: usize = 512;
+const ERROR_TEXT_BYTES: usize = 512;
 
 /// Sends an admin request and waits for the answer. If only one broker can answer, `broker` names
 /// it.
@@ -42,7 +42,7 @@ const WORDS_BYTES: usize = 512;
 ///
 /// # Errors
 /// The whole request was refused, or not answered in time.
-fn ask(
+fn call(
     cluster: &Cluster,
     what: &str,
     operation: Operation,
@@ -53,13 +53,13 @@ fn ask(
         *mut native::rd_kafka_queue_t,
     ),
 ) -> Result<Event, CliError> {
-    let event = answer(cluster, operation, broker, send)?;
+    let event = call_unchecked(cluster, operation, broker, send)?;
     event.check(what, cluster.timeout().as_secs())?;
     Ok(event)
 }
 
-/// Like [`ask`], but leaves it to the caller to check whether the request was refused.
-fn answer(
+/// Like [`call`], but leaves it to the caller to check whether the request was refused.
+fn call_unchecked(
     cluster: &Cluster,
     operation: Operation,
     broker: Option<i32>,
@@ -98,15 +98,18 @@ fn answer(
 }
 
 /// Calls a constructor of librdkafka, which describes an error in the buffer that it receives.
-fn made<T>(
+fn construct<T>(
     what: &str,
     make: impl FnOnce(*mut c_char, usize) -> *mut T,
 ) -> Result<*mut T, CliError> {
-    let mut why = [0; WORDS_BYTES];
-    let made = make(why.as_mut_ptr(), why.len());
-    match made.is_null() {
-        true => Err(CliError::Usage(format!("{what}: {}", words(why.as_ptr())))),
-        false => Ok(made),
+    let mut why = [0; ERROR_TEXT_BYTES];
+    let object = make(why.as_mut_ptr(), why.len());
+    match object.is_null() {
+        true => Err(CliError::Usage(format!(
+            "{what}: {}",
+            copy_c_string(why.as_ptr())
+        ))),
+        false => Ok(object),
     }
 }
 
@@ -121,27 +124,27 @@ unsafe fn failure(name: String, error: *const native::rd_kafka_error_t) -> Optio
     // SAFETY: the caller guarantees that the error is valid, and its text is copied.
     let (code, why) = unsafe {
         let code = native::rd_kafka_error_code(error);
-        (code, words(native::rd_kafka_error_string(error)))
+        (code, copy_c_string(native::rd_kafka_error_string(error)))
     };
     match RDKafkaErrorCode::from(code) {
         RDKafkaErrorCode::NoError => None,
         code => {
-            let why = own_words(code, &why).to_owned();
+            let why = broker_explanation(code, &why).to_owned();
             Some(Refusal { name, code, why })
         }
     }
 }
 
 /// The meaning of an error code, followed by the broker's explanation if it adds anything.
-pub(crate) fn explained(code: RDKafkaErrorCode, why: &str) -> String {
-    match own_words(code, why) {
+pub(crate) fn explanation(code: RDKafkaErrorCode, why: &str) -> String {
+    match broker_explanation(code, why) {
         "" => reason(code),
         why => format!("{}: {why}", reason(code)),
     }
 }
 
 /// The broker's explanation; empty if it only repeats librdkafka's text for the code.
-fn own_words(code: RDKafkaErrorCode, why: &str) -> &str {
+fn broker_explanation(code: RDKafkaErrorCode, why: &str) -> &str {
     let why = why.trim().trim_end_matches('.');
     match why.ends_with(&reason(code)) {
         true => "",
@@ -153,13 +156,13 @@ fn milliseconds(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
 
-fn text(text: &str) -> Result<CString, CliError> {
+fn to_c_string(text: &str) -> Result<CString, CliError> {
     CString::new(text)
         .map_err(|_| CliError::Usage("names and settings cannot contain a zero byte".to_owned()))
 }
 
 /// Copies a text returned by librdkafka; empty for null.
-fn words(text: *const c_char) -> String {
+fn copy_c_string(text: *const c_char) -> String {
     if text.is_null() {
         return String::new();
     }
@@ -183,14 +186,14 @@ impl Options {
                 0,
             )
         };
-        accepted("--timeout", code)
+        check_code("--timeout", code)
     }
 
     fn set_broker(&self, id: i32) -> Result<(), CliError> {
         // SAFETY: as above.
         let code =
             unsafe { native::rd_kafka_AdminOptions_set_broker(self.0, id, ptr::null_mut(), 0) };
-        accepted("the broker's id", code)
+        check_code("the broker's id", code)
     }
 
     /// How long the broker may wait until a new topic or partition is ready.
@@ -204,11 +207,11 @@ impl Options {
                 0,
             )
         };
-        accepted("--timeout", code)
+        check_code("--timeout", code)
     }
 }
 
-fn accepted(what: &str, code: RDKafkaRespErr) -> Result<(), CliError> {
+fn check_code(what: &str, code: RDKafkaRespErr) -> Result<(), CliError> {
     match RDKafkaErrorCode::from(code) {
         RDKafkaErrorCode::NoError => Ok(()),
         code => Err(CliError::of_code(what, code)),
@@ -253,7 +256,7 @@ impl Event {
             }),
             _ => {
                 // SAFETY: the event is valid, and its text lives as long as the event.
-                let why = words(unsafe { native::rd_kafka_event_error_string(self.0) });
+                let why = copy_c_string(unsafe { native::rd_kafka_event_error_string(self.0) });
                 Err(refused(what, why))
             }
         }
@@ -297,7 +300,7 @@ mod tests {
     #[test]
     fn the_brokers_reason_follows_the_meaning_of_the_code() {
         let check = |why: &str, expected: &str| {
-            assert_eq!(explained(RDKafkaErrorCode::InvalidConfig, why), expected);
+            assert_eq!(explanation(RDKafkaErrorCode::InvalidConfig, why), expected);
         };
         check("", "Configuration is invalid");
         check(

@@ -97,7 +97,7 @@ fn create(target: &Cluster, outcomes: &mut Outcomes) -> Result<(), CliError> {
         let results = acls::create(target, &acls)?;
         for ((_, outcome), result) in part.iter_mut().zip(results) {
             if let Err(refusal) = result {
-                **outcome = Outcome::Refused(refusal.explained());
+                **outcome = Outcome::Refused(refusal.explanation());
             }
         }
     }

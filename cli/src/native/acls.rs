@@ -13,7 +13,7 @@ use rdkafka::bindings::rd_kafka_ResourceType_t as NativeResource;
 use rdkafka::bindings::rd_kafka_admin_op_t as Request;
 
 use super::topics::Refusal;
-use super::{ask, failure, made, refused, text, words};
+use super::{call, construct, copy_c_string, failure, refused, to_c_string};
 use crate::acl::binding::{Binding, Operation, Pattern, Permission, Resource};
 use crate::cluster::Cluster;
 use crate::error::CliError;
@@ -25,9 +25,9 @@ use crate::error::CliError;
 /// The request was not answered in time.
 pub(crate) fn describe(cluster: &Cluster, filter: &Binding) -> Result<Vec<Binding>, CliError> {
     const WHAT: &str = "listing ACLs";
-    let filter = Native::filter(filter)?;
+    let filter = NativeAcl::filter(filter)?;
     let api = Request::RD_KAFKA_ADMIN_OP_DESCRIBEACLS;
-    let event = ask(cluster, WHAT, api, None, |client, options, queue| {
+    let event = call(cluster, WHAT, api, None, |client, options, queue| {
         // SAFETY: all pointers are valid, and librdkafka copies the filter before it returns.
         unsafe { native::rd_kafka_DescribeAcls(client, filter.0, options, queue) }
     })?;
@@ -49,10 +49,10 @@ pub(crate) fn create(
     acls: &[Binding],
 ) -> Result<Vec<Result<(), Refusal>>, CliError> {
     const WHAT: &str = "creating ACLs";
-    let new: Vec<_> = acls.iter().map(Native::new).collect::<Result<_, _>>()?;
+    let new: Vec<_> = acls.iter().map(NativeAcl::new).collect::<Result<_, _>>()?;
     let mut new: Vec<_> = new.iter().map(|acl| acl.0).collect();
     let api = Request::RD_KAFKA_ADMIN_OP_CREATEACLS;
-    let event = ask(cluster, WHAT, api, None, |client, options, queue| {
+    let event = call(cluster, WHAT, api, None, |client, options, queue| {
         // SAFETY: all pointers are valid, and librdkafka copies the ACLs before it returns.
         unsafe { native::rd_kafka_CreateAcls(client, new.as_mut_ptr(), new.len(), options, queue) }
     })?;
@@ -82,11 +82,11 @@ pub(crate) fn delete(
     const WHAT: &str = "removing ACLs";
     let filters: Vec<_> = filters
         .iter()
-        .map(Native::filter)
+        .map(NativeAcl::filter)
         .collect::<Result<_, _>>()?;
     let mut filters: Vec<_> = filters.iter().map(|filter| filter.0).collect();
     let api = Request::RD_KAFKA_ADMIN_OP_DELETEACLS;
-    let event = ask(cluster, WHAT, api, None, |client, options, queue| {
+    let event = call(cluster, WHAT, api, None, |client, options, queue| {
         let count = filters.len();
         // SAFETY: all pointers are valid, and librdkafka copies the filters before it returns.
         unsafe { native::rd_kafka_DeleteAcls(client, filters.as_mut_ptr(), count, options, queue) }
@@ -101,7 +101,7 @@ pub(crate) fn delete(
         for response in (0..count).map(|index| *responses.add(index)) {
             let error = native::rd_kafka_DeleteAcls_result_response_error(response);
             if let Some(refusal) = failure(String::new(), error) {
-                return Err(refused(WHAT, refusal.explained()));
+                return Err(refused(WHAT, refusal.explanation()));
             }
             let mut count = 0;
             let acls =
@@ -126,18 +126,18 @@ unsafe fn binding(acl: *const native::rd_kafka_AclBinding_t) -> Binding {
         let operation = native::rd_kafka_AclBinding_operation(acl);
         let permission = native::rd_kafka_AclBinding_permission_type(acl);
         Binding {
-            principal: Some(words(native::rd_kafka_AclBinding_principal(acl))),
-            resource: known(|variant| native_resource(Some(variant)) == resource),
-            name: Some(words(native::rd_kafka_AclBinding_name(acl))),
-            pattern: known(|variant| native_pattern(Some(variant)) == pattern),
-            permission: known(|variant| native_permission(Some(variant)) == permission),
-            operation: known(|variant| native_operation(Some(variant)) == operation),
-            host: Some(words(native::rd_kafka_AclBinding_host(acl))),
+            principal: Some(copy_c_string(native::rd_kafka_AclBinding_principal(acl))),
+            resource: find_variant(|variant| native_resource(Some(variant)) == resource),
+            name: Some(copy_c_string(native::rd_kafka_AclBinding_name(acl))),
+            pattern: find_variant(|variant| native_pattern(Some(variant)) == pattern),
+            permission: find_variant(|variant| native_permission(Some(variant)) == permission),
+            operation: find_variant(|variant| native_operation(Some(variant)) == operation),
+            host: Some(copy_c_string(native::rd_kafka_AclBinding_host(acl))),
         }
     }
 }
 
-fn known<T: ValueEnum + Copy>(matches: impl Fn(T) -> bool) -> Option<T> {
+fn find_variant<T: ValueEnum + Copy>(matches: impl Fn(T) -> bool) -> Option<T> {
     T::value_variants()
         .iter()
         .copied()
@@ -145,7 +145,7 @@ fn known<T: ValueEnum + Copy>(matches: impl Fn(T) -> bool) -> Option<T> {
 }
 
 /// An ACL or a filter in librdkafka's form.
-struct Native(*mut native::rd_kafka_AclBinding_t);
+struct NativeAcl(*mut native::rd_kafka_AclBinding_t);
 
 /// `rd_kafka_AclBinding_new` or `rd_kafka_AclBindingFilter_new`.
 type Constructor = unsafe extern "C" fn(
@@ -160,23 +160,23 @@ type Constructor = unsafe extern "C" fn(
     usize,
 ) -> *mut native::rd_kafka_AclBinding_t;
 
-impl Native {
+impl NativeAcl {
     fn new(acl: &Binding) -> Result<Self, CliError> {
-        Self::made(acl, native::rd_kafka_AclBinding_new)
+        Self::construct(acl, native::rd_kafka_AclBinding_new)
     }
 
     fn filter(filter: &Binding) -> Result<Self, CliError> {
-        Self::made(filter, native::rd_kafka_AclBindingFilter_new)
+        Self::construct(filter, native::rd_kafka_AclBindingFilter_new)
     }
 
-    fn made(acl: &Binding, constructor: Constructor) -> Result<Self, CliError> {
-        let optional = |value: &Option<String>| value.as_deref().map(text).transpose();
+    fn construct(acl: &Binding, constructor: Constructor) -> Result<Self, CliError> {
+        let optional = |value: &Option<String>| value.as_deref().map(to_c_string).transpose();
         let name = optional(&acl.name)?;
         let principal = optional(&acl.principal)?;
         let host = optional(&acl.host)?;
         let pointer =
             |text: &Option<CString>| text.as_ref().map_or(ptr::null(), |text| text.as_ptr());
-        let made = made(&acl.to_string(), |why, length| {
+        let object = construct(&acl.to_string(), |why, length| {
             // SAFETY: the texts are valid or null, librdkafka copies them, and the buffer has the
             // given length.
             unsafe {
@@ -193,11 +193,11 @@ impl Native {
                 )
             }
         });
-        made.map(Self)
+        object.map(Self)
     }
 }
 
-impl Drop for Native {
+impl Drop for NativeAcl {
     fn drop(&mut self) {
         // SAFETY: created by us, and destroyed only here.
         unsafe { native::rd_kafka_AclBinding_destroy(self.0) }

@@ -10,7 +10,7 @@ use std::{ptr, slice};
 use klamm_view::lag::oldest_unconsumed;
 use rdkafka::bindings as native;
 
-use super::{ask, explained, failure, refused, text, words};
+use super::{call, copy_c_string, explanation, failure, refused, to_c_string};
 use crate::cluster::{Cluster, Partition};
 use crate::error::CliError;
 
@@ -35,9 +35,9 @@ pub(crate) struct GroupOffsets {
 
 /// Like [`committed`], with the oldest records.
 pub(crate) fn read(cluster: &Cluster, group: &str) -> Result<GroupOffsets, CliError> {
-    let (what, name) = (format!("offsets of group {group}"), text(group)?);
+    let (what, name) = (format!("offsets of group {group}"), to_c_string(group)?);
     let api = native::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_LISTCONSUMERGROUPOFFSETS;
-    let event = ask(cluster, &what, api, None, |client, options, queue| {
+    let event = call(cluster, &what, api, None, |client, options, queue| {
         // SAFETY: all pointers are valid, and no list stands for all partitions. librdkafka copies
         // the request before it returns, so it can be destroyed.
         unsafe {
@@ -60,7 +60,7 @@ pub(crate) fn read(cluster: &Cluster, group: &str) -> Result<GroupOffsets, CliEr
         for group in (0..count).map(|index| *groups.add(index)) {
             if let Some(error) = failure(String::new(), native::rd_kafka_group_result_error(group))
             {
-                return Err(refused(&what, explained(error.code, &error.why)));
+                return Err(refused(&what, explanation(error.code, &error.why)));
             }
             let Some(list) = native::rd_kafka_group_result_partitions(group).as_ref() else {
                 continue;
@@ -73,7 +73,7 @@ pub(crate) fn read(cluster: &Cluster, group: &str) -> Result<GroupOffsets, CliEr
                     false => slice::from_raw_parts(element.metadata.cast(), element.metadata_size),
                 };
                 let oldest = oldest_unconsumed(element.offset, &String::from_utf8_lossy(metadata));
-                let partition = (words(element.topic), element.partition);
+                let partition = (copy_c_string(element.topic), element.partition);
                 offsets.oldest.insert(partition.clone(), oldest);
                 offsets.committed.insert(partition, element.offset);
             }

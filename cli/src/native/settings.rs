@@ -12,7 +12,7 @@ use rdkafka::bindings::rd_kafka_AlterConfigOpType_t as Operation;
 use rdkafka::bindings::rd_kafka_ResourceType_t as Kind;
 use rdkafka::types::RDKafkaErrorCode;
 
-use super::{ask, refused, text, words};
+use super::{call, copy_c_string, refused, to_c_string};
 use crate::cluster::Cluster;
 use crate::config::Resource;
 use crate::error::CliError;
@@ -62,7 +62,7 @@ fn send(
     };
     let mut resources = [request.0];
     let api = native::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_INCREMENTALALTERCONFIGS;
-    let event = ask(cluster, &what, api, broker, |client, options, queue| {
+    let event = call(cluster, &what, api, broker, |client, options, queue| {
         // SAFETY: all pointers are valid, and librdkafka copies the resources before it returns.
         // The option exists for this request, so no error is written.
         unsafe {
@@ -104,7 +104,7 @@ unsafe fn refusal(
             let code = RDKafkaErrorCode::from(native::rd_kafka_ConfigResource_error(resource));
             (
                 code,
-                words(native::rd_kafka_ConfigResource_error_string(resource)),
+                copy_c_string(native::rd_kafka_ConfigResource_error_string(resource)),
             )
         })
         .find(|(code, _)| *code != RDKafkaErrorCode::NoError)
@@ -121,7 +121,7 @@ impl Request {
             Resource::Topic(name) => (Kind::RD_KAFKA_RESOURCE_TOPIC, name.clone()),
             Resource::Broker(id) => (Kind::RD_KAFKA_RESOURCE_BROKER, id.to_string()),
         };
-        let name = text(&name)?;
+        let name = to_c_string(&name)?;
         // SAFETY: the name is a valid text, which librdkafka copies.
         let request = Self(unsafe { native::rd_kafka_ConfigResource_new(kind, name.as_ptr()) });
         for change in changes {
@@ -134,12 +134,12 @@ impl Request {
         let (key, value, operation) = match change {
             Change::Set { key, value } => (
                 key,
-                Some(text(value)?),
+                Some(to_c_string(value)?),
                 Operation::RD_KAFKA_ALTER_CONFIG_OP_TYPE_SET,
             ),
             Change::Unset { key } => (key, None, Operation::RD_KAFKA_ALTER_CONFIG_OP_TYPE_DELETE),
         };
-        let key_text = text(key)?;
+        let key_text = to_c_string(key)?;
         let value = value.as_ref().map_or(ptr::null(), |value| value.as_ptr());
         // SAFETY: the resource is ours, and the texts live until after the call, which copies them.
         // The operation DELETE requires a null value. The error, if any, is ours to destroy.
@@ -151,7 +151,7 @@ impl Request {
                 value,
             );
             (!error.is_null()).then(|| {
-                let why = words(native::rd_kafka_error_string(error));
+                let why = copy_c_string(native::rd_kafka_error_string(error));
                 native::rd_kafka_error_destroy(error);
                 why
             })

@@ -5,7 +5,7 @@ use rdkafka::bindings as native;
 use rdkafka::bindings::rd_kafka_admin_op_t as Operation;
 use rdkafka::types::RDKafkaErrorCode;
 
-use super::{ask, made, own_words, text, words};
+use super::{broker_explanation, call, construct, copy_c_string, to_c_string};
 use crate::cluster::Cluster;
 use crate::error::CliError;
 
@@ -46,13 +46,13 @@ impl Refusal {
     pub(crate) fn of(self, noun: &str) -> CliError {
         CliError::Refused {
             what: format!("{noun} {}", self.name),
-            why: self.explained(),
+            why: self.explanation(),
         }
     }
 
     /// The meaning of the error code, followed by the broker's explanation if it adds anything.
-    pub(crate) fn explained(&self) -> String {
-        super::explained(self.code, &self.why)
+    pub(crate) fn explanation(&self) -> String {
+        super::explanation(self.code, &self.why)
     }
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn create(cluster: &Cluster, topics: &[NewTopic<'_>]) -> Result<Vec<A
     let topics: Vec<_> = topics.collect::<Result<_, _>>()?;
     let mut wanted: Vec<_> = topics.iter().map(|topic| topic.0).collect();
     let api = Operation::RD_KAFKA_ADMIN_OP_CREATETOPICS;
-    let event = ask(cluster, WHAT, api, None, |client, options, queue| {
+    let event = call(cluster, WHAT, api, None, |client, options, queue| {
         // SAFETY: all pointers are valid, and librdkafka copies the topics before it returns.
         unsafe {
             native::rd_kafka_CreateTopics(
@@ -96,7 +96,7 @@ pub(crate) fn grow(cluster: &Cluster, topic: &str, total: usize) -> Result<Vec<A
     let partitions = NativeNewPartitions::new(topic, total)?;
     let mut wanted = [partitions.0];
     let api = Operation::RD_KAFKA_ADMIN_OP_CREATEPARTITIONS;
-    let event = ask(cluster, &what, api, None, |client, options, queue| {
+    let event = call(cluster, &what, api, None, |client, options, queue| {
         // SAFETY: all pointers are valid, and librdkafka copies the request before it returns.
         unsafe {
             native::rd_kafka_CreatePartitions(
@@ -134,15 +134,15 @@ unsafe fn answer(result: *const native::rd_kafka_topic_result_t) -> Answer {
     // SAFETY: the caller guarantees that the result is valid, and the texts are copied.
     let (name, code, why) = unsafe {
         (
-            words(native::rd_kafka_topic_result_name(result)),
+            copy_c_string(native::rd_kafka_topic_result_name(result)),
             native::rd_kafka_topic_result_error(result),
-            words(native::rd_kafka_topic_result_error_string(result)),
+            copy_c_string(native::rd_kafka_topic_result_error_string(result)),
         )
     };
     match RDKafkaErrorCode::from(code) {
         RDKafkaErrorCode::NoError => Ok(name),
         code => {
-            let why = own_words(code, &why).to_owned();
+            let why = broker_explanation(code, &why).to_owned();
             Err(Refusal { name, code, why })
         }
     }
@@ -152,24 +152,24 @@ struct NativeNewTopic(*mut native::rd_kafka_NewTopic_t);
 
 impl NativeNewTopic {
     fn new(topic: &NewTopic<'_>) -> Result<Self, CliError> {
-        let name = text(topic.name)?;
+        let name = to_c_string(topic.name)?;
         let partitions = topic.partitions.unwrap_or(UNKNOWN);
         let replicas = topic.replicas.unwrap_or(UNKNOWN);
-        let made = made(&format!("topic {}", topic.name), |why, length| {
+        let object = construct(&format!("topic {}", topic.name), |why, length| {
             // SAFETY: the name is a valid text, which librdkafka copies, and the buffer has the
             // given length.
             unsafe {
                 native::rd_kafka_NewTopic_new(name.as_ptr(), partitions, replicas, why, length)
             }
         });
-        let created = Self(made?);
+        let created = Self(object?);
         for (key, value) in topic.settings {
-            let (key_text, value) = (text(key)?, text(value)?);
+            let (key_text, value) = (to_c_string(key)?, to_c_string(value)?);
             // SAFETY: the topic is ours, and librdkafka copies the texts.
             let code = unsafe {
                 native::rd_kafka_NewTopic_set_config(created.0, key_text.as_ptr(), value.as_ptr())
             };
-            super::accepted(&format!("setting {key}"), code)?;
+            super::check_code(&format!("setting {key}"), code)?;
         }
         Ok(created)
     }
@@ -186,13 +186,13 @@ struct NativeNewPartitions(*mut native::rd_kafka_NewPartitions_t);
 
 impl NativeNewPartitions {
     fn new(topic: &str, total: usize) -> Result<Self, CliError> {
-        let name = text(topic)?;
-        let made = made(&format!("topic {topic}"), |why, length| {
+        let name = to_c_string(topic)?;
+        let object = construct(&format!("topic {topic}"), |why, length| {
             // SAFETY: the name is a valid text, which librdkafka copies, and the buffer has the
             // given length.
             unsafe { native::rd_kafka_NewPartitions_new(name.as_ptr(), total, why, length) }
         });
-        made.map(Self)
+        object.map(Self)
     }
 }
 

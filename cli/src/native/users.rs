@@ -11,7 +11,7 @@ use rdkafka::error::KafkaError;
 use rdkafka::types::RDKafkaErrorCode;
 
 use super::topics::{Answer, Refusal};
-use super::{Event, answer, ask, failure, text, words};
+use super::{Event, call, call_unchecked, copy_c_string, failure, to_c_string};
 use crate::cluster::Cluster;
 use crate::error::CliError;
 use crate::user::Mechanism;
@@ -33,8 +33,12 @@ pub(crate) fn describe(
     users: &[&str],
 ) -> Result<Vec<Result<User, Refusal>>, CliError> {
     const WHAT: &str = "listing users";
-    let event = request(cluster, users)?;
-    let event = event.map_err(|code| cluster.failed(WHAT, &KafkaError::AdminOp(code)))?;
+    let event = match request(cluster, users)? {
+        DescribeOutcome::Users(event) => event,
+        DescribeOutcome::Failed(code) => {
+            return Err(cluster.failed(WHAT, &KafkaError::AdminOp(code)));
+        }
+    };
     let read = native::rd_kafka_event_DescribeUserScramCredentials_result;
     let result = event.result(WHAT, read)?;
     // SAFETY: the result is valid, and its array has `count` users, which live as long.
@@ -48,7 +52,10 @@ pub(crate) fn describe(
 
 /// The error code with which the cluster refuses to list its users; `None` if it does not.
 pub(crate) fn refusal(cluster: &Cluster) -> Result<Option<RDKafkaErrorCode>, CliError> {
-    Ok(request(cluster, &[])?.err())
+    Ok(match request(cluster, &[])? {
+        DescribeOutcome::Users(_) => None,
+        DescribeOutcome::Failed(code) => Some(code),
+    })
 }
 
 /// Sets a user's password for one mechanism. Clusters refuse requests that change a user twice, even
@@ -63,7 +70,7 @@ pub(crate) fn set(
     iterations: i32,
     password: &str,
 ) -> Result<Vec<Answer>, CliError> {
-    let name = text(user)?;
+    let name = to_c_string(user)?;
     // SAFETY: librdkafka copies the name and the password. Without a salt, it makes one up.
     let change = Change(unsafe {
         native::rd_kafka_UserScramCredentialUpsertion_new(
@@ -79,7 +86,7 @@ pub(crate) fn set(
     alter(cluster, &[change])
 }
 
-/// Deletes the passwords of users for one mechanism, for the same reason.
+/// Deletes the passwords of users for one mechanism. As for [`set`], a request can change each user only once.
 ///
 /// # Errors
 /// As for [`set`].
@@ -89,7 +96,7 @@ pub(crate) fn delete(
     mechanism: Mechanism,
 ) -> Result<Vec<Answer>, CliError> {
     let changes = users.iter().map(|user| {
-        let (name, mechanism) = (text(user)?, native_mechanism(mechanism));
+        let (name, mechanism) = (to_c_string(user)?, native_mechanism(mechanism));
         // SAFETY: librdkafka copies the name.
         let change =
             unsafe { native::rd_kafka_UserScramCredentialDeletion_new(name.as_ptr(), mechanism) };
@@ -98,15 +105,20 @@ pub(crate) fn delete(
     alter(cluster, &changes.collect::<Result<Vec<_>, CliError>>()?)
 }
 
-/// Requests descriptions. Returns the cluster's error code if it refuses the whole request.
-fn request(cluster: &Cluster, users: &[&str]) -> Result<Result<Event, RDKafkaErrorCode>, CliError> {
+enum DescribeOutcome {
+    Users(Event),
+    /// The whole request was refused, or has timed out.
+    Failed(RDKafkaErrorCode),
+}
+
+fn request(cluster: &Cluster, users: &[&str]) -> Result<DescribeOutcome, CliError> {
     let users: Vec<_> = users
         .iter()
-        .map(|user| text(user))
+        .map(|user| to_c_string(user))
         .collect::<Result<_, _>>()?;
     let mut users: Vec<_> = users.iter().map(|user| user.as_ptr()).collect();
     let api = Request::RD_KAFKA_ADMIN_OP_DESCRIBEUSERSCRAMCREDENTIALS;
-    let event = answer(cluster, api, None, |client, options, queue| {
+    let event = call_unchecked(cluster, api, None, |client, options, queue| {
         let (first, count) = (users.as_mut_ptr(), users.len());
         // SAFETY: all pointers are valid, and librdkafka copies the names before it returns.
         unsafe {
@@ -114,12 +126,12 @@ fn request(cluster: &Cluster, users: &[&str]) -> Result<Result<Event, RDKafkaErr
         }
     })?;
     match event.code() {
-        RDKafkaErrorCode::NoError => Ok(Ok(event)),
+        RDKafkaErrorCode::NoError => Ok(DescribeOutcome::Users(event)),
         code => {
             // The event's text is no longer valid: it was on the stack of another thread. Destroying
             // the event would free it.
             std::mem::forget(event);
-            Ok(Err(code))
+            Ok(DescribeOutcome::Failed(code))
         }
     }
 }
@@ -132,7 +144,7 @@ unsafe fn user(
     // SAFETY: the caller guarantees that the description is valid. It has `count` credentials, and
     // the name is copied.
     unsafe {
-        let name = words(native::rd_kafka_UserScramCredentialsDescription_user(
+        let name = copy_c_string(native::rd_kafka_UserScramCredentialsDescription_user(
             description,
         ));
         let error = native::rd_kafka_UserScramCredentialsDescription_error(description);
@@ -175,7 +187,7 @@ fn alter(cluster: &Cluster, changes: &[Change]) -> Result<Vec<Answer>, CliError>
     const WHAT: &str = "changing users";
     let mut changes: Vec<_> = changes.iter().map(|change| change.0).collect();
     let api = Request::RD_KAFKA_ADMIN_OP_ALTERUSERSCRAMCREDENTIALS;
-    let event = ask(cluster, WHAT, api, None, |client, options, queue| {
+    let event = call(cluster, WHAT, api, None, |client, options, queue| {
         let (first, count) = (changes.as_mut_ptr(), changes.len());
         // SAFETY: all pointers are valid, and librdkafka copies the changes before it returns.
         unsafe {
@@ -195,7 +207,7 @@ fn alter(cluster: &Cluster, changes: &[Change]) -> Result<Vec<Answer>, CliError>
             let response = *responses.add(index);
             let name = native::rd_kafka_AlterUserScramCredentials_result_response_user(response);
             let error = native::rd_kafka_AlterUserScramCredentials_result_response_error(response);
-            let name = words(name);
+            let name = copy_c_string(name);
             failure(name.clone(), error).map_or(Ok(name), Err)
         });
         Ok(answers.collect())

@@ -112,19 +112,19 @@ impl Bench {
             Some(Action::Part) => team::part(),
             None => {
                 let (outcome, interrupted) = match self.parts.members()? {
-                    None => alone(&self.plan, &self.connection)?,
+                    None => run_in_this_process(&self.plan, &self.connection)?,
                     Some(members) => team::lead(&self.plan, &self.connection, members)?,
                 };
                 self.result.write(&outcome)?;
                 print(&outcome, output)?;
-                verdict(&outcome, interrupted)
+                check_complete(&outcome, interrupted)
             }
         }
     }
 }
 
 /// Runs the load in this process. Returns the result, and whether Ctrl-C ended it early.
-fn alone(plan: &Plan, connection: &Connection) -> Result<(Outcome, bool), CliError> {
+fn run_in_this_process(plan: &Plan, connection: &Connection) -> Result<(Outcome, bool), CliError> {
     let cluster = Cluster::connect(connection)?;
     let producers = u64::from(plan.producers.unwrap_or(1));
     let consumers = u64::from(plan.consumers.unwrap_or(1));
@@ -186,7 +186,7 @@ fn merge(paths: &[PathBuf]) -> Result<Outcome, CliError> {
     Ok(merged)
 }
 
-fn verdict(outcome: &Outcome, interrupted: bool) -> Result<(), CliError> {
+fn check_complete(outcome: &Outcome, interrupted: bool) -> Result<(), CliError> {
     if interrupted {
         return Err(CliError::Interrupted(
             "the result covers the time until then".to_owned(),

@@ -91,7 +91,7 @@ impl EmbeddedLoad<'_> {
     }
 
     fn plan(&self) -> Result<Plan, CliError> {
-        let mut plan = Plan::of_words(&[
+        let mut plan = Plan::from_arguments(&[
             format!("--rate={}", self.schedule.rate),
             format!("--warm-up={}", self.schedule.warm_up),
             format!("--seconds={}", self.schedule.seconds),

@@ -94,25 +94,26 @@ impl<'a> Load<'a> {
             let sending: Vec<_> = (self.producers.iter().zip(numbers.iter()))
                 .map(|(producer, first)| {
                     let every = numbers.of;
-                    let doze = self.plan.doze();
+                    let wake_delay = self.plan.wake_delay();
                     let partitions = self
                         .plan
                         .embedded_linger
                         .map(|_| self.topic.ends.len() as u64);
-                    let turn = sender::MessageStride {
+                    let stride = sender::MessageStride {
                         first,
                         every,
-                        doze,
+                        wake_delay,
                         partitions,
                     };
                     let topic = self.topic.name.as_str();
-                    scope
-                        .spawn(move || sender::send(run, producer, topic, payload, turn, interrupt))
+                    scope.spawn(move || {
+                        sender::send(run, producer, topic, payload, stride, interrupt)
+                    })
                 })
                 .collect();
             let followed = follow(run);
             run.end();
-            (joined(sending), joined(receiving), followed)
+            (join_all(sending), join_all(receiving), followed)
         });
         (self.outcome(payload, &sent, &received), followed)
     }
@@ -136,7 +137,7 @@ impl<'a> Load<'a> {
     }
 }
 
-fn joined<T>(threads: Vec<std::thread::ScopedJoinHandle<'_, T>>) -> Vec<T> {
+fn join_all<T>(threads: Vec<std::thread::ScopedJoinHandle<'_, T>>) -> Vec<T> {
     let ended = threads.into_iter().map(|thread| thread.join());
     ended
         .map(|ended| ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))

@@ -53,7 +53,7 @@ pub(crate) fn run(
     interrupt: &Interrupt,
     mut each: impl FnMut(&Totals) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    let plan = Plan::of_words(words)?;
+    let plan = Plan::from_arguments(words)?;
     let payload = plan.messages(None)?;
     files::ask_for_precise_timers();
     let topic = Topic::prepare(&plan, cluster)?;

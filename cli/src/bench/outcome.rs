@@ -119,9 +119,9 @@ impl Outcome {
     /// Adds the result of another process that ran at the same time. Returns whether both had the
     /// same kind of load.
     pub(super) fn add(&mut self, other: &Self) -> bool {
-        let alike = self.parameters.add(&other.parameters);
+        let is_same_load = self.parameters.add(&other.parameters);
         self.add_measured(other);
-        alike
+        is_same_load
     }
 
     /// Adds the measurements of another process of the same load.
@@ -197,14 +197,14 @@ impl Parameters {
                 texts,
             )
         };
-        let alike = kind(self) == kind(other);
+        let is_same_load = kind(self) == kind(other);
         self.rate += other.rate;
         self.partitions += other.partitions;
         self.producers += other.producers;
         self.consumers += other.consumers;
         self.seconds = self.seconds.max(other.seconds);
         self.warm_up = self.warm_up.max(other.warm_up);
-        alike
+        is_same_load
     }
 }
 

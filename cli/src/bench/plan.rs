@@ -93,7 +93,7 @@ impl Plan {
     /// they are counted from when the message was due.
     ///
     /// An embedded load shares its cores with the brokers, and wakes at most every 100 µs.
-    pub(super) fn doze(&self) -> Duration {
+    pub(super) fn wake_delay(&self) -> Duration {
         match self.embedded_linger {
             Some(_) => Duration::from_micros(100).saturating_sub(self.schedule().due(1)),
             None => Duration::from_millis(self.linger.into()) / 20,
@@ -163,7 +163,7 @@ impl Plan {
     ///
     /// # Errors
     /// The arguments are invalid.
-    pub(super) fn of_words(words: &[String]) -> Result<Self, CliError> {
+    pub(super) fn from_arguments(words: &[String]) -> Result<Self, CliError> {
         let alone = PlanParser::try_parse_from(words);
         alone
             .map(|alone| alone.plan)
@@ -177,14 +177,14 @@ pub(super) mod tests {
 
     pub(in crate::bench) fn plan(words: &[&str]) -> Plan {
         let words: Vec<_> = words.iter().map(|word| (*word).to_owned()).collect();
-        Plan::of_words(&words).expect("valid")
+        Plan::from_arguments(&words).expect("valid")
     }
 
     #[test]
     fn plans_are_read_back_as_written() {
         let check = |words: &[&str]| {
             let plan = plan(words);
-            assert_eq!(Plan::of_words(&plan.words()).expect("valid"), plan);
+            assert_eq!(Plan::from_arguments(&plan.words()).expect("valid"), plan);
         };
         check(&[]);
         check(&["--size=7", "--acks=0", "-z", "zstd", "--replication=3"]);
@@ -194,6 +194,6 @@ pub(super) mod tests {
             "--drain=1m 5ms",
             "--warm-up=0",
         ]);
-        assert!(Plan::of_words(&["--rate=0".to_owned()]).is_err());
+        assert!(Plan::from_arguments(&["--rate=0".to_owned()]).is_err());
     }
 }

@@ -26,14 +26,14 @@ impl Share {
     /// The share of process `part` out of `parts`. Consumers are assigned in reverse order, so if
     /// there are fewer clients than processes, some processes send and others receive.
     pub(super) fn new(part: u64, parts: u64, producers: u64, consumers: u64) -> Self {
-        let dealt = |first, of| Numbers {
+        let numbers_from = |first, of| Numbers {
             first,
             every: parts,
             of,
         };
         Self {
-            producers: dealt(part, producers),
-            consumers: dealt(parts - 1 - part, consumers),
+            producers: numbers_from(part, producers),
+            consumers: numbers_from(parts - 1 - part, consumers),
         }
     }
 

@@ -17,7 +17,7 @@ pub(super) struct Topic {
     pub(super) name: String,
     /// Each partition, with its end offset before the load.
     pub(super) ends: Vec<(i32, i64)>,
-    ours: bool,
+    is_temporary: bool,
 }
 
 impl Topic {
@@ -26,7 +26,7 @@ impl Topic {
     /// # Errors
     /// The cluster refuses, or partitions have no leaders in time.
     pub(super) fn prepare(plan: &Plan, cluster: &Cluster) -> Result<Self, CliError> {
-        let ours = plan.topic.is_none();
+        let is_temporary = plan.topic.is_none();
         let name = plan.topic.clone().unwrap_or_else(|| {
             let process = std::process::id();
             format!("klamm-bench-{}-{process}", clock::unix_ms())
@@ -36,10 +36,19 @@ impl Topic {
             create(plan, cluster, &name)?;
         }
         match await_leaders(cluster, &name) {
-            Ok(ends) => Ok(Self { name, ends, ours }),
+            Ok(ends) => Ok(Self {
+                name,
+                ends,
+                is_temporary,
+            }),
             Err(error) => {
                 let ends = Vec::new();
-                Self { name, ends, ours }.clean_up(cluster);
+                Self {
+                    name,
+                    ends,
+                    is_temporary,
+                }
+                .clean_up(cluster);
                 Err(error)
             }
         }
@@ -47,8 +56,12 @@ impl Topic {
 
     /// A topic that another process has prepared and will clean up.
     pub(super) fn known(name: String, ends: Vec<(i32, i64)>) -> Self {
-        let ours = false;
-        Self { name, ends, ours }
+        let is_temporary = false;
+        Self {
+            name,
+            ends,
+            is_temporary,
+        }
     }
 
     /// The number of consumers that can have a partition, if `wanted` are requested.
@@ -76,7 +89,7 @@ impl Topic {
 
     /// Deletes the topic if it was created for the load.
     pub(super) fn clean_up(&self, cluster: &Cluster) {
-        if !self.ours {
+        if !self.is_temporary {
             return;
         }
         let deleted = cluster.admin().and_then(|admin| {

@@ -66,13 +66,13 @@ impl MeasuredLatencies {
         stamp: Stamp,
         elapsed: Duration,
     ) -> Duration {
-        let way = elapsed.saturating_sub(schedule.due(stamp.sequence));
+        let latency = elapsed.saturating_sub(schedule.due(stamp.sequence));
         if schedule.is_measured(stamp.sequence) {
-            self.from_due.record(way);
-            self.from_sent.record(way.saturating_sub(stamp.late()));
+            self.from_due.record(latency);
+            self.from_sent.record(latency.saturating_sub(stamp.late()));
             self.last = self.last.max(elapsed);
         }
-        way
+        latency
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) struct MessageStride {
     /// How long the thread keeps sleeping after a message is due, in order to send several messages
     /// at once. At 70,000 messages per second, waking for each one would take a third of a core
     /// away from the system under test.
-    pub(super) doze: Duration,
+    pub(super) wake_delay: Duration,
     /// The number of partitions, if messages go to them in turn instead of having keys.
     pub(super) partitions: Option<u64>,
 }
@@ -52,12 +52,12 @@ pub(super) fn send(
     producer: &Producer,
     topic: &str,
     payload: &Payload,
-    turn: MessageStride,
+    stride: MessageStride,
     interrupt: &Interrupt,
 ) -> ProducerResults {
     let mut sent = ProducerResults::default();
-    let mut sequence = turn.first;
-    while sequence < run.schedule.total() && wait(run, sequence, turn.doze, interrupt) {
+    let mut sequence = stride.first;
+    while sequence < run.schedule.total() && wait(run, sequence, stride.wake_delay, interrupt) {
         let measured = run.schedule.is_measured(sequence);
         sent.due += u64::from(measured);
         if let Some(late) = send_one(
@@ -66,7 +66,7 @@ pub(super) fn send(
             topic,
             payload.of(sequence),
             sequence,
-            turn.partitions,
+            stride.partitions,
             interrupt,
         ) {
             run.counters().sent.fetch_add(1, Ordering::Relaxed);
@@ -74,7 +74,7 @@ pub(super) fn send(
                 sent.latencies.record(late);
             }
         }
-        sequence += turn.every;
+        sequence += stride.every;
     }
     // Ignore a timeout: it shows in the result as messages without acknowledgement.
     let _ = producer.flush(run.drain());
@@ -82,15 +82,15 @@ pub(super) fn send(
     sent
 }
 
-/// Waits until the message is due; if it has to wait, then `doze` longer. Returns `false` if the
+/// Waits until the message is due; if it has to wait, then `wake_delay` longer. Returns `false` if the
 /// user interrupts.
-fn wait(run: &Run, sequence: u64, doze: Duration, interrupt: &Interrupt) -> bool {
+fn wait(run: &Run, sequence: u64, wake_delay: Duration, interrupt: &Interrupt) -> bool {
     loop {
         let left = run.until_due(sequence);
         if left.is_zero() || interrupt.is_requested() {
             return !interrupt.is_requested();
         }
-        clock::sleep((left + doze).min(INTERRUPT_CHECK_INTERVAL));
+        clock::sleep((left + wake_delay).min(INTERRUPT_CHECK_INTERVAL));
     }
 }
 

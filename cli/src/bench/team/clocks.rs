@@ -30,13 +30,13 @@ impl ClockSample {
         uncertain_us: 0,
     };
 
-    /// The reading from a round trip from `asked` to `answered` by our clock, with the answer
-    /// `said` by the other clock.
-    pub(super) fn of(asked: u64, said: u64, answered: u64) -> Self {
-        let took = answered.saturating_sub(asked);
-        let middle = asked + took / 2;
+    /// The reading from one round trip. `sent_us` and `received_us` are by our clock, and `remote_us` is the answer
+    /// of the other clock.
+    pub(super) fn of(sent_us: u64, remote_us: u64, received_us: u64) -> Self {
+        let took = received_us.saturating_sub(sent_us);
+        let middle = sent_us + took / 2;
         Self {
-            ahead_us: signed(said) - signed(middle),
+            ahead_us: signed(remote_us) - signed(middle),
             // Add 2: dividing by two rounds down, and so does reading the clocks.
             uncertain_us: took / 2 + 2,
         }
@@ -119,8 +119,8 @@ mod tests {
 
     #[test]
     fn the_difference_of_clocks_is_measured_from_the_middle_of_the_exchange() {
-        let check = |said, ahead_us, correction_us| {
-            let reading = ClockSample::of(1_000_000, said, 1_000_400);
+        let check = |remote_us, ahead_us, correction_us| {
+            let reading = ClockSample::of(1_000_000, remote_us, 1_000_400);
             assert_eq!(reading.ahead_us, ahead_us);
             assert_eq!(reading.uncertain_us, 202);
             assert_eq!(reading.correction_us(), correction_us);

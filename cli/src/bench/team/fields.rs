@@ -39,7 +39,7 @@ written_as!(micros: Duration => u64,
 written_as!(bytes: Vec<u8> => String, |bytes| STANDARD.encode(bytes), |text| STANDARD.decode(text));
 // Many JSON parsers cannot represent 64-bit integers exactly.
 written_as!(digits: u64 => String, u64::to_string, str::parse);
-written_as!(words: Plan => Vec<String>, Plan::words, Plan::of_words);
+written_as!(words: Plan => Vec<String>, Plan::words, Plan::from_arguments);
 written_as!(document: Box<Outcome> => Value,
     Outcome::to_json,
     |value| Outcome::from_json(value).map(Box::new));

@@ -64,7 +64,7 @@ pub(in crate::bench) struct Member {
 }
 
 /// The arguments of every part. Everything else is sent through its standard input.
-const DO: [&str; 2] = ["bench", "part"];
+const PART_ARGUMENTS: [&str; 2] = ["bench", "part"];
 
 impl Parts {
     /// The requested parts; `None` to use only this process.
@@ -79,11 +79,11 @@ impl Parts {
                 .collect::<Result<_, _>>()?
         } else if let (Some(count), Some(image)) = (self.containers, &self.image) {
             let start = split(&self.container_command, "--container-command")?;
-            let command = words(start, [image.as_str()].into_iter().chain(DO));
+            let command = words(start, [image.as_str()].into_iter().chain(PART_ARGUMENTS));
             named("container", count, &command)
         } else if let Some(count) = self.processes {
             let own = std::env::current_exe()?.to_string_lossy().into_owned();
-            named("process", count, &words(vec![own], DO))
+            named("process", count, &words(vec![own], PART_ARGUMENTS))
         } else {
             return Ok(None);
         };
@@ -101,7 +101,12 @@ impl Parts {
             others => format!("{host} ({})", others + 1),
         };
         // ssh joins its arguments into one line, which the shell on the host splits again.
-        let remote = [quoted(&self.remote_klamm).as_str(), DO[0], DO[1]].join(" ");
+        let remote = [
+            quoted(&self.remote_klamm).as_str(),
+            PART_ARGUMENTS[0],
+            PART_ARGUMENTS[1],
+        ]
+        .join(" ");
         let start = split(&self.ssh_command, "--ssh-command")?;
         Ok(Member {
             name,

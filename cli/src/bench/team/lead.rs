@@ -51,13 +51,13 @@ pub(in crate::bench) fn lead(
         interrupt,
         limit: STEP_LIMIT + connection.timeout * 2,
     };
-    let clocks = leader.meet()?;
-    leader.links.tell_all(&Order::Plan(Box::new(task)));
+    let clocks = leader.greet_parts()?;
+    leader.links.send_to_all(&Order::Plan(Box::new(task)));
     leader.await_reports(&leader.step("it got no answer from the cluster"), ready)?;
-    leader.hand_out(clients)?;
+    leader.assign_clients(clients)?;
     let origin = leader.begin(&clocks);
     let interrupted = leader.follow(plan, origin)?;
-    let mut outcome = leader.add_up()?;
+    let mut outcome = leader.merge_outcomes()?;
     outcome.clocks = clocks::report(&leader.links.names(), &clocks);
     Ok((outcome, interrupted))
 }
@@ -140,7 +140,7 @@ impl Leader {
         let mut found: Vec<Option<T>> = (0..self.links.len()).map(|_| None).collect();
         while let Some(missing) = found.iter().position(Option::is_none) {
             if step.can_be_interrupted {
-                self.heed_interrupt()?;
+                self.check_interrupt()?;
             }
             if deadline.has_passed() {
                 return Err(self.links.failed(missing, step.too_late()));
@@ -161,21 +161,21 @@ impl Leader {
     ) -> Result<T, CliError> {
         let deadline = Deadline::after(step.limit);
         loop {
-            self.heed_interrupt()?;
+            self.check_interrupt()?;
             if deadline.has_passed() {
                 return Err(self.links.failed(part, step.too_late()));
             }
-            let said = self
+            let received = self
                 .links
                 .next(POLL_INTERVAL)?
                 .filter(|(from, _)| *from == part);
-            if let Some(found) = said.and_then(|(_, report)| wanted(report)) {
+            if let Some(found) = received.and_then(|(_, report)| wanted(report)) {
                 return Ok(found);
             }
         }
     }
 
-    fn heed_interrupt(&self) -> Result<(), CliError> {
+    fn check_interrupt(&self) -> Result<(), CliError> {
         match self.interrupt.is_requested() {
             true => Err(CliError::Interrupted("nothing was measured yet".to_owned())),
             false => Ok(()),
@@ -191,7 +191,7 @@ impl Leader {
     }
 
     /// Waits until all parts have started, and compares their clocks with that of this machine.
-    fn meet(&mut self) -> Result<Vec<Clock>, CliError> {
+    fn greet_parts(&mut self) -> Result<Vec<Clock>, CliError> {
         let hello = |report| match report {
             Report::Hello {
                 format,
@@ -230,18 +230,19 @@ impl Leader {
         };
         let mut best: Option<ClockSample> = None;
         for _ in 0..CLOCK_ROUNDS {
-            let asked = clock::unix_us();
-            self.links.tell(part, &Order::Clock);
-            let said = self.await_report(part, &self.step("it did not report its time"), time)?;
-            let reading = ClockSample::of(asked, said, clock::unix_us());
+            let sent_us = clock::unix_us();
+            self.links.send(part, &Order::Clock);
+            let remote_us =
+                self.await_report(part, &self.step("it did not report its time"), time)?;
+            let reading = ClockSample::of(sent_us, remote_us, clock::unix_us());
             best = Some(best.map_or(reading, |best| best.or(reading)));
         }
         Ok(best.expect("CLOCK_ROUNDS is not zero"))
     }
 
     /// Has the first part create the topic, and assigns clients to each part.
-    fn hand_out(&mut self, clients: Clients) -> Result<(), CliError> {
-        self.links.tell(0, &Order::Topic);
+    fn assign_clients(&mut self, clients: Clients) -> Result<(), CliError> {
+        self.links.send(0, &Order::Topic);
         let topic = |report| match report {
             Report::Topic { topic, ends } => Some((topic, ends)),
             _ => None,
@@ -261,7 +262,7 @@ impl Leader {
                 producers: share.producers,
                 consumers: share.consumers,
             };
-            self.links.tell(usize::try_from(part).unwrap_or(0), &order);
+            self.links.send(usize::try_from(part).unwrap_or(0), &order);
         }
         self.await_reports(&self.step("its clients were not ready"), ready)?;
         Ok(())
@@ -275,7 +276,7 @@ impl Leader {
         for (part, clock) in clocks.iter().enumerate() {
             let theirs = now_us + start_us + clock.reading.correction_us();
             let at_unix_us = u64::try_from(theirs).unwrap_or(0);
-            self.links.tell(part, &Order::Begin { at_unix_us });
+            self.links.send(part, &Order::Begin { at_unix_us });
         }
         origin
     }
@@ -289,16 +290,16 @@ impl Leader {
             sending: 1,
             ..Totals::default()
         };
-        let mut heard = vec![clock::now(); self.links.len()];
+        let mut last_report_at = vec![clock::now(); self.links.len()];
         let mut part_totals = vec![unknown; self.links.len()];
         let mut stopped = false;
         loop {
             if let Some((part, Report::Totals(totals))) = self.links.next(POLL_INTERVAL)? {
                 let worst_us = part_totals[part].worst_us.max(totals.worst_us);
                 part_totals[part] = Totals { worst_us, ..totals };
-                heard[part] = clock::now();
+                last_report_at[part] = clock::now();
             }
-            self.miss_silent(&heard)?;
+            self.check_parts_respond(&last_report_at)?;
             let mut all = Totals::default();
             for totals in &mut part_totals {
                 all.add(totals);
@@ -311,24 +312,24 @@ impl Leader {
             }
             if self.interrupt.is_requested() && !stopped {
                 stopped = true;
-                self.links.tell_all(&Order::Stop);
+                self.links.send_to_all(&Order::Stop);
             }
         }
     }
 
     /// Fails if a part has not reported for too long. A host that loses its connection cannot say
     /// so.
-    fn miss_silent(&self, heard: &[Instant]) -> Result<(), CliError> {
+    fn check_parts_respond(&self, last_report_at: &[Instant]) -> Result<(), CliError> {
         let now = clock::now();
         let silent = |at: &Instant| now.saturating_duration_since(*at) > STEP_LIMIT;
-        match heard.iter().position(silent) {
+        match last_report_at.iter().position(silent) {
             Some(part) => Err(self.links.failed(part, "it no longer answers")),
             None => Ok(()),
         }
     }
 
-    fn add_up(&mut self) -> Result<Outcome, CliError> {
-        self.links.tell_all(&Order::End);
+    fn merge_outcomes(&mut self) -> Result<Outcome, CliError> {
+        self.links.send_to_all(&Order::End);
         let outcome = |report| match report {
             Report::Outcome { outcome } => Some(*outcome),
             _ => None,

@@ -32,7 +32,7 @@ const ORDERS_MAX: usize = 64;
 const GRACE: Duration = Duration::from_secs(20);
 /// How long a process that has closed its output may keep running before its exit status is given
 /// up.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+const EXIT_STATUS_WAIT: Duration = Duration::from_millis(500);
 
 /// The running parts. Dropping this value ends them.
 pub(super) struct Links {
@@ -85,7 +85,7 @@ impl Links {
     }
 
     /// Sends an order to a part. If the part has ended, its closed output reports that.
-    pub(super) fn tell(&self, part: usize, order: &Order) {
+    pub(super) fn send(&self, part: usize, order: &Order) {
         if let Some(orders) = &self.links[part].orders {
             // The queue is full only if the part hangs, which the leader soon notices from its
             // missing reports.
@@ -94,8 +94,8 @@ impl Links {
     }
 
     /// Sends an order to every part.
-    pub(super) fn tell_all(&self, order: &Order) {
-        (0..self.links.len()).for_each(|part| self.tell(part, order));
+    pub(super) fn send_to_all(&self, order: &Order) {
+        (0..self.links.len()).for_each(|part| self.send(part, order));
     }
 
     /// The next report of any part; `None` if there is none within `timeout`.
@@ -130,7 +130,7 @@ impl Links {
     fn why_ended(&mut self, part: usize) -> CliError {
         self.links[part].has_ended = true;
         // The reason may still be on its way through standard error.
-        let deadline = Deadline::after(LAST_WORDS);
+        let deadline = Deadline::after(EXIT_STATUS_WAIT);
         let mut status = None;
         while !deadline.has_passed() && (status.is_none() || self.links[part].last_note.is_none()) {
             status = self.links[part].child.try_wait().ok().flatten();

@@ -34,7 +34,7 @@ pub(in crate::bench) fn part() -> Result<(), CliError> {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         boot: files::boot(),
     })?;
-    let Err(error) = obey(&mut leader) else {
+    let Err(error) = follow_orders(&mut leader) else {
         return Ok(());
     };
     let (why, code) = (error.to_string(), error.code());
@@ -79,7 +79,7 @@ fn refused(why: String) -> CliError {
     CliError::Refused { what, why }
 }
 
-fn obey(leader: &mut Leader) -> Result<(), CliError> {
+fn follow_orders(leader: &mut Leader) -> Result<(), CliError> {
     let Some(Order::Plan(task)) = leader.next()? else {
         return Ok(());
     };

@@ -44,9 +44,8 @@ impl Authority {
         Self::with_key(new_key(), now)
     }
 
-    /// Continues a CA with a new certificate. It has the same name and key, so clients that have either
-    /// certificate trust all that is issued under both. `None` if the key is not that of the old
-    /// certificate, or if that was not created here.
+    /// Renews the certificate of a CA. Name and key stay the same, so a client with either certificate trusts
+    /// everything that the CA issues. `None` if `key` does not belong to `old`, or if Klamm did not create `old`.
     pub fn renewed(key: &Secret, old: &CertificateDer<'_>, now: Timestamp) -> Option<Self> {
         let authority = Self::with_key(KeyPair::from_pem(key.expose()).ok()?, now);
         let identity = |der| {

@@ -1,4 +1,4 @@
-//! What the broker reads from X.509 certificates: subject, serial number and dates.
+//! The fields that the broker reads from X.509 certificates: subject, serial number and dates.
 
 mod name;
 
@@ -27,16 +27,16 @@ pub struct Certificate {
 /// Why a certificate cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
-    /// The bytes are no certificate.
+    /// The bytes are not a certificate.
     #[error("the certificate is damaged: create it again")]
     Damaged,
-    /// It is used too late.
+    /// The validity period has ended.
     #[error("the certificate has expired: renew it subject={subject}")]
     Expired {
         /// The certificate's subject.
         subject: String,
     },
-    /// It is used too early.
+    /// The validity period has not begun.
     #[error("the certificate is not valid yet: check the clock subject={subject}")]
     NotYetValid {
         /// The certificate's subject.

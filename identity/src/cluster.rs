@@ -44,7 +44,7 @@ const BROKER: &str = "klamm-peer";
 const VALIDITY: Duration = Duration::from_secs(30 * 24 * 3600);
 /// After this time, a new certificate is signed for new connections, so that clocks that are wrong by
 /// weeks do no harm.
-const FRESH: Duration = Duration::from_secs(12 * 3600);
+const RENEW_AFTER: Duration = Duration::from_secs(12 * 3600);
 
 /// The CAs of a cluster: one for each secret.
 pub struct ClusterAuthorities(Vec<CertifiedIssuer<'static, KeyPair>>);
@@ -62,7 +62,7 @@ pub struct PeerTls {
 impl ClusterAuthorities {
     /// Derives the CAs from the secrets.
     pub fn new(secrets: &ClusterSecrets) -> Self {
-        Self(secrets.iter().map(authority).collect())
+        Self(secrets.iter().map(derive_authority).collect())
     }
 
     /// Signs a certificate for this broker. `cluster_id` is empty if it belongs to no cluster yet.
@@ -127,13 +127,13 @@ impl PeerTls {
     /// needs one, too.
     pub fn is_fresh(&self, now: Timestamp) -> bool {
         let age = now.millis().abs_diff(self.issued_at.millis());
-        Duration::from_millis(age) < FRESH
+        Duration::from_millis(age) < RENEW_AFTER
     }
 }
 
 /// The CA that all brokers with this secret derive. Its name contains a part of its public key, by
 /// which brokers recognise it.
-fn authority(secret: &str) -> CertifiedIssuer<'static, KeyPair> {
+fn derive_authority(secret: &str) -> CertifiedIssuer<'static, KeyPair> {
     let mut seed = Zeroizing::new([0; 32]);
     let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, b"klamm.cluster.secret");
     extracted

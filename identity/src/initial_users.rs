@@ -28,15 +28,15 @@ pub struct InitialUser {
     pub name: String,
     /// The mechanism.
     pub mechanism: ScramMechanism,
-    proof: Proof,
+    password_data: PasswordData,
 }
 
-/// What the line contains of the password.
+/// The password in a line, or the keys derived from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Proof {
+enum PasswordData {
     Password {
         password: Secret,
-        /// `None` for a new one.
+        /// `None` if a new salt has to be generated.
         salt: Option<Vec<u8>>,
         iterations: u32,
     },
@@ -52,8 +52,8 @@ pub struct InvalidUser {
     reason: &'static str,
 }
 
-const FORM: &str = "write a user as alice=SCRAM-SHA-512=[password=...]";
-const KEYS: &str = "a user has name, password, iterations and salt; or salt, stored_key, server_key \
+const SYNTAX_HINT: &str = "write a user as alice=SCRAM-SHA-512=[password=...]";
+const KEYS_HINT: &str = "a user has name, password, iterations and salt; or salt, stored_key, server_key \
     and iterations; or saltedpassword, salt and iterations. Put a value with a comma in double quotes";
 
 /// Parses all lines. Empty lines and those that begin with `#` are ignored.
@@ -91,12 +91,18 @@ impl InitialUser {
             let start = format!("{}=[", mechanism.name());
             Some((line.find(&start)?, start.len(), mechanism))
         });
-        let (at, length, mechanism) = starts.min_by_key(|start| start.0).ok_or(FORM)?;
+        let (at, length, mechanism) = starts
+            .min_by_key(|(position, ..)| *position)
+            .ok_or(SYNTAX_HINT)?;
         let (before, rest) = line.split_at(at);
-        let mut values = values(rest[length..].strip_suffix(']').ok_or(FORM)?)?;
+        let mut values = parse_values(rest[length..].strip_suffix(']').ok_or(SYNTAX_HINT)?)?;
         let name = match before {
-            "" => values.remove("name").ok_or(FORM)?,
-            _ => before.strip_suffix('=').ok_or(FORM)?.trim().to_owned(),
+            "" => values.remove("name").ok_or(SYNTAX_HINT)?,
+            _ => before
+                .strip_suffix('=')
+                .ok_or(SYNTAX_HINT)?
+                .trim()
+                .to_owned(),
         };
         if name.is_empty() {
             return Err("the user needs a name");
@@ -108,22 +114,22 @@ impl InitialUser {
         if !ITERATIONS.contains(&iterations) {
             return Err("iterations must be from 4096 to 16384");
         }
-        let proof = Proof::take(mechanism, &mut values, iterations)?;
+        let password_data = PasswordData::take(mechanism, &mut values, iterations)?;
         if !values.is_empty() {
-            return Err(KEYS);
+            return Err(KEYS_HINT);
         }
         Ok(Self {
             name,
             mechanism,
-            proof,
+            password_data,
         })
     }
 
     /// Derives the credential, which takes milliseconds. `new_salt` is used if the line has none.
     pub fn credential(&self, new_salt: Vec<u8>) -> ScramCredential {
-        match &self.proof {
-            Proof::Credential(credential) => credential.clone(),
-            Proof::Password {
+        match &self.password_data {
+            PasswordData::Credential(credential) => credential.clone(),
+            PasswordData::Password {
                 password,
                 salt,
                 iterations,
@@ -136,7 +142,7 @@ impl InitialUser {
     }
 }
 
-impl Proof {
+impl PasswordData {
     fn take(
         mechanism: ScramMechanism,
         values: &mut BTreeMap<&str, String>,
@@ -150,20 +156,20 @@ impl Proof {
                 .map_err(|_| "salt and keys must be in base64")
         };
         let salt = decoded("salt")?;
-        let keys = (
-            decoded("saltedpassword")?,
-            decoded("stored_key")?,
-            decoded("server_key")?,
-        );
+        let salted_password = decoded("saltedpassword")?;
+        let stored_key = decoded("stored_key")?;
+        let server_key = decoded("server_key")?;
         let length = match mechanism {
             ScramMechanism::Sha256 => 32,
             ScramMechanism::Sha512 => 64,
         };
-        let keys_given = [&keys.0, &keys.1, &keys.2].into_iter().flatten();
+        let keys_given = [&salted_password, &stored_key, &server_key]
+            .into_iter()
+            .flatten();
         if keys_given.into_iter().any(|key| key.len() != length) {
             return Err("the keys do not belong to this mechanism: they have another length");
         }
-        match (password, salt, keys) {
+        match (password, salt, (salted_password, stored_key, server_key)) {
             (Some(password), _, _) if password.is_empty() => Err("the password must not be empty"),
             (Some(password), salt, (None, None, None)) => Ok(Self::Password {
                 password: Secret::new(password),
@@ -172,7 +178,7 @@ impl Proof {
             }),
             (None, Some(salt), (Some(salted), None, None)) => {
                 let credential = from_salted_password(mechanism, salt, &salted, iterations);
-                credential.map(Self::Credential).map_err(|_| KEYS)
+                credential.map(Self::Credential).map_err(|_| KEYS_HINT)
             }
             (None, Some(salt), (None, Some(stored_key), Some(server_key))) => {
                 Ok(Self::Credential(ScramCredential {
@@ -182,17 +188,17 @@ impl Proof {
                     iterations,
                 }))
             }
-            _ => Err(KEYS),
+            _ => Err(KEYS_HINT),
         }
     }
 }
 
 /// Splits `key=value,key="value"`.
-fn values(mut text: &str) -> Result<BTreeMap<&str, String>, &'static str> {
+fn parse_values(mut text: &str) -> Result<BTreeMap<&str, String>, &'static str> {
     let mut values = BTreeMap::new();
     while !text.is_empty() {
-        let (key, rest) = text.split_once('=').ok_or(KEYS)?;
-        let (value, rest) = value(rest);
+        let (key, rest) = text.split_once('=').ok_or(KEYS_HINT)?;
+        let (value, rest) = split_value(rest);
         if values.insert(key.trim(), value.to_owned()).is_some() {
             return Err("a value is given twice");
         }
@@ -201,8 +207,9 @@ fn values(mut text: &str) -> Result<BTreeMap<&str, String>, &'static str> {
     Ok(values)
 }
 
-/// Splits off a value, which ends at a comma; one in double quotes at the last quote before a comma.
-fn value(text: &str) -> (&str, &str) {
+/// Splits off the first value. It ends at a comma. A quoted value ends at a quote that is followed by a comma, or
+/// that ends the text.
+fn split_value(text: &str) -> (&str, &str) {
     if let Some(quoted) = text.strip_prefix('"') {
         if let Some(whole) = quoted.split_once("\",") {
             return whole;
@@ -298,10 +305,10 @@ mod tests {
             "alice=SCRAM-SHA-512=[password=x]\n\nalice:planted",
             "line=3",
         );
-        check("planted", FORM);
-        check("alice=SCRAM-SHA-1=[password=planted]", FORM);
-        check("alice=SCRAM-SHA-512=[password=planted", FORM);
-        check("SCRAM-SHA-512=[password=planted]", FORM);
+        check("planted", SYNTAX_HINT);
+        check("alice=SCRAM-SHA-1=[password=planted]", SYNTAX_HINT);
+        check("alice=SCRAM-SHA-512=[password=planted", SYNTAX_HINT);
+        check("SCRAM-SHA-512=[password=planted]", SYNTAX_HINT);
         check("=SCRAM-SHA-512=[password=planted]", "needs a name");
         check("a=SCRAM-SHA-512=[password=]", "must not be empty");
         check("a=SCRAM-SHA-512=[password=x,planted]", "double quotes");

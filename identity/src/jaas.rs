@@ -145,7 +145,8 @@ fn parse_module(tokens: &mut Tokens<'_>) -> Result<Module, JaasError> {
     Ok(Module { class, options })
 }
 
-/// Which modules must succeed. This makes no difference, because each mechanism has one module.
+/// A control flag says which modules must succeed. Klamm ignores its meaning, because each mechanism has one
+/// module.
 fn is_control_flag(text: &str) -> bool {
     let flags = ["required", "requisite", "sufficient", "optional"];
     flags.iter().any(|flag| text.eq_ignore_ascii_case(flag))

@@ -1,5 +1,5 @@
-//! Who is at the other end of a connection: keys and certificates, logins, and the principals they
-//! stand for. Pure: time, random numbers and files are passed in.
+//! Identifies the other end of a connection: keys and certificates, logins, and the principals they stand for. The
+//! crate is pure: time, random numbers and files are passed in.
 #![forbid(unsafe_code)]
 
 pub mod authority;

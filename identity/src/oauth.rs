@@ -78,7 +78,7 @@ pub(crate) fn check_token(
     else {
         return Err(InvalidToken::NotJwt);
     };
-    // Extensions that must be understood, and are not.
+    // `crit` lists extensions that the receiver must understand, and Klamm supports none.
     if header.contains_key("crit") {
         return Err(InvalidToken::NotJwt);
     }

@@ -64,8 +64,8 @@ fn digest_of(password: &[u8]) -> PasswordDigest {
     bytes
 }
 
-/// Remembers for some minutes which passwords fitted a stored credential. Checking one takes about
-/// 10 ms, too long for thousands of clients that connect at once.
+/// Caches successful password checks for a few minutes. A check takes about 10 ms, which is too long when thousands
+/// of clients connect at once.
 ///
 /// Only keyed hashes are kept. They include the stored credentials, so a changed password and a
 /// deleted user are forgotten at once.
@@ -79,8 +79,7 @@ pub(crate) type PasswordHash = [u8; SHA256_OUTPUT_LEN];
 
 /// How long a password may be used without another check.
 const CHECKED_MS: i64 = 5 * 60 * 1000;
-/// Passwords that are remembered at the same time. Wrong ones never are, so strangers cannot fill
-/// the memory.
+/// Limit for the cached passwords. Wrong passwords are never cached, so strangers cannot fill the cache.
 const CHECKED_MAX: usize = 10_000;
 
 impl CheckedPasswords {
@@ -92,7 +91,7 @@ impl CheckedPasswords {
         }
     }
 
-    /// Names a password together with everything that it was checked against.
+    /// The cache key: a keyed hash of the password and of the credentials that it is checked against.
     pub(crate) fn hash(
         &self,
         password: &[u8],

@@ -58,25 +58,25 @@ enum Provider {
 
 /// Returns the settings with the values of all references.
 pub fn resolve(
-    written: &Configs,
+    configs: &Configs,
     environment: &[(String, String)],
     read: ReadFile,
 ) -> Result<Configs, ProviderError> {
-    let names = written.get(PROVIDERS).map_or("", String::as_str);
+    let names = configs.get(PROVIDERS).map_or("", String::as_str);
     let names = names.split(',').map(str::trim);
     let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
     let mut providers = BTreeMap::new();
     for name in &names {
-        let settings = ProviderSettings { name, written };
+        let settings = ProviderSettings { name, configs };
         providers.insert(*name, settings.provider(environment)?);
     }
     let mut resolved = Configs::new();
-    for (setting, value) in written {
+    for (setting, value) in configs {
         let value = match setting.strip_prefix(PROVIDERS) {
             None if providers.is_empty() => value.clone(),
             None => resolve_value(setting, value, &providers, read)?,
-            Some(of_provider) => {
-                let name = of_provider.split('.').nth(1);
+            Some(provider_setting) => {
+                let name = provider_setting.split('.').nth(1);
                 if name.is_some_and(|name| !names.contains(&name)) {
                     return Err(ProviderError::Setting {
                         setting: setting.clone(),
@@ -164,7 +164,7 @@ impl Provider {
 /// The settings of one provider.
 struct ProviderSettings<'a> {
     name: &'a str,
-    written: &'a Configs,
+    configs: &'a Configs,
 }
 
 impl ProviderSettings<'_> {
@@ -213,7 +213,7 @@ impl ProviderSettings<'_> {
     fn check_names(&self, parameter: &str) -> Result<(), ProviderError> {
         let prefix = self.setting("");
         let mut names = self
-            .written
+            .configs
             .keys()
             .filter_map(|key| key.strip_prefix(&prefix));
         match names.find(|name| *name != "class" && *name != parameter) {
@@ -226,7 +226,7 @@ impl ProviderSettings<'_> {
     }
 
     fn get(&self, name: &str) -> Option<&str> {
-        self.written
+        self.configs
             .get(&self.setting(name))
             .map(|value| value.trim())
     }

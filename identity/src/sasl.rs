@@ -39,7 +39,7 @@ pub trait Accounts {
     /// the same name, and can only use PLAIN.
     fn plain_users(&self) -> &PlainUsers;
 
-    /// What is stored of a user's password for a mechanism.
+    /// The user's stored credential for a mechanism.
     fn scram_credential(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential>;
 
     /// The delegation token with this id. Expired ones may be included.
@@ -56,7 +56,7 @@ pub trait Accounts {
     fn checked_passwords(&self) -> &CheckedPasswords;
 }
 
-/// What the broker does next.
+/// The broker's next action in a login.
 pub enum Step {
     /// Sends this to the client, and waits for its next message.
     Challenge(Vec<u8>),
@@ -68,7 +68,7 @@ pub enum Step {
     NeedsKeys,
     /// Sends the last message. The client is logged in.
     Done {
-        /// For whom the client acts.
+        /// The identity of the client.
         principal: Principal,
         /// The last message, which may be empty.
         bytes: Vec<u8>,
@@ -179,8 +179,8 @@ impl Exchange {
         step.unwrap_or_else(|reason| Step::Refused { reason })
     }
 
-    /// The reason why the client will be refused, if it already knows that. Many clients disconnect
-    /// then, so the exchange never ends, but the reason belongs into the log.
+    /// The reason for a refusal that the client has been told about, but has not confirmed yet. Many clients
+    /// disconnect instead of confirming. The exchange then never ends, but the reason still has to be logged.
     pub fn pending_refusal(&self) -> Option<&Refusal> {
         match &self.state {
             State::TokenRefused(reason) => Some(reason),
@@ -208,8 +208,8 @@ impl Login {
     }
 }
 
-/// Returns what is stored of a password, if the number of iterations is allowed. Kafka checks it at
-/// each login, too, because it may have been stored by an old version.
+/// Returns the user's credential if its number of iterations is allowed. Like Kafka, this checks the number at each
+/// login, because an old version may have stored the credential.
 fn stored_credential(
     accounts: &dyn Accounts,
     mechanism: ScramMechanism,

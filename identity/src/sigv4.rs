@@ -17,7 +17,7 @@ const TERMINATOR: &str = "aws4_request";
 pub const DATE_HEADER: &str = "x-amz-date";
 /// How far the client's clock may be off, as with AWS.
 const SKEW_MAX_MS: i64 = 5 * 60 * 1_000;
-/// SDKs sign about eight. Each is searched among all headers.
+/// Bounds the work for a request, since each signed header is looked up among all headers. SDKs sign about eight.
 const SIGNED_HEADERS_MAX: usize = 64;
 
 /// The parts of a request that a signature covers.
@@ -33,7 +33,7 @@ pub struct Request<'a> {
     pub body: &'a [u8],
 }
 
-/// Who signs, and for which service.
+/// The access key, region and service that a signature is made for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scope<'a> {
     /// The public half of the credentials.
@@ -47,7 +47,7 @@ pub struct Scope<'a> {
 /// The contents of an `Authorization` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Authorization<'a> {
-    /// Who has signed.
+    /// The scope that the client claims.
     pub scope: Scope<'a>,
     signed_headers: &'a str,
     signature: &'a str,
@@ -158,12 +158,12 @@ pub fn msk_token(
         region,
         service: "kafka-cluster",
     };
-    let credential = encoded(&format!(
+    let credential = percent_encode(&format!(
         "{access_key}/{}",
         scope_path(scope, &time).join("/")
     ));
     let session = session_token.map_or(String::new(), |token| {
-        format!("&X-Amz-Security-Token={}", encoded(token))
+        format!("&X-Amz-Security-Token={}", percent_encode(token))
     });
     let path = format!(
         "/?Action=kafka-cluster%3AConnect&X-Amz-Algorithm={ALGORITHM}&X-Amz-Credential={credential}\
@@ -181,7 +181,7 @@ pub fn msk_token(
     ))
 }
 
-fn encoded(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     let parts =
         text.bytes().map(
             |byte| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
@@ -242,12 +242,12 @@ fn signature(
     let key = path[1..]
         .iter()
         .fold(first, |key, part| mac(key.as_ref(), part));
-    let hash = sha256(&canonical(request, names));
+    let hash = sha256(&canonical_request(request, names));
     let text = format!("{ALGORITHM}\n{time}\n{}\n{hash}", path.join("/"));
     hex(mac(key.as_ref(), &text).as_ref())
 }
 
-fn canonical(request: Request<'_>, names: &str) -> Vec<u8> {
+fn canonical_request(request: Request<'_>, names: &str) -> Vec<u8> {
     let mut text = format!("{}\n", request.method).into_bytes();
     let (path, query) = request.path.split_once('?').unwrap_or((request.path, ""));
     // Services other than S3 encode the path a second time.

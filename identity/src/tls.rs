@@ -139,8 +139,8 @@ impl ServerTls {
         let keys = ServerKeys::load(&self.keys)?;
         let versions = choose_versions(&self.protocols, &mut warnings)?;
         let mut provider = aws_lc_rs::default_provider();
-        // The client's order counts. Without its first group, many clients would need another round
-        // trip: they send a key for that one only.
+        // The client's preference selects the group. Many clients send a key share only for their first choice, and
+        // would need another round trip if that group were missing here.
         provider.kx_groups = vec![
             kx_group::X25519MLKEM768,
             kx_group::X25519,

@@ -46,16 +46,16 @@ impl TokenHmac {
         BASE64.encode(self.0)
     }
 
-    /// What SCRAM needs to check the token. Takes milliseconds.
+    /// Derives the token's SCRAM credential. Takes milliseconds.
     pub(crate) fn credential(&self, mechanism: ScramMechanism, salt: Vec<u8>) -> ScramCredential {
         from_password(mechanism, salt, &self.password(), ITERATIONS_DEFAULT)
             .expect("the password is not empty, and the iterations are allowed")
     }
 }
 
-/// What a login needs to know about a token.
+/// The fields of a token that a login needs.
 pub struct DelegationToken {
-    /// For whom the token's bearer acts.
+    /// The principal for which the token's bearer acts.
     pub owner: Principal,
     /// The end of the token's lifetime.
     pub expires_at: Timestamp,

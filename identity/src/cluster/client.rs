@@ -10,7 +10,7 @@ use super::{ClusterAuthorities, key_of, params_of};
 use crate::certificate;
 use crate::secret::Secret;
 
-/// The purpose in a certificate of a process. Its holder is no broker.
+/// The purpose in the certificate of a broker's process. Its holder cannot act as a broker.
 pub(super) const CLIENT: &str = "klamm-client";
 
 /// Everything that a client needs for TLS, in PEM.

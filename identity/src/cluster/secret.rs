@@ -35,7 +35,7 @@ impl ClusterSecrets {
         if secrets.len() > SECRETS_MAX {
             return Err(SecretError::TooMany);
         }
-        if secrets.iter().any(|secret| bits(secret) < BITS_MIN) {
+        if secrets.iter().any(|secret| entropy_bits(secret) < BITS_MIN) {
             return Err(SecretError::Weak);
         }
         let secrets = secrets
@@ -61,9 +61,9 @@ impl ClusterSecrets {
     }
 }
 
-/// How hard a secret is to guess if it is a random one of its form. Ten random words have 128 bits
-/// and about 52 characters.
-fn bits(secret: &str) -> usize {
+/// Estimates the entropy of a secret, assuming that it is random hexadecimal, base64 or words. Ten random words
+/// have 128 bits and about 52 characters.
+fn entropy_bits(secret: &str) -> usize {
     let digits = secret.trim_end_matches('=');
     let has = |kind: fn(&char) -> bool| digits.chars().any(|c| kind(&c));
     let is_base64 = digits

@@ -21,7 +21,7 @@ use super::client::{CLIENT, purpose_of, text_of};
 use crate::certificate;
 use crate::signature_methods::signature_methods;
 
-/// Why two brokers do not trust each other. The texts make sense on both.
+/// Why two brokers do not trust each other. Each text fits the log of either broker.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Mistrust {
     /// The other end does not use TLS.
@@ -114,7 +114,7 @@ impl PeerVerifier {
         }
         let cluster_id = subject.iter_organization().next().map(text_of);
         match cluster_id {
-            // One of the two is looking for its cluster.
+            // A broker that is still looking for its cluster has no id to compare.
             None => Ok(()),
             Some(_) if self.cluster_id.is_empty() => Ok(()),
             Some(other) if other == self.cluster_id => Ok(()),
@@ -185,8 +185,8 @@ impl OwnCertificates {
         }
     }
 
-    /// The first certificate that the other end trusts; without one, it has to see that from the
-    /// first.
+    /// The first certificate that the other end trusts. If it trusts none, it gets the first one anyway, so that it
+    /// can report the unknown issuer.
     fn choose(&self, is_trusted: impl Fn(&[u8]) -> bool) -> Option<Arc<CertifiedKey>> {
         let mut issuers = self.issuers.iter();
         let trusted = issuers.position(|issuer| is_trusted(issuer.as_ref()));

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! magic, version, number of entries                    u32 each
-//!   1, alias, date, locked key, number of certificates, certificates
+//!   1, alias, date, encrypted key, number of certificates, certificates
 //!   2, alias, date, certificate
 //! SHA-1(password, "Mighty Aphrodite", all of the above)
 //! ```
@@ -35,7 +35,7 @@ pub(super) fn read_keys(
     for entry in read(store, passwords.store)? {
         let Entry::Key {
             alias,
-            locked,
+            encrypted_key,
             chain,
         } = entry
         else {
@@ -44,8 +44,8 @@ pub(super) fn read_keys(
         if chain.is_empty() {
             return Err(KeyStoreError::NoCertificate { alias });
         }
-        let locked = encrypted_data(locked).map_err(|_| DAMAGED)?;
-        match unlock(locked, &password) {
+        let encrypted_key = encrypted_data(encrypted_key).map_err(|_| DAMAGED)?;
+        match decrypt_key(encrypted_key, &password) {
             Some(key) => keys.push(KeyEntry {
                 alias,
                 chain,
@@ -73,7 +73,7 @@ enum Entry<'a> {
     Key {
         alias: String,
         /// An `EncryptedPrivateKeyInfo`.
-        locked: &'a [u8],
+        encrypted_key: &'a [u8],
         chain: Vec<CertificateDer<'static>>,
     },
     Trusted(CertificateDer<'static>),
@@ -105,14 +105,14 @@ fn read_entries<'a>(input: &mut &'a [u8]) -> Option<Vec<Entry<'a>>> {
         let _date = input.try_split(8).ok()?;
         entries.push(match kind {
             1 => {
-                let locked = input.try_split_u32().ok()?;
+                let encrypted_key = input.try_split_u32().ok()?;
                 let mut chain = Vec::new();
                 for _ in 0..input.try_get_u32().ok()? {
                     chain.push(read_certificate(input, version)?);
                 }
                 Entry::Key {
                     alias,
-                    locked,
+                    encrypted_key,
                     chain,
                 }
             }
@@ -142,8 +142,8 @@ fn encrypted_data(info: &[u8]) -> der::Result<&[u8]> {
 
 /// Decrypts a key: salt, key XOR keystream, SHA-1 of password and key. The keystream's first piece
 /// is the hash of password and salt, each next one that of password and piece.
-fn unlock(locked: &[u8], password: &[u8]) -> Option<Vec<u8>> {
-    let (salt, rest) = locked.split_at_checked(SHA1_OUTPUT_LEN)?;
+fn decrypt_key(encrypted_key: &[u8], password: &[u8]) -> Option<Vec<u8>> {
+    let (salt, rest) = encrypted_key.split_at_checked(SHA1_OUTPUT_LEN)?;
     let length = rest.len().checked_sub(SHA1_OUTPUT_LEN)?;
     let (encrypted, expected) = rest.split_at(length);
     let mut key = Zeroizing::new(encrypted.to_vec());

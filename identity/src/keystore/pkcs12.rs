@@ -91,7 +91,7 @@ fn open(store: &[u8], password: Option<&Secret>) -> Result<Pkcs12Archive, KeySto
             KeyStoreError::NoPassword
         }
         Error::MacError(_) => KeyStoreError::WrongPassword,
-        // The checksum fitted the password.
+        // The password matches the store's checksum, so an entry must have a different one.
         Error::Pkcs5Error(_) | Error::UnpadError => KeyStoreError::SeveralPasswords,
         Error::UnsupportedEncryptionScheme | Error::UnsupportedMacAlgorithm => {
             KeyStoreError::UnsupportedPkcs12

@@ -9,14 +9,14 @@ use std::str::Chars;
 
 use fancy_regex::{Captures, Error, Regex, RegexBuilder};
 
-/// Steps back that a search may take. Only patterns with look-ahead and the like need them.
+/// Limit for backtracking steps. Only patterns with look-ahead and similar features backtrack.
 const BACKTRACKS_MAX: usize = 100_000;
 
 pub(super) fn compile(pattern: &str) -> Result<Regex, String> {
     let mut builder = RegexBuilder::new(&translate(pattern)?);
     let regex = builder.backtrack_limit(BACKTRACKS_MAX).build();
     regex.map_err(|error| match error {
-        // The position is that in the translated pattern.
+        // Drop the position, because it refers to the translated pattern.
         Error::ParseError(_, error) => error.to_string(),
         _ => error.to_string(),
     })

@@ -2,7 +2,7 @@
 
 use fancy_regex::{Captures, Regex};
 
-/// What replaces a match.
+/// The template that replaces each match.
 #[derive(Debug)]
 pub(super) struct Replacement(Vec<Piece>);
 

@@ -1,4 +1,4 @@
-//! What a token must claim: settings `sasl.oauthbearer.*` of a listener.
+//! The claims that a token needs, according to a listener's `sasl.oauthbearer.*` settings.
 
 use std::collections::BTreeSet;
 use std::slice;
@@ -45,19 +45,19 @@ impl TokenRules {
     ) -> Result<ValidToken, InvalidToken> {
         let issuer = claims.get("iss").unwrap_or(&Value::Null);
         if !self.issuer.allows(slice::from_ref(issuer)) {
-            return Err(InvalidToken::Issuer(shown(issuer)));
+            return Err(InvalidToken::Issuer(loggable(issuer)));
         }
         let audience = claims.get("aud").unwrap_or(&Value::Null);
         if !self.audience.allows(values(audience)) {
-            return Err(InvalidToken::Audience(shown(audience)));
+            return Err(InvalidToken::Audience(loggable(audience)));
         }
         let expires_at = self.check_times(claims, now)?;
         let scope = claims.get(&self.scope_claim).unwrap_or(&Value::Null);
-        check_scopes(scope).ok_or_else(|| claim(&self.scope_claim))?;
+        check_scopes(scope).ok_or_else(|| invalid_claim(&self.scope_claim))?;
         let subject = claims.get(&self.subject_claim).and_then(Value::as_str);
         let subject = subject.unwrap_or_default().trim();
         if subject.is_empty() {
-            return Err(claim(&self.subject_claim));
+            return Err(invalid_claim(&self.subject_claim));
         }
         Ok(ValidToken {
             subject: subject.to_owned(),
@@ -69,10 +69,10 @@ impl TokenRules {
     fn check_times(&self, claims: &Claims, now: Timestamp) -> Result<Timestamp, InvalidToken> {
         let time = |name: &str| match claims.get(name) {
             None | Some(Value::Null) => Ok(None),
-            Some(value) => time(value).map(Some).ok_or_else(|| claim(name)),
+            Some(value) => time(value).map(Some).ok_or_else(|| invalid_claim(name)),
         };
-        let expires_at = time("exp")?.ok_or_else(|| claim("exp"))?;
-        let issued_at = time("iat")?.ok_or_else(|| claim("iat"))?;
+        let expires_at = time("exp")?.ok_or_else(|| invalid_claim("exp"))?;
+        let issued_at = time("iat")?.ok_or_else(|| invalid_claim("iat"))?;
         let not_before = time("nbf")?;
         let skew = i64::try_from(self.clock_skew.as_millis()).unwrap_or(i64::MAX);
         if expires_at.plus_millis(skew) <= now {
@@ -82,7 +82,7 @@ impl TokenRules {
             return Err(InvalidToken::NotYetValid);
         }
         if Some(expires_at) < not_before || expires_at < issued_at {
-            return Err(claim("exp"));
+            return Err(invalid_claim("exp"));
         }
         Ok(expires_at)
     }
@@ -106,7 +106,7 @@ fn values(claim: &Value) -> &[Value] {
     }
 }
 
-fn shown(claim: &Value) -> ClaimedName {
+fn loggable(claim: &Value) -> ClaimedName {
     match claim {
         Value::String(text) => ClaimedName::new(text),
         other => ClaimedName::new(&other.to_string()),
@@ -127,7 +127,7 @@ fn time(value: &Value) -> Option<Timestamp> {
 
 /// No scope may be empty or repeated.
 fn check_scopes(claim: &Value) -> Option<()> {
-    // As in Kafka.
+    // Kafka also ignores a claim of any other type.
     if !claim.is_string() && !claim.is_array() {
         return Some(());
     }
@@ -141,6 +141,6 @@ fn check_scopes(claim: &Value) -> Option<()> {
     Some(())
 }
 
-fn claim(name: &str) -> InvalidToken {
+fn invalid_claim(name: &str) -> InvalidToken {
     InvalidToken::Claim(name.to_owned())
 }

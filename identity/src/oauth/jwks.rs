@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 use super::{InvalidToken, decode};
 use crate::refusal::ClaimedName;
 
-/// Public keys that can sign tokens.
+/// The public keys that verify the signatures of tokens.
 #[derive(Clone, Default)]
 pub struct Jwks {
     keys: Vec<Key>,
@@ -35,7 +35,8 @@ pub enum JwksError {
 #[derive(Clone)]
 struct Key {
     id: Option<String>,
-    /// If the provider names it. Otherwise, the token selects one for this kind of key.
+    /// The only algorithm for this key, if the provider names one. Otherwise the token may choose any that fits the
+    /// key.
     algorithm: Option<String>,
     public: PublicKey,
 }
@@ -212,7 +213,7 @@ impl PublicKey {
     }
 }
 
-/// Numbers in a JSON web key have none, but those of some providers do.
+/// Some providers add leading zeros to the numbers in a key, although the standard forbids them.
 fn without_leading_zeros(number: Vec<u8>) -> Vec<u8> {
     number.into_iter().skip_while(|byte| *byte == 0).collect()
 }

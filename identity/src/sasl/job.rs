@@ -10,7 +10,7 @@ use crate::token::TokenHmac;
 pub struct Job(pub(super) Task);
 
 pub(super) enum Task {
-    /// Compares a password with everything that is stored of it.
+    /// Checks a password against the user's credential for each mechanism.
     CheckPassword {
         password: Vec<u8>,
         credentials: [(ScramMechanism, ScramCredential); 2],
@@ -39,11 +39,11 @@ impl Job {
                 password,
                 credentials,
             } => {
-                // Checks all of them, so that the duration does not reveal which one fits.
-                let fitting = credentials.iter().filter(|(mechanism, credential)| {
+                // Check all credentials, so that the duration does not reveal which one matches.
+                let matching = credentials.iter().filter(|(mechanism, credential)| {
                     is_password(*mechanism, credential, &password)
                 });
-                Outcome::IsPassword(fitting.count() > 0)
+                Outcome::IsPassword(matching.count() > 0)
             }
             Task::DeriveCredential {
                 mechanism,

@@ -23,13 +23,15 @@ impl Exchange {
         now: Timestamp,
     ) -> Result<Step, Refusal> {
         let Message { user, password } = Message::parse(message)?;
+        // 1. Try the users in the listener's configuration, which needs no slow hash.
         let configured = accounts.plain_users().check(user, password);
         let login = Login::of_user(user);
         if configured == Some(true) {
             return Ok(login.done(Vec::new()));
         }
-        // A wrong password of a configured user takes as long as that of any other, but the stored
-        // password of the same name does not count.
+        // 2. Collect a credential for each SCRAM mechanism. Decoys stand in for missing ones, so that the time until a
+        //    refusal does not reveal who exists. A configured user gets only decoys: the configuration takes
+        //    precedence over a stored password with the same name.
         let stored = ScramMechanism::ALL
             .map(|mechanism| stored_credential(accounts, mechanism, user, ITERATIONS));
         let refusal = match &stored {
@@ -43,11 +45,13 @@ impl Exchange {
             let credential = stored.filter(|_| configured.is_none()).unwrap_or(decoy);
             (mechanism, credential)
         });
-        let checked = accounts.checked_passwords();
-        let hash = checked.hash(password, &credentials);
-        if checked.contains(&hash, now) {
+        // 3. Accept a password that has recently matched the same credentials.
+        let cache = accounts.checked_passwords();
+        let hash = cache.hash(password, &credentials);
+        if cache.contains(&hash, now) {
             return Ok(login.done(Vec::new()));
         }
+        // 4. Otherwise check the password on a background thread, because PBKDF2 takes milliseconds.
         self.state = State::CheckingPassword(PasswordCheck {
             password: hash,
             login,
@@ -61,8 +65,8 @@ impl Exchange {
 }
 
 impl PasswordCheck {
-    pub(super) fn finish(self, is_password: bool, accounts: &dyn Accounts, now: Timestamp) -> Step {
-        if !is_password {
+    pub(super) fn finish(self, is_correct: bool, accounts: &dyn Accounts, now: Timestamp) -> Step {
+        if !is_correct {
             return Step::Refused {
                 reason: self.refusal,
             };

@@ -1,5 +1,5 @@
-//! The steps of SCRAM, for users and for delegation tokens. Whether the user exists is known from
-//! the start, but decides only at the end.
+//! The steps of SCRAM, for users and for delegation tokens. An unknown user is refused only at the last step, so
+//! the exchange does not reveal who exists.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -39,7 +39,7 @@ impl Exchange {
         now: Timestamp,
     ) -> Result<Step, Refusal> {
         let client = ClientFirst::parse(message)?;
-        // Created for known users as well, because it takes time.
+        // Create the decoy for known users too, so that both cases take the same time.
         let decoy = accounts.decoys().credential(mechanism, &client.user);
         if client.by_token {
             return Ok(self.start_with_token(mechanism, client, decoy, accounts, now));
@@ -96,13 +96,13 @@ impl Exchange {
         Step::Work(Job(task))
     }
 
-    pub(super) fn challenge(&mut self, started: OpeningPhase) -> Step {
+    pub(super) fn challenge(&mut self, opening: OpeningPhase) -> Step {
         let OpeningPhase {
             mechanism,
             client,
             credential,
             login,
-        } = started;
+        } = opening;
         let nonce = BASE64.encode(self.nonce);
         let challenge = Challenge::new(mechanism, credential, client, &nonce);
         let message = challenge.message().to_vec();
@@ -113,18 +113,19 @@ impl Exchange {
 
 impl DerivationPhase {
     pub(super) fn finish(self, credential: ScramCredential) -> OpeningPhase {
-        let Self(mut started) = self;
-        // The credential of an unknown token follows from constants, so a client could guess it.
-        if started.login.is_ok() {
-            started.credential = credential;
+        let Self(mut opening) = self;
+        // Keep the decoy for an unknown token. Its derived credential comes from constants, so a client could guess
+        // it.
+        if opening.login.is_ok() {
+            opening.credential = credential;
         }
-        started
+        opening
     }
 }
 
 impl ProofPhase {
     pub(super) fn finish(self, message: &[u8]) -> Result<Step, Refusal> {
-        // Checks the proof of unknown users as well, because it takes time.
+        // Check the proof of an unknown user too, so that both cases take the same time.
         let proof = self.challenge.check(message);
         Ok(self.login?.done(proof?))
     }

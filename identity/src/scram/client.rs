@@ -14,7 +14,7 @@ pub struct ScramClient {
     nonce: String,
     /// The first message without its header.
     bare: String,
-    /// What the broker has to answer to the proof.
+    /// The signature that the broker's last message must contain. Empty until the proof has been made.
     signature: Vec<u8>,
 }
 

@@ -1,4 +1,4 @@
-//! What is stored of a password, and how passwords are checked against it. Equal to the results of
+//! Derives the stored credential from a password, and checks passwords against it. The results equal those of
 //! Kafka's `ScramFormatter`.
 
 use std::num::NonZeroU32;
@@ -13,8 +13,7 @@ use super::work::{self, Work};
 
 /// Allowed numbers of PBKDF2 iterations.
 pub const ITERATIONS: RangeInclusive<u32> = 4096..=16384;
-/// What `kafka-configs.sh` uses if none are given. Users with other numbers stand out among the
-/// [decoys](super::decoy).
+/// The default of `kafka-configs.sh`. Users with another number can be told apart from [decoys](super::decoy).
 pub const ITERATIONS_DEFAULT: u32 = 4096;
 
 /// The reason for not storing a password. The texts are Kafka's, where it has them.
@@ -38,7 +37,7 @@ pub fn from_salted_password(
     iterations: u32,
 ) -> Result<ScramCredential, UnacceptableCredential> {
     check_iterations(iterations)?;
-    // Everybody knows the keys that follow from an empty one.
+    // Anybody could derive the keys of an empty salted password.
     if salted_password.is_empty() {
         return Err(UnacceptableCredential::EmptyPassword);
     }

@@ -14,8 +14,8 @@ pub struct Decoys {
 }
 
 impl Decoys {
-    /// The secret must be the same on all brokers and after restarts: a salt that changes belongs
-    /// to a user that does not exist.
+    /// The secret must be the same on all brokers and after restarts. A salt that changes would reveal that the
+    /// user does not exist.
     pub fn new(secret: &[u8]) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA512, secret);
         Self { key }

@@ -21,14 +21,14 @@ use super::revocations::RevocationList;
 use super::signatures::{RSA_BITS_MIN, is_signed_with};
 use crate::certificate;
 
-/// The issuers that the other end may send. Java allows ten certificates in all.
+/// Limit for the intermediate certificates that the other end may send. Java allows ten certificates in all.
 const ISSUERS_MAX: usize = 9;
 /// Limits the issuers that are tried and the signatures that are verified for one chain.
 const STEPS_MAX: u32 = 32;
 
 /// The CAs of a truststore, with their revocation lists.
 #[derive(Debug)]
-pub(super) struct Chains {
+pub(super) struct ChainVerifier {
     pub(super) authorities: Vec<CertificateDer<'static>>,
     /// `None` if revocations are not checked.
     lists: Option<Vec<RevocationList>>,
@@ -97,7 +97,7 @@ impl Reason {
     }
 }
 
-impl Chains {
+impl ChainVerifier {
     /// Only those of the trusted certificates that belong to CAs can vouch for others.
     pub(super) fn new(
         trusted: &[CertificateDer<'static>],
@@ -131,14 +131,14 @@ impl Chains {
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         check_content(certificate, now)?;
         check_usage(certificate, role)?;
-        let search = Search {
-            chains: self,
+        let search = PathSearch {
+            chain_verifier: self,
             roots: &parse_all(&self.authorities),
             issuers: &parse_all(issuers),
             now,
             steps_left: Cell::new(STEPS_MAX),
         };
-        search.complete(&[certificate])
+        search.complete_path(&[certificate])
     }
 }
 
@@ -150,8 +150,8 @@ fn parse_all<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<X509Certificate<
 }
 
 /// The search for a valid path from one certificate to the truststore.
-struct Search<'a> {
-    chains: &'a Chains,
+struct PathSearch<'a> {
+    chain_verifier: &'a ChainVerifier,
     roots: &'a [X509Certificate<'a>],
     issuers: &'a [X509Certificate<'a>],
     /// Seconds since 1970.
@@ -159,59 +159,63 @@ struct Search<'a> {
     steps_left: Cell<u32>,
 }
 
-impl<'a> Search<'a> {
+impl<'a> PathSearch<'a> {
     /// Tries all issuers of the last certificate of a path.
-    fn complete(&self, path: &[&'a X509Certificate<'a>]) -> Result<(), Reason> {
+    fn complete_path(&self, path: &[&'a X509Certificate<'a>]) -> Result<(), Reason> {
         let name = path[path.len() - 1].issuer().as_raw();
         let is_issuer = |candidate: &&X509Certificate<'_>| candidate.subject().as_raw() == name;
         let is_new = |candidate: &&X509Certificate<'_>| {
             path.iter().all(|old| old.as_raw() != candidate.as_raw())
         };
-        let ended = self.roots.iter().filter(is_issuer);
-        let ended = ended.map(|root| self.check_path(&[path, &[root]].concat()));
-        let longer = self.issuers.iter().filter(is_issuer).filter(is_new);
-        let longer = longer.map(|issuer| {
-            self.step()?;
-            self.complete(&[path, &[issuer]].concat())
+        let through_roots = self.roots.iter().filter(is_issuer);
+        let through_roots = through_roots.map(|root| self.check_path(&[path, &[root]].concat()));
+        let through_intermediates = self.issuers.iter().filter(is_issuer).filter(is_new);
+        let through_intermediates = through_intermediates.map(|issuer| {
+            self.count_step()?;
+            self.complete_path(&[path, &[issuer]].concat())
         });
-        let mut best = Reason::UnknownIssuer;
-        for result in ended.chain(longer) {
-            match (result, &best) {
+        let mut best_reason = Reason::UnknownIssuer;
+        for result in through_roots.chain(through_intermediates) {
+            match (result, &best_reason) {
                 (Ok(()), _) => return Ok(()),
                 (Err(Reason::UnknownIssuer), _) => {}
                 // A wrong signature may only mean that two CAs have the same name.
-                (Err(reason), Reason::UnknownIssuer | Reason::Signature) => best = reason,
+                (Err(reason), Reason::UnknownIssuer | Reason::Signature) => best_reason = reason,
                 (Err(_), _) => {}
             }
         }
-        Err(best)
+        Err(best_reason)
     }
 
     /// Checks a path that ends with a certificate of the truststore.
     fn check_path(&self, path: &[&X509Certificate<'_>]) -> Result<(), Reason> {
-        for at in (0..path.len() - 1).rev() {
-            self.check_link(path, at).map_err(|reason| match at {
+        // Go from the root downwards, so that each signature is verified with a key that is already trusted.
+        for index in (0..path.len() - 1).rev() {
+            self.check_link(path, index).map_err(|reason| match index {
                 0 => reason,
-                _ => Reason::OfIssuer(certificate::rfc2253(path[at].subject()), Box::new(reason)),
+                _ => Reason::OfIssuer(
+                    certificate::rfc2253(path[index].subject()),
+                    Box::new(reason),
+                ),
             })?;
         }
         Ok(())
     }
 
-    /// Checks one certificate of a path, after all above it.
-    fn check_link(&self, path: &[&X509Certificate<'_>], at: usize) -> Result<(), Reason> {
-        let (certificate, issuer) = (path[at], path[at + 1]);
-        self.step()?;
+    /// Checks one certificate of a path. All certificates above it have been checked already.
+    fn check_link(&self, path: &[&X509Certificate<'_>], index: usize) -> Result<(), Reason> {
+        let (certificate, issuer) = (path[index], path[index + 1]);
+        self.count_step()?;
         if !self.is_signed_by(certificate.as_raw(), issuer) {
             return Err(Reason::Signature);
         }
-        if at > 0 {
+        if index > 0 {
             check_content(certificate, self.now)?;
-            check_authority(certificate, &path[1..at])?;
+            check_authority(certificate, &path[1..index])?;
         }
         // A CA that changes its key signs its own name again, which constraints do not restrict.
-        if at == 0 || !is_self_issued(certificate) {
-            for above in &path[at + 1..] {
+        if index == 0 || !is_self_issued(certificate) {
+            for above in &path[index + 1..] {
                 if let Some(found) = above.name_constraints().map_err(|_| Reason::Damaged)? {
                     constraints::check(found.value, certificate)?;
                 }
@@ -225,7 +229,7 @@ impl<'a> Search<'a> {
         certificate: &X509Certificate<'_>,
         issuer: &X509Certificate<'_>,
     ) -> Result<(), Reason> {
-        let Some(lists) = &self.chains.lists else {
+        let Some(lists) = &self.chain_verifier.lists else {
             return Ok(());
         };
         let lists = lists
@@ -244,10 +248,10 @@ impl<'a> Search<'a> {
     }
 
     fn is_signed_by(&self, signed: &[u8], issuer: &X509Certificate<'_>) -> bool {
-        is_signed_with(signed, issuer.public_key(), &self.chains.algorithms)
+        is_signed_with(signed, issuer.public_key(), &self.chain_verifier.algorithms)
     }
 
-    fn step(&self) -> Result<(), Reason> {
+    fn count_step(&self) -> Result<(), Reason> {
         let left = self.steps_left.get().checked_sub(1);
         self.steps_left.set(left.ok_or(Reason::TooLong)?);
         Ok(())
@@ -280,21 +284,21 @@ fn check_content(certificate: &X509Certificate<'_>, now: i64) -> Result<(), Reas
         return Err(Reason::Damaged);
     }
     for extension in certificate.iter_extensions() {
-        use ParsedExtension as DecoderKind;
+        use ParsedExtension as Extension;
         match extension.parsed_extension() {
-            DecoderKind::PolicyConstraints(policy) if policy.require_explicit_policy.is_some() => {
+            Extension::PolicyConstraints(policy) if policy.require_explicit_policy.is_some() => {
                 return Err(Reason::ExplicitPolicy);
             }
             // Unless a CA requires explicit policies, any policy will do.
-            DecoderKind::CertificatePolicies(_)
-            | DecoderKind::PolicyConstraints(_)
-            | DecoderKind::PolicyMappings(_)
-            | DecoderKind::InhibitAnyPolicy(_)
-            | DecoderKind::BasicConstraints(_)
-            | DecoderKind::KeyUsage(_)
-            | DecoderKind::ExtendedKeyUsage(_)
-            | DecoderKind::NameConstraints(_)
-            | DecoderKind::SubjectAlternativeName(_) => {}
+            Extension::CertificatePolicies(_)
+            | Extension::PolicyConstraints(_)
+            | Extension::PolicyMappings(_)
+            | Extension::InhibitAnyPolicy(_)
+            | Extension::BasicConstraints(_)
+            | Extension::KeyUsage(_)
+            | Extension::ExtendedKeyUsage(_)
+            | Extension::NameConstraints(_)
+            | Extension::SubjectAlternativeName(_) => {}
             _ if extension.critical => {
                 return Err(Reason::CriticalExtension(extension.oid.to_id_string()));
             }
@@ -304,7 +308,7 @@ fn check_content(certificate: &X509Certificate<'_>, now: i64) -> Result<(), Reas
     Ok(())
 }
 
-/// Checks the purpose of the first certificate. As in Java, that of its CAs does not count.
+/// Checks the key usage of the end certificate. As in Java, the extended key usage of its CAs is ignored.
 fn check_usage(certificate: &X509Certificate<'_>, role: Role) -> Result<(), Reason> {
     let usage = certificate.key_usage().map_err(|_| Reason::Damaged)?;
     if usage.is_some_and(|usage| !usage.value.digital_signature()) {

@@ -18,7 +18,7 @@ use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{CertificateError, DistinguishedName, Error, OtherError, RootCertStore};
 use x509_parser::x509::X509Version;
 
-use super::chain::{self, Chains, Reason, Role};
+use super::chain::{self, ChainVerifier, Reason, Role};
 use super::{ClientAuth, ServerTls, TlsError, TlsWarning, signatures};
 use crate::certificate::{self, Certificate};
 use crate::signature_methods::signature_methods;
@@ -35,7 +35,7 @@ pub(super) struct ClientCertificates {
     trusted_names: Vec<DistinguishedName>,
     /// Verifies chains up to a CA. `None` if the truststore contains no CA.
     webpki: Option<Arc<dyn ClientCertVerifier>>,
-    chains: Chains,
+    chain_verifier: ChainVerifier,
     allows_v1: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -58,9 +58,9 @@ impl ClientCertificates {
         let length: usize = names.iter().map(|name| name.as_ref().len() + 2).sum();
 
         let algorithms = provider.signature_verification_algorithms;
-        let chains = Chains::new(&tls.trusted, &tls.revocation_lists, algorithms);
+        let chain_verifier = ChainVerifier::new(&tls.trusted, &tls.revocation_lists, algorithms);
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(chains.authorities.iter().cloned());
+        roots.add_parsable_certificates(chain_verifier.authorities.iter().cloned());
         let webpki = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone())
             .with_crls(tls.revocation_lists.iter().cloned());
         let webpki = match webpki.build() {
@@ -77,7 +77,7 @@ impl ClientCertificates {
                 names
             },
             webpki,
-            chains,
+            chain_verifier,
             allows_v1: tls.allow_v1_certificates,
             algorithms,
         })
@@ -90,10 +90,13 @@ impl ClientCertificates {
         now: UnixTime,
     ) -> Result<(), Reason> {
         let parsed = certificate::parse(certificate).map_err(|_| Reason::Damaged)?;
+        // 1. These rules apply even to a certificate that is itself in the truststore.
         chain::check_key(&parsed)?;
         if parsed.version() == X509Version::V1 && !self.allows_v1 {
             return Err(Reason::Version1);
         }
+        // 2. Ask webpki. Acceptance and revocation are final. Other errors may only mean that it is stricter than
+        //    Java.
         let webpki = self.webpki.as_ref();
         match webpki.map(|webpki| webpki.verify_client_cert(certificate, issuers, now)) {
             Some(Ok(_)) => return Ok(()),
@@ -102,7 +105,12 @@ impl ClientCertificates {
             }
             _ => {}
         }
-        match self.chains.verify(&parsed, issuers, Role::Client, now) {
+        // 3. Apply Java's rules. The chain of a certificate in the truststore is verified too, to notice a
+        //    revocation.
+        match self
+            .chain_verifier
+            .verify(&parsed, issuers, Role::Client, now)
+        {
             Err(reason) if !reason.is_revocation() && self.trusted.contains(certificate) => Ok(()),
             verified => verified,
         }

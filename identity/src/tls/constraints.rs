@@ -81,7 +81,7 @@ fn is_within(name: &GeneralName<'_>, base: &GeneralName<'_>) -> Option<bool> {
         (GeneralName::DirectoryName(name), GeneralName::DirectoryName(base)) => {
             let mut parts = name.iter();
             for expected in base.iter() {
-                if parts.next().map_or(Some(Vec::new()), folded)? != folded(expected)? {
+                if parts.next().map_or(Some(Vec::new()), normalize)? != normalize(expected)? {
                     return Some(false);
                 }
             }
@@ -118,8 +118,8 @@ fn is_host(host: &str, base: &str) -> bool {
     host == base || (base.starts_with('.') && host.ends_with(&base))
 }
 
-/// A part of a distinguished name without what does not count: case, spaces, and order.
-fn folded(part: &RelativeDistinguishedName<'_>) -> Option<Vec<(String, String)>> {
+/// Normalizes a part of a distinguished name for comparison: case, extra spaces and order are ignored.
+fn normalize(part: &RelativeDistinguishedName<'_>) -> Option<Vec<(String, String)>> {
     let attributes = part.iter().map(|attribute| {
         let words: Vec<_> = attribute.as_str().ok()?.split_whitespace().collect();
         Some((

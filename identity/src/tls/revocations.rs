@@ -13,7 +13,7 @@ pub(super) struct RevocationList {
     /// The issuer's name in DER.
     pub(super) issuer: Vec<u8>,
     serials: BTreeSet<Vec<u8>>,
-    /// Whether the list is only for CAs, or only for others.
+    /// `Some(true)` if the list covers only CAs, `Some(false)` if it covers only end certificates, `None` for both.
     is_for_authorities: Option<bool>,
     /// If the issuer has several lists: the addresses of this one.
     addresses: Vec<String>,

@@ -73,7 +73,7 @@ pub(super) fn load(entry: &KeyEntry) -> Result<Arc<CertifiedKey>, TlsError> {
     let public_key = public_key
         .as_deref()
         .and_then(|key| SubjectPublicKeyInfo::from_der(key).ok());
-    // Without their algorithms, which can be written in several ways.
+    // Compare only the key bits, because the same algorithm can be encoded in several ways.
     let matches = public_key.is_some_and(|(_, key)| {
         key.subject_public_key.data == certificate.public_key().subject_public_key.data
     });

@@ -14,7 +14,7 @@ use rustls::{ClientConfig, Error, RootCertStore};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::X509Certificate;
 
-use super::chain::{Chains, Reason, Role};
+use super::chain::{ChainVerifier, Reason, Role};
 use super::{TlsError, constraints, server_keys, signatures};
 use crate::certificate;
 use crate::secret::Secret;
@@ -106,7 +106,7 @@ struct ServerCertificates {
     trusted: Vec<CertificateDer<'static>>,
     /// `None` if the truststore contains no CA.
     webpki: Option<Arc<WebPkiServerVerifier>>,
-    chains: Chains,
+    chain_verifier: ChainVerifier,
     accepts_any_host: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -118,14 +118,14 @@ impl ServerCertificates {
         provider: Arc<CryptoProvider>,
     ) -> Self {
         let algorithms = provider.signature_verification_algorithms;
-        let chains = Chains::new(&trusted, &[], algorithms);
-        let roots = Arc::new(roots(&chains.authorities));
+        let chain_verifier = ChainVerifier::new(&trusted, &[], algorithms);
+        let roots = Arc::new(roots(&chain_verifier.authorities));
         Self {
             trusted,
             webpki: WebPkiServerVerifier::builder_with_provider(roots, provider)
                 .build()
                 .ok(),
-            chains,
+            chain_verifier,
             accepts_any_host,
             algorithms,
         }
@@ -148,7 +148,8 @@ impl ServerCertificates {
         }
         let parsed = certificate::parse(certificate).map_err(|_| Reason::Damaged)?;
         if !self.trusted.contains(certificate) {
-            self.chains.verify(&parsed, issuers, Role::Server, now)?;
+            self.chain_verifier
+                .verify(&parsed, issuers, Role::Server, now)?;
         }
         match self.accepts_any_host || is_issued_for(&parsed, host) {
             true => Ok(()),
@@ -184,8 +185,8 @@ fn is_issued_for(certificate: &X509Certificate<'_>, host: &ServerName<'_>) -> bo
     let wildcard = host
         .split_once('.')
         .map(|(_, domain)| format!("*.{domain}"));
-    let mut fitting = [&*host].into_iter().chain(wildcard.as_deref());
-    fitting.any(|name| {
+    let mut matching = [&*host].into_iter().chain(wildcard.as_deref());
+    matching.any(|name| {
         patterns
             .iter()
             .any(|pattern| pattern.eq_ignore_ascii_case(name))

@@ -16,7 +16,7 @@ use crate::certificate;
 
 /// Shorter RSA keys can be broken.
 pub(super) const RSA_BITS_MIN: usize = 2048;
-/// As for other RSA signatures in AWS-LC. Longer keys and exponents take too much time.
+/// The limits that AWS-LC has for other RSA signatures. Longer keys and exponents take too long to verify.
 const RSA_BITS_MAX: usize = 8192;
 const EXPONENT_BITS_MAX: u64 = 33;
 
@@ -98,10 +98,10 @@ fn is_valid(
         let key = BitStringRef::decode(fields)?;
         der::Result::Ok((algorithm, key))
     })?;
-    let mut fitting = candidates
+    let mut matching = candidates
         .iter()
         .filter(|candidate| *candidate.public_key_alg_id() == *algorithm.value());
-    Ok(fitting.any(|candidate| {
+    Ok(matching.any(|candidate| {
         candidate
             .verify_signature(key.raw_bytes(), message, signature)
             .is_ok()
@@ -118,20 +118,27 @@ fn verify_pss(
     message: &[u8],
     signature: &[u8],
 ) -> Option<bool> {
+    // 1. Read the parameters.
     let (_, algorithm) = AlgorithmIdentifier::from_der(algorithm).ok()?;
     let is_rsa = [RSA, RSA_PSS].contains(&key.algorithm.algorithm.to_id_string().as_str());
-    (is_rsa && algorithm.algorithm.to_id_string() == RSA_PSS).then_some(())?;
+    if !is_rsa || algorithm.algorithm.to_id_string() != RSA_PSS {
+        return None;
+    }
     let parameters = RsaSsaPssParams::try_from(algorithm.parameters.as_ref()?).ok()?;
     let mask = parameters.mask_gen_algorithm().ok()?;
-    (mask.mgf.to_id_string() == MGF1 && parameters.trailer_field() == 1).then_some(())?;
+    if mask.mgf.to_id_string() != MGF1 || parameters.trailer_field() != 1 {
+        return None;
+    }
     let (hash, mask_hash) = (
         hash_of(parameters.hash_algorithm_oid())?,
         hash_of(&mask.hash)?,
     );
 
+    // 2. Recover the encoded message: the masked data, a hash, and the byte 0xbc.
     let (encoded, bits) = recover(key, signature)?;
     let encoded = encoded.strip_suffix(&[0xbc])?;
     let (masked, expected) = encoded.split_at(encoded.len() - hash.output_len());
+    // 3. Unmask the data with MGF1, which is seeded with that hash.
     let mask = (0_u32..).flat_map(|counter| {
         let block = digest::digest(mask_hash, &[expected, &counter.to_be_bytes()].concat());
         block.as_ref().to_vec()
@@ -142,6 +149,7 @@ fn verify_pss(
         .map(|(byte, mask)| byte ^ mask)
         .collect();
     padded[0] &= 0xff >> (bits.next_multiple_of(8) - bits);
+    // 4. The data must be zeros, the byte 1, and the salt. The hash must cover the message and this salt.
     let salt_length = usize::try_from(parameters.salt_length()).ok()?;
     let (padding, salt) = padded.split_at(padded.len().checked_sub(salt_length)?);
     let is_padded = padding.strip_suffix(&[1])?.iter().all(|byte| *byte == 0);
@@ -158,7 +166,9 @@ fn recover(key: &SubjectPublicKeyInfo<'_>, signature: &[u8]) -> Option<(Vec<u8>,
     let is_usable = (RSA_BITS_MIN..=RSA_BITS_MAX).contains(&key_bits)
         && (2..=EXPONENT_BITS_MAX).contains(&exponent.bits())
         && exponent.bit(0);
-    (is_usable && signature.len() == key_bits.div_ceil(8) && number < modulus).then_some(())?;
+    if !is_usable || signature.len() != key_bits.div_ceil(8) || number >= modulus {
+        return None;
+    }
     // `modpow` is made for long exponents, and takes several times as long.
     let mut power = number.clone();
     for bit in (0..exponent.bits() - 1).rev() {
@@ -168,7 +178,9 @@ fn recover(key: &SubjectPublicKeyInfo<'_>, signature: &[u8]) -> Option<(Vec<u8>,
         }
     }
     let bits = key_bits - 1;
-    (power.bits() < modulus.bits()).then_some(())?;
+    if power.bits() >= modulus.bits() {
+        return None;
+    }
     let digits = power.to_bytes_be();
     let zeros = vec![0; bits.div_ceil(8) - digits.len()];
     Some(([zeros, digits].concat(), bits))

@@ -14,6 +14,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::{ArgGroup, Args};
 use klamm_admin_api::job::{Erasure, ErasureRequest, ErasureStep, FoundRecords, PartitionResult};
+use klamm_model::wording::counted;
 use serde_json::json;
 
 use crate::admin::{Admin, BrokerResponse};
@@ -238,8 +239,10 @@ fn check_nothing_remains(report: Erasure) -> Result<(), CliError> {
     note_distinct(&report.notes);
     let matches = report.partitions.iter().map(|row| {
         format!(
-            "partition {} still has {} records and {} rows; producers may have written new ones",
-            row.partition, row.result.records, row.result.rows
+            "partition {} still has {} and {}; producers may have written new ones",
+            row.partition,
+            counted(row.result.records, "record"),
+            counted(row.result.rows, "row")
         )
     });
     let lines: BTreeSet<_> = matches

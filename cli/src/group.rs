@@ -23,7 +23,7 @@ use crate::error::CliError;
 use crate::isolation;
 use crate::native::offsets;
 use crate::native::topics::Refusal;
-use crate::output::{Column, Printer, TypedColumn, cell, note};
+use crate::output::{Column, Printer, TypedColumn, agreeing, cell, note};
 use crate::topic::print_answers;
 
 /// `klamm group`.
@@ -139,7 +139,11 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
             printer.rows(LIST, &rows, "no groups are known")?;
             Err(CliError::Silent {
                 who: ANY_COORDINATOR.to_owned(),
-                why: format!("{missing} partitions of {OFFSETS} have no leader"),
+                why: format!(
+                    "{} of {OFFSETS} {} no leader",
+                    counted(missing, "partition"),
+                    agreeing(missing, "has", "have")
+                ),
             })
         }
     }

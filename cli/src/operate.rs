@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use klamm_admin_api::cluster::{BalancePlan, Broker, Brokers, Duty};
+use klamm_model::wording::counted;
 use serde_json::{Value, json};
 use ureq::http::Method;
 
@@ -347,7 +348,8 @@ impl Balance {
             // This is not a failure: when the load changes, a few moves remain even after a complete run.
             if has_ended && left > 0 {
                 return Ok(WorkStatus::Ended(format!(
-                    "balancing has ended or was stopped, and {left} more moves would improve the balance: see --dry-run"
+                    "balancing has ended or was stopped, and {} would improve the balance: see --dry-run",
+                    counted(left, "more move")
                 )));
             }
             Ok(WorkStatus::of(has_ended, &plan.left))

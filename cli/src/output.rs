@@ -213,6 +213,18 @@ pub(crate) fn printable(text: &str) -> String {
     escaped.collect()
 }
 
+/// Chooses the form of a verb or phrase that agrees with a count.
+pub(crate) fn agreeing<'a>(
+    count: impl std::fmt::Display,
+    singular: &'a str,
+    plural: &'a str,
+) -> &'a str {
+    match count.to_string().as_str() {
+        "1" => singular,
+        _ => plural,
+    }
+}
+
 /// Quotes a word if necessary, so that a shell treats it as one word.
 pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-".contains(letter);

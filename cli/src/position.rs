@@ -3,12 +3,13 @@
 use std::fmt;
 use std::str::FromStr;
 
+use klamm_model::wording::counted;
 use klamm_view::time;
 
 use crate::clock;
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::error::CliError;
-use crate::output::note;
+use crate::output::{agreeing, note};
 
 /// A place in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,7 +130,9 @@ pub(crate) fn check_end(
     }
     if others > 0 {
         why.push_str(&format!(
-            ", and {others} other partitions end before it, too"
+            ", and {} {} before it, too",
+            counted(others, "other partition"),
+            agreeing(others, "ends", "end")
         ));
     }
     note(&format!("{what}: {why}: starting at the end instead"));

@@ -8,6 +8,7 @@ use klamm_admin_api::recovery::{
     ArchiveLocation, DeletedTopic, DeletedTopics, GroupPosition, RecoveryReport, RestoredPartition,
     RestoredTopic, UsersState,
 };
+use klamm_model::wording::counted;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -17,7 +18,7 @@ use crate::cluster::{Cluster, Partition};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::group;
-use crate::output::{Column, Printer, TypedColumn, cell, note, printable};
+use crate::output::{Column, Printer, TypedColumn, agreeing, cell, note, printable};
 
 /// `klamm undelete`.
 #[derive(Debug, Args)]
@@ -152,7 +153,9 @@ impl Recover {
         }
         let groups = report.restored_groups.len() + self.commit_remaining_groups(report)?;
         note(&format!(
-            "{groups} consumer groups have their committed offsets again"
+            "{} {} committed offsets again",
+            counted(groups, "consumer group"),
+            agreeing(groups, "has its", "have their")
         ));
         Ok(())
     }

@@ -17,7 +17,7 @@ use crate::config::{self, Resource};
 use crate::connection::{Connection, pair};
 use crate::error::{CliError, reason};
 use crate::native::topics::{self, Answer, NewTopic, Refusal};
-use crate::output::{Column, Printer, TypedColumn, cell, note};
+use crate::output::{Column, Printer, TypedColumn, agreeing, cell, note};
 use crate::properties;
 use crate::wire::{ConnectBroker, WireClient};
 
@@ -180,8 +180,10 @@ fn list(cluster: &Cluster, internal: bool, printer: &mut Printer) -> Result<(), 
         if behind != 0 || leaderless != 0 {
             let name = topic.topic;
             note(&format!(
-                "{name}: {behind} partitions are under-replicated, {leaderless} have no leader \
-                 (see --internal)"
+                "{name}: {} {} under-replicated, {leaderless} {} no leader (see --internal)",
+                counted(behind, "partition"),
+                agreeing(behind, "is", "are"),
+                agreeing(leaderless, "has", "have")
             ));
         }
     }

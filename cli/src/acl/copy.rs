@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
 use crate::native::acls;
-use crate::output::{Printer, note};
+use crate::output::{Printer, agreeing, note};
 
 /// ACLs in one request. Kafka refuses requests that take more than 10,000 records.
 const REQUEST_ACLS_MAX: usize = 1000;
@@ -129,7 +129,8 @@ fn report(outcomes: &Outcomes, dry_run: bool, printer: &mut Printer) -> Result<(
         if dry_run { "to copy" } else { "copied" },
     );
     note(&format!(
-        "{new} {done}, {exist} exist already, {only} only in the target"
+        "{new} {done}, {exist} {} already, {only} only in the target",
+        agreeing(exist, "exists", "exist")
     ));
     let mut refused = 0;
     for (acl, outcome) in outcomes {

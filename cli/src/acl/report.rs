@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::binding::{Operation, Resource, label};
 use crate::error::CliError;
-use crate::output::{Column, Printer, note, quoted};
+use crate::output::{Column, Printer, agreeing, note, quoted};
 use crate::{files, text};
 
 /// `klamm acl report`.
@@ -66,7 +66,8 @@ impl Report {
         if refusals.omitted > 0 {
             let omitted = refusals.omitted;
             note(&format!(
-                "there were too many refusals to log them all, {omitted} are missing here"
+                "there were too many refusals to log them all, {omitted} {} missing here",
+                agreeing(omitted, "is", "are")
             ));
         }
         Ok(())

@@ -6,6 +6,7 @@ use std::time::Duration;
 use klamm_admin_api::archive::{
     ArchiveStatus, Bill, DiskPressure, PartitionStatus, RowCounts, TaskProgress,
 };
+use klamm_model::wording::counted;
 use serde_json::{Value, json};
 
 use crate::admin::{Admin, BrokerResponse, parse, report_unreachable};
@@ -109,11 +110,12 @@ fn headline(status: &ArchiveStatus) -> String {
         DiskPressure::None | DiskPressure::Other(_) => "",
     };
     let bill = &status.requests;
-    let (requests, dollars) = (bill.requests_per_hour, bill.dollars_per_month);
+    let requests = counted(format!("{:.0}", bill.requests_per_hour), "request");
+    let dollars = bill.dollars_per_month;
     let costs = match bill.measured_hours as u64 {
-        0 => format!("{requests:.0} requests so far in its first hour"),
+        0 => format!("{requests} so far in its first hour"),
         hours => format!(
-            "{requests:.0} requests an hour over the last {hours} h, about {dollars:.2} dollars a month"
+            "{requests} an hour over the last {hours} h, about {dollars:.2} dollars a month"
         ),
     };
     format!("broker {}: {place}{trouble}{disk}; {costs}", status.broker)

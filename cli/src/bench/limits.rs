@@ -1,9 +1,11 @@
 //! Raises this process's limit of open files before the load starts. Clients that run out of file
 //! descriptors halfway would make the measurement useless.
 
+use klamm_model::wording::counted;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::error::CliError;
+use crate::output::agreeing;
 
 /// File descriptors that are open anyway: standard streams, files, the first client.
 const OWN: u64 = 64;
@@ -38,9 +40,10 @@ pub(super) fn raise_open_files(clients: u64, brokers: u64) -> Result<(), CliErro
     }
     let maximum = limit.maximum.unwrap_or(u64::MAX);
     Err(CliError::Refused {
-        what: format!("{clients} clients"),
+        what: counted(clients, "client"),
         why: format!(
-            "they need about {needed} open files, but this process is limited to {maximum}: use fewer producers and consumers, or raise the limit (`ulimit -n {needed}` as root)"
+            "{} about {needed} open files, but this process is limited to {maximum}: use fewer producers and consumers, or raise the limit (`ulimit -n {needed}` as root)",
+            agreeing(clients, "it needs", "they need")
         ),
     })
 }

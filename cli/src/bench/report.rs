@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use klamm_model::wording::counted;
 use serde_json::{Value, json};
 
 use super::latencies::{Leg, PERCENTILES};
@@ -51,17 +52,17 @@ pub(super) fn headline(outcome: &Outcome) -> String {
         several => format!(", {several} processes"),
     };
     format!(
-        "{} messages/s of {} B for {} s after {} s of warm-up: acks={}, linger {} ms, compression {}, {} partitions, {} producers, {} consumers{processes}",
-        asked.rate,
+        "{}/s of {} B for {} s after {} s of warm-up: acks={}, linger {} ms, compression {}, {}, {}, {}{processes}",
+        counted(asked.rate, "message"),
         asked.size,
         asked.seconds,
         asked.warm_up,
         asked.acks,
         asked.linger_ms,
         asked.compression,
-        asked.partitions,
-        asked.producers,
-        asked.consumers,
+        counted(asked.partitions, "partition"),
+        counted(asked.producers, "producer"),
+        counted(asked.consumers, "consumer"),
     )
 }
 

@@ -8,12 +8,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use klamm_model::wording::counted;
 use klamm_storage::inspect;
 
 use super::Printer;
 use super::files::Kind;
 use super::line::Line;
 use super::records::Batches;
+use crate::output::agreeing;
 
 pub(super) fn dump(path: &Path, kind: Kind, printer: &mut Printer) -> std::io::Result<()> {
     let bytes = match std::fs::read(path) {
@@ -66,7 +68,11 @@ fn left_over(path: &Path, bytes: usize) -> Option<Line> {
     (bytes > 0).then(|| {
         Line::problem(
             path,
-            format!("the last {bytes} bytes are not a complete entry"),
+            format!(
+                "the last {} {} not a complete entry",
+                counted(bytes, "byte"),
+                agreeing(bytes, "is", "are")
+            ),
         )
     })
 }

@@ -12,6 +12,7 @@ use klamm_admin_api::mirror::{
     MirrorCommand, MirrorStatus, PartitionStatus, TopicState, TopicStatus,
 };
 use klamm_admin_api::to_json;
+use klamm_model::wording::counted;
 
 use super::status::{format_time, poll_until};
 use super::{Topics, send_action, send_and_print};
@@ -19,7 +20,7 @@ use crate::admin::Admin;
 use crate::clock::millis;
 use crate::connection::duration;
 use crate::error::{CliError, FAILED, PARTLY};
-use crate::output::{Printer, confirm, note, printable};
+use crate::output::{Printer, agreeing, confirm, note, printable};
 
 #[derive(Debug, Args)]
 pub(super) struct Promote {
@@ -155,7 +156,12 @@ fn describe_loss(status: &PartitionStatus) -> String {
     if let Some(source_end) = status.source_end
         && source_end > end
     {
-        facts.push(format!("at least {} offsets are missing", source_end - end));
+        let missing = source_end - end;
+        facts.push(format!(
+            "at least {} {} missing",
+            counted(missing, "offset"),
+            agreeing(missing, "is", "are")
+        ));
     }
     for (producer, first_offset) in &status.aborted {
         facts.push(format!(

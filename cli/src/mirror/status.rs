@@ -10,11 +10,12 @@ use klamm_admin_api::mirror::{
     TopicStatus,
 };
 use klamm_admin_api::{UnreachableBroker, to_json};
+use klamm_model::wording::counted;
 
 use crate::admin::{Admin, BrokerResponse, with_query};
 use crate::clock::{self, Deadline};
 use crate::error::{CliError, FAILED, PARTLY};
-use crate::output::{Printer, TypedColumn, cell, note, printable};
+use crate::output::{Printer, TypedColumn, agreeing, cell, note, printable};
 
 /// How often a command that waits asks for the status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -110,7 +111,11 @@ pub(super) fn format_time(millis: i64) -> String {
 
 fn topic_problem(topic: &TopicStatus) -> Option<String> {
     let late = topic.late_records.filter(|late| *late > 0).map(|late| {
-        format!("the source has {late} offsets after the promotion, which are not here")
+        format!(
+            "the source has {} after the promotion, which {} not here",
+            counted(late, "offset"),
+            agreeing(late, "is", "are")
+        )
     });
     topic.reason.clone().or(late)
 }

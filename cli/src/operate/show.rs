@@ -7,6 +7,7 @@ use indicatif::{DecimalBytes, HumanDuration};
 use klamm_admin_api::cluster::{
     BalancePlan, Broker, BrokerState, BrokerVersion, MovesLeft, PlannedMove, Status, Version,
 };
+use klamm_model::wording::counted;
 use serde_json::Value;
 
 use crate::admin::BrokerResponse;
@@ -59,8 +60,11 @@ fn notes(broker: &Broker) -> String {
 /// no estimate for the whole: each move takes some more, however small it is.
 fn describe_remaining(moves: &MovesLeft) -> Option<String> {
     let partitions = moves.replicas_left.filter(|left| *left > 0)?;
-    let plural = if partitions == 1 { "" } else { "s" };
-    let mut text = format!("{partitions} partition{plural}, {}", size(moves.bytes_left));
+    let mut text = format!(
+        "{}, {}",
+        counted(partitions, "partition"),
+        size(moves.bytes_left)
+    );
     if let Some(seconds @ 2..) = moves.seconds_left {
         let time = HumanDuration(Duration::from_secs(seconds));
         text += &format!(", {time} of copying at the limit");

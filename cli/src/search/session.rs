@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use klamm_model::wording::{counted, counted_were};
 use klamm_view::json;
 use klamm_view::record::Input;
 use klamm_view::search::{Event, HeldOffsets, Progress, Refusal};
@@ -17,7 +18,7 @@ use super::stream::{Stream, StreamEvent};
 use crate::clock::Deadline;
 use crate::error::{CliError, FAILED, PARTLY, UNREACHABLE};
 use crate::interrupt::Interrupt;
-use crate::output::{Printer, note, printable, quoted};
+use crate::output::{Printer, agreeing, note, printable, quoted};
 
 /// Longest wait for a line before checking for an interrupt.
 const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -156,13 +157,16 @@ impl<'a> Session<'a> {
             Event::End(end) => {
                 if let deleted @ 1.. = end.deleted {
                     self.note(&format!(
-                        "{deleted} offsets were deleted before they could be searched"
+                        "{} deleted before {} could be searched",
+                        counted_were(deleted, "offset"),
+                        agreeing(deleted, "it", "they")
                     ));
                 }
                 if let undecoded @ 1.. = end.undecoded {
                     self.note(&format!(
-                        "about {undecoded} records could not be decoded, and might match; a search \
-                         with --decode and without conditions says why"
+                        "about {} could not be decoded, and might match; a search \
+                         with --decode and without conditions says why",
+                        counted(undecoded, "record")
                     ));
                 }
                 self.has_ended = true;
@@ -191,8 +195,14 @@ impl<'a> Session<'a> {
             return;
         }
         self.note(&format!(
-            "{offsets} offsets are not searched, because they wait behind open transactions; \
-             --isolation read_uncommitted includes them"
+            "{} {} behind open transactions; --isolation read_uncommitted includes {}",
+            counted(offsets, "offset"),
+            agreeing(
+                offsets,
+                "is not searched, because it waits",
+                "are not searched, because they wait"
+            ),
+            agreeing(offsets, "it", "them")
         ));
         for transaction in held.transactions {
             let name = match &transaction.transactional_id {
@@ -304,7 +314,14 @@ fn summary(progress: &Progress) -> String {
 
 fn archive_cost_note(archived: u64, requests: u64) -> Option<String> {
     (archived > 0).then(|| {
-        format!("{archived} offsets are only in the archive; searching them takes about {requests} requests, or more if its objects are small")
+        format!(
+            "{} {} only in the archive; searching {} takes about {}, \
+             or more if its objects are small",
+            counted(archived, "offset"),
+            agreeing(archived, "is", "are"),
+            agreeing(archived, "it", "them"),
+            counted(requests, "request")
+        )
     })
 }
 

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use klamm_admin_api::table::{ProposedColumn, Sample, SampledRecord, TableProposal};
+use klamm_model::wording::counted;
 use rdkafka::error::KafkaError;
 use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 use serde_json::json;
@@ -19,7 +20,7 @@ use crate::connection::{duration, pair};
 use crate::consume::{self, is_permanent};
 use crate::error::CliError;
 use crate::native::settings::{Change, alter, validate};
-use crate::output::{Printer, TypedColumn, cell, note};
+use crate::output::{Printer, TypedColumn, agreeing, cell, note};
 use crate::position::Position;
 
 /// `klamm table create`.
@@ -101,8 +102,14 @@ impl Create {
         proposal.note.iter().for_each(|text| note(text));
         if proposal.errors > 0 {
             note(&format!(
-                "{} of the {} records do not fit, and go to the table of errors",
-                proposal.errors, proposal.records
+                "{} of the {} {} to the table of errors",
+                proposal.errors,
+                counted(proposal.records, "record"),
+                agreeing(
+                    proposal.errors,
+                    "does not fit, and goes",
+                    "do not fit, and go"
+                )
             ));
         }
         let mut text = String::new();
@@ -113,8 +120,8 @@ impl Create {
             .all(|(name, _)| !name.starts_with("klamm.table.value."))
         {
             printer.title(&format!(
-                "Columns for the last {} records, besides dt and those that begin with kafka_:",
-                proposal.records
+                "Columns for the last {}, besides dt and those that begin with kafka_:",
+                counted(proposal.records, "record")
             ))?;
             printer.table(COLUMNS, &proposal.columns)?;
             text += "\n";

@@ -3,6 +3,8 @@
 
 use std::time::{Duration, Instant};
 
+use klamm_model::wording::counted;
+
 use super::clocks::{self, Clock, ClockSample};
 use super::launch::Member;
 use super::links::Links;
@@ -77,8 +79,9 @@ impl Clients {
         };
         if clients.producers + clients.consumers < parts {
             return Err(CliError::Usage(format!(
-                "{} producers and {} consumers are too few for {parts} processes",
-                clients.producers, clients.consumers
+                "{} and {} are too few for {parts} processes",
+                counted(clients.producers, "producer"),
+                counted(clients.consumers, "consumer")
             )));
         }
         Ok(clients)

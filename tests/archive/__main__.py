@@ -1,17 +1,15 @@
 """Acceptance tests of the archive, from outside.
 
-    python3 tests/archive                  all checks in their short form: some minutes
-    python3 tests/archive --full T4 T6     two of them in their full length and size
-    python3 tests/archive --store minio T1
+    python3 tests/archive                          all tests, in their short form
+    python3 tests/archive --full kills. outage.    the tests of these two files, in their full length and size
+    python3 tests/archive --store minio bucket.    with another S3 server
 
-Each check starts brokers from `target/release/klamm` (or `KLAMM_BINARY`), and uses only programs of others to examine
-them: Kafka's console tools, librdkafka, DuckDB, Trino. `bed` contains the common test environment, `checks` has one
-file for each check.
+Each test starts brokers from `target/release/klamm` (or `KLAMM_BINARY`), and examines them only with independent
+programs: Kafka's console tools, librdkafka, DuckDB, Trino. `checks` has one file for each test. A test receives a
+`World` from `bed`, with which it starts brokers, stores and query engines.
 """
 
-import ast
 import functools
-import importlib
 import sys
 from pathlib import Path
 
@@ -31,28 +29,26 @@ def main():
     if given.write_release:
         write_release(given.write_release)
     else:
-        suite.execute([as_test(file, given) for file in sorted(HERE.glob("checks/t*.py"))], given)
+        suite.execute([as_test(definition, given) for definition in suite.discover(HERE)], given)
 
 
-def as_test(file, given):
-    """Does not import the check: some need seconds for that."""
-    name = f"T{int(file.name[1:3])}"
-    title = ast.get_docstring(ast.parse(file.read_text())).split("\n\n")[0].replace("\n", " ")
-    return suite.Test(name, functools.partial(check, name, file.stem, given), title)
+def as_test(definition, given):
+    """Does not import the test's module: some need seconds for that."""
+    return suite.Test(definition.name, functools.partial(run_in_world, definition, given))
 
 
-def check(name, module, given):
+def run_in_world(definition, given):
     from bed.world import World
 
-    with World(name, given.store, given.full) as world:
-        return importlib.import_module(f"checks.{module}").check(world)
+    with World(given.store, given.full) as world:
+        return definition.load()(world)
 
 
 def write_release(name):
     from bed import release
     from bed.world import World
 
-    with World("release", "versitygw", is_full=False) as world:
+    with World("versitygw", is_full=False) as world:
         release.write(world, name)
 
 

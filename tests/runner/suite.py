@@ -24,7 +24,20 @@ class Test(NamedTuple):
     name: str
     # Fails by raising an exception. May return a line about what it has found.
     function: Callable[[], str | None]
-    title: str = ""
+
+
+class Definition(NamedTuple):
+    """The place of a function `test_*`, whose module need not be imported yet."""
+
+    module: str
+    claim: str
+
+    @property
+    def name(self) -> str:
+        return f"{self.module.rpartition('.')[2]}.{self.claim}"
+
+    def load(self) -> Callable[..., str | None]:
+        return getattr(importlib.import_module(self.module), f"test_{self.claim}")
 
 
 def main(description: str, *folders: Path, jobs: int = 1) -> NoReturn:
@@ -33,7 +46,18 @@ def main(description: str, *folders: Path, jobs: int = 1) -> NoReturn:
     if requirements := [file for folder in folders for file in folder.glob("requirements.txt")]:
         enter_python(*requirements)
     sys.path[:0] = map(str, folders)
-    execute([test for folder in folders for test in _discover(folder)], given)
+    definitions = [definition for folder in folders for definition in discover(folder)]
+    execute([Test(definition.name, definition.load()) for definition in definitions], given)
+
+
+def discover(folder: Path) -> list[Definition]:
+    """Finds the functions `test_*` of the files in a folder, without importing them."""
+    definitions = []
+    for file in sorted(folder.rglob("*.py")):
+        module = ".".join(file.relative_to(folder).with_suffix("").parts)
+        claims = re.findall(r"^def test_(\w+)", file.read_text(), re.MULTILINE)
+        definitions += [Definition(module, claim) for claim in claims]
+    return definitions
 
 
 def parser(description: str, jobs: int = 1) -> argparse.ArgumentParser:
@@ -54,7 +78,7 @@ def execute(tests: list[Test], given: argparse.Namespace) -> NoReturn:
         skipped = _select(tests, given.skip)
         tests = [test for test in tests if test not in skipped]
     if given.list:
-        print(*(f"{test.name:4} {test.title}".rstrip() for test in tests), sep="\n")
+        print(*(test.name for test in tests), sep="\n")
         sys.exit(0)
     if given.jobs < 1:
         _refuse("--jobs has to be at least 1")
@@ -79,17 +103,8 @@ def _scratch_root() -> tempfile.TemporaryDirectory[str]:
     return tempfile.TemporaryDirectory(prefix="klamm-")
 
 
-def _discover(folder: Path) -> list[Test]:
-    tests = []
-    for file in sorted(folder.rglob("*.py")):
-        if names := re.findall(r"^def test_(\w+)", file.read_text(), re.MULTILINE):
-            module = importlib.import_module(".".join(file.relative_to(folder).with_suffix("").parts))
-            tests += [Test(f"{file.stem}.{name}", getattr(module, f"test_{name}")) for name in names]
-    return tests
-
-
 def _select(tests: list[Test], words: list[str]) -> list[Test]:
-    """A whole name selects only its test, so that T2 does not select T22."""
+    """A whole name selects only its test, even if it is also a part of longer names."""
     selected: list[Test] = []
     for word in words:
         similar = [test for test in tests if word.lower() in test.name.lower()]
@@ -116,6 +131,6 @@ def _verdict(test: Test) -> str:
         # The summary of `cargo ci` quotes the first line of the details.
         summary = str(error).partition("\n")[0] or repr(error)
         verdict, details = "FAIL", f"{summary}\n{traceback.format_exc()}"
-    heading = f"{verdict} {test.name}{test.title and ': '}{test.title} ({time.monotonic() - started:.0f} s)"
+    heading = f"{verdict} {test.name} ({time.monotonic() - started:.0f} s)"
     print(f"{heading}\n     {details}" if details else heading, flush=True)
     return verdict

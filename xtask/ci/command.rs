@@ -337,7 +337,7 @@ fn failed_and_skipped_tests_are_listed_with_their_reasons() {
         test e ... skipped (needs root)\nf ... skipped (needs root)\n\
         thread 'a::b' (17) panicked at a.rs:1:2:\nno leader\nstack backtrace:\n\
         java/stop ... FAILED (1.5 s)\n    exit status: 1\n    more\n\
-        PASS T1: It works.\n    all\nFAIL T2: It lasts.\n    not within 60 s";
+        PASS a.it_works (1 s)\n    all\nFAIL a.it_lasts (60 s)\n    not within 60 s";
     let mut report = Report::default();
     for line in output.lines() {
         report.take(line.to_owned());
@@ -346,7 +346,7 @@ fn failed_and_skipped_tests_are_listed_with_their_reasons() {
         "a::b: no leader",
         "c",
         "java/stop: exit status: 1",
-        "T2: not within 60 s",
+        "a.it_lasts: not within 60 s",
         "2 skipped: needs root",
     ];
     assert_eq!(report.finish(false).notes, expected);

@@ -108,7 +108,7 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .uses(&[UTIL_LINUX, IP, STRACE, FAKETIME, CURL]),
     // Short cases of the suites below.
-    step("archive-short", Short, Side, Tests("python3 tests/archive T2 T22 T24 T25 T26 T40 T46"))
+    step("archive-short", Short, Side, Tests(ARCHIVE_IN_PYTHON))
         .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX])
@@ -171,7 +171,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(JAVA_AND_PYTHON)
         .download("python3 tests/archive --list"),
     // One at a time: brokers merge with a low priority, so other checks beside these would keep them from it.
-    step("merges", Full, Main, Tests("python3 tests/archive --jobs 1 T41 T43 T49 T51 T52 T54"))
+    step("merges", Full, Main, Tests("python3 tests/archive --jobs 1 commits. engines. frozen_leader. shared_table. large_files. skipping."))
         .what("engines read and change an Iceberg table while brokers are killed and files are merged")
         .after(BUILD_AND_S3)
         .needs(JAVA_AND_PYTHON)
@@ -277,6 +277,9 @@ const DOWNLOAD_KAFKA: &str = "mvn -q -B -f tests/conformance/clients/maven/pom.x
 const STORM: &str = "--exact cluster::storms::a_storm_of_faults_loses_nothing";
 const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broker_is_killed";
 
+const ARCHIVE_IN_PYTHON: &str = "python3 tests/archive directory. releases. openapi. \
+    finalizing. switching. iceberg. compacted.";
+
 const MIRRORS_OF_KLAMM: &str = "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands in_use lowered revoked";
 
 const PIPELINE_IN_PYTHON: &str =
@@ -287,8 +290,12 @@ const PACKAGES_WITHOUT_TOOLS: &str =
     "python3 tests/deploy/packages wrong_arguments documented cloudwatch_has each_component";
 
 /// The guarantees of the archive, in short versions that take seconds. The simulations run with the
-/// other tests.
-const ARCHIVE: &str = "python3 tests/archive --jobs 3 T1 T2 T3 T5 T6 T7 T9 T11 T12 T13 T15 T18 T19 T22 T23 T24 T25 T26 T30 T31 T32 T33 T40 T42 T44 T45 T46 T47 T50 T53 T55";
+/// other tests. A name that ends with a dot selects a file of `tests/archive/checks`.
+const ARCHIVE: &str = "python3 tests/archive --jobs 3 bucket. directory. consumers. \
+    lost_responses. outage. waiting_readers. replay. errors. schemas. value_types. damage. \
+    recreated_topic. credentials. releases. folders. openapi. finalizing. switching. \
+    generated_requests. decoding. registries. columns. iceberg. glue. recovered_table. erasure. \
+    compacted. applications. wide_table. rebuild. erasure_beside_engine.";
 
 const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new confluent-kafka";
 

@@ -17,8 +17,8 @@ from .trino import Trino
 
 
 class World:
-    def __init__(self, name, server, is_full):
-        self.directory = Path(tempfile.mkdtemp(prefix=f"klamm-{name}-"))
+    def __init__(self, server, is_full):
+        self.directory = Path(tempfile.mkdtemp(prefix="klamm-world-"))
         self._server = server
         self._is_full = is_full
         self._running = []

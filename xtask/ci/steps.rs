@@ -170,8 +170,14 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD_AND_S3)
         .needs(JAVA_AND_PYTHON)
         .download("python3 tests/archive --list"),
-    // One at a time: brokers merge with a low priority, so other checks beside these would keep them from it.
-    step("merges", Full, Main, Tests("python3 tests/archive --jobs 1 commits. engines. frozen_leader. shared_table. large_files. skipping."))
+    // These two steps run one test at a time: brokers merge with a low priority, so other tests would delay the merges.
+    // As a single step, they would come close to the lane's time limit.
+    step("merges", Full, Main, Tests("python3 tests/archive --jobs 1 commits. frozen_leader. large_files. skipping."))
+        .what("merges keep each row once while leaders fail; merged files reach their full size, and filters skip them")
+        .after(BUILD_AND_S3)
+        .needs(JAVA_AND_PYTHON)
+        .download("python3 tests/archive --list"),
+    step("merges-engines", Full, Main, Tests("python3 tests/archive --jobs 1 engines. shared_table."))
         .what("engines read and change an Iceberg table while brokers are killed and files are merged")
         .after(BUILD_AND_S3)
         .needs(JAVA_AND_PYTHON)

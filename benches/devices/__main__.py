@@ -11,7 +11,7 @@ import resource
 import sys
 from pathlib import Path
 
-sys.path.extend(str(Path(__file__).resolve().parents[2] / "tests" / folder) for folder in ["", "archive", "pipeline"])
+sys.path.extend(str(Path(__file__).resolve().parents[2] / "tests" / folder) for folder in ["", "pipeline"])
 from runner.install import enter_python
 from runner.programs import ROOT
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from packets import ACKNOWLEDGED, RawDevice, publish
 from testbed import Testbed
 
-from bed.cluster import Broker
+from harness.cluster import Broker
 
 CAMERAS = 1_000
 BYTES_PER_SECOND = 50_000

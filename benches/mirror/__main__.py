@@ -10,7 +10,7 @@ import importlib
 import sys
 from pathlib import Path
 
-sys.path.extend(str(Path(__file__).resolve().parents[2] / "tests" / folder) for folder in ["", "archive", "mirror"])
+sys.path.extend(str(Path(__file__).resolve().parents[2] / "tests" / folder) for folder in ["", "mirror"])
 from runner.install import enter_python
 from runner.programs import ROOT
 

@@ -13,8 +13,8 @@ from confluent_kafka.admin import OffsetSpec
 from probe import Probe
 from testbed import Side, Testbed
 
-from bed import kafka
-from bed.process import Process
+from harness import kafka
+from harness.process import Process
 from runner.install import digest, once
 from runner.programs import binary, eventually, run
 

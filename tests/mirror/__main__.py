@@ -11,8 +11,6 @@ import sys
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-# The package `bed`.
-sys.path.append(str(Path(__file__).resolve().parents[1] / "archive"))
 from runner import suite
 
 suite.main(__doc__, Path(__file__).parent)

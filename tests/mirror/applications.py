@@ -5,7 +5,7 @@ import sys
 
 from kafkas import HERE, JAVA, classes
 
-from bed.install import kafka_jars
+from harness.install import kafka_jars
 from runner.programs import eventually
 
 

@@ -4,8 +4,8 @@ import base64
 import os
 from pathlib import Path
 
-from bed.install import kafka_jars
-from bed.process import Process, free_port
+from harness.install import kafka_jars
+from harness.process import Process, free_port
 from runner.install import digest, once
 from runner.programs import run
 

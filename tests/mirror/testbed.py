@@ -21,9 +21,9 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 from kafkas import Kafka
 
-from bed.cluster import Cluster
-from bed.process import Process
-from bed.records import QUIET
+from harness.cluster import Cluster
+from harness.process import Process
+from harness.records import QUIET
 from runner.programs import eventually
 
 # Brokers inherit this, and so never look for the credentials of this machine.

@@ -18,7 +18,7 @@ from botocore.credentials import Credentials
 from oauthlib import oauth2
 from testbed import AWS_KEY, AWS_SECRET, REGION
 
-from bed.process import free_port
+from harness.process import free_port
 from runner.programs import eventually
 
 

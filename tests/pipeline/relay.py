@@ -8,7 +8,7 @@ import socket
 import threading
 import time
 
-from bed.process import free_port
+from harness.process import free_port
 
 # What happens to a connection after some bytes, and how often.
 FAULTS = {

@@ -14,10 +14,10 @@ from typing import NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 
-from bed.cluster import Cluster
-from bed.process import free_port
-from bed.records import QUIET
-from bed.store import Directory
+from harness.cluster import Cluster
+from harness.process import free_port
+from harness.records import QUIET
+from harness.store import Directory
 from runner.programs import eventually, run
 
 # Brokers and SDKs inherit these, and so never look for the credentials of this machine.

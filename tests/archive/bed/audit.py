@@ -2,9 +2,8 @@
 
 import json
 
+from harness import records
 from runner.programs import eventually
-
-from . import records
 
 
 def audit(world, cluster, store, topic, count, partitions=1, value=records.value):

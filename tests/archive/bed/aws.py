@@ -6,8 +6,8 @@ import urllib.parse
 from collections.abc import Iterator
 from pathlib import Path
 
-from .process import Process, free_port
-from .store import ACCESS_KEY, BUCKET, SECRET_KEY, client_at
+from harness.process import Process, free_port
+from harness.store import ACCESS_KEY, BUCKET, SECRET_KEY, client_at
 
 # Broker settings with credentials.
 KEYS = {"klamm_archive_s3_access_key_id": ACCESS_KEY, "klamm_archive_s3_secret_access_key": SECRET_KEY}

@@ -5,8 +5,8 @@ import urllib.parse
 import urllib.request
 from decimal import Decimal
 
-from . import records
-from .process import free_port
+from harness import records
+from harness.process import free_port
 
 
 class Decoding:

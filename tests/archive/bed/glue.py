@@ -10,7 +10,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 
-from .store import ACCESS_KEY, SECRET_KEY, client_at
+from harness.store import ACCESS_KEY, SECRET_KEY, client_at
 
 WRITES = ("CreateTable", "UpdateTable")
 

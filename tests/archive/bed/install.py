@@ -5,7 +5,6 @@ import sys
 from runner.install import HOME, digest, lock, once
 from runner.programs import ROOT, run
 
-MAVEN = ROOT / "tests/conformance/clients/maven"
 JAVA = ROOT / "tests/archive/java"
 GO_CLIENTS = ROOT / "tests/conformance/clients/go"
 
@@ -15,12 +14,6 @@ def go_reader():
     with lock("reader"):
         run("go", "build", "-C", GO_CLIENTS, "-mod=readonly", "-o", HOME / "reader", "./cmd/reader", limit=None)
     return HOME / "reader"
-
-
-def kafka_jars(part):
-    """Returns the class path of a part of Kafka: `tools`, `streams` or `connect`."""
-    copy = ["mvn", "-q", "-B", "dependency:copy-dependencies", "-f", MAVEN / part / "pom.xml"]
-    return once(f"kafka-{part}", lambda folder: run(*copy, f"-Dcache={folder}", limit=None)) / part / "*"
 
 
 def jars(program):

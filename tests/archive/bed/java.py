@@ -4,11 +4,11 @@ import json
 import subprocess
 import urllib.request
 
+from harness.process import Process, free_port
+from harness.store import ACCESS_KEY, SECRET_KEY
 from runner.programs import environment
 
 from . import install
-from .process import Process, free_port
-from .store import ACCESS_KEY, SECRET_KEY
 
 JAVA = ["java", "-Xmx1G", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.timezone=UTC"]
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_REGION": "us-east-1"}

@@ -2,9 +2,8 @@
 
 from pyiceberg.catalog import load_catalog
 
+from harness.store import ACCESS_KEY, SECRET_KEY
 from runner.programs import eventually
-
-from .store import ACCESS_KEY, SECRET_KEY
 
 ICEBERG = {"klamm_table_enable": "true", "klamm_table_format": "iceberg", "klamm_table_flush_ms": 1000}
 

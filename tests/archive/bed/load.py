@@ -6,7 +6,7 @@ import time
 
 from confluent_kafka import Producer
 
-from .records import QUIET, reader
+from harness.records import QUIET, reader
 
 
 class Load:

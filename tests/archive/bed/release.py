@@ -15,12 +15,13 @@ import fastavro
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, ShareConsumer, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, OffsetSpec
 
+from harness import records
+from harness.store import Directory
 from runner.programs import ROOT, eventually
 
-from . import records, registry, transactions
+from . import registry, transactions
 from .aws import KEYS
 from .lake import ICEBERG
-from .store import Directory
 
 FOLDER = ROOT / "tests/released"
 ONE = ["one"]

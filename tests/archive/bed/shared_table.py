@@ -11,9 +11,10 @@ from confluent_kafka import Producer
 from pyiceberg.catalog import load_catalog
 from pyiceberg_core.datafusion import IcebergDataFusionTable
 
+from harness import records
 from runner.programs import eventually
 
-from . import java, lake, records
+from . import java, lake
 
 TOPIC = "orders"
 PARTITIONS = 3

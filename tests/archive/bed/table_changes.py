@@ -7,11 +7,11 @@ import time
 import pyarrow
 import pyarrow.parquet
 
+from harness.store import BUCKET
 from runner.programs import eventually
 
 from . import traces
 from .shared_table import NAME, PARTITIONS, TODAY, TOPIC, Row, email, key
-from .store import BUCKET
 
 ENGINES = ["DuckDB", "DataFusion", "pyiceberg", "Spark"]
 # How engines say that another commit was first.

@@ -2,9 +2,8 @@
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from harness import records
 from runner.programs import eventually
-
-from . import records
 
 TOPIC = "transactions"
 GROUP = "transforming"

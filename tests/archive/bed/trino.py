@@ -5,11 +5,11 @@ import re
 import time
 import urllib.request
 
+from harness.process import Process, free_port
+from harness.store import ACCESS_KEY, SECRET_KEY
 from runner.programs import eventually
 
 from .install import trino
-from .process import Process, free_port
-from .store import ACCESS_KEY, SECRET_KEY
 
 CONFIGURATION = """\
 coordinator=true

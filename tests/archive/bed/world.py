@@ -4,15 +4,16 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from harness.cluster import Cluster
+from harness.duck import Duck
+from harness.process import Process
+from harness.store import Bucket, Directory, NoStore
+
 from .aws import Aws
-from .cluster import Cluster
-from .duck import Duck
 from .glue import Glue
 from .java import RestCatalog, Spark
-from .process import Process
 from .registry import Registry
 from .roles import Roles
-from .store import Bucket, Directory, NoStore
 from .trino import Trino
 
 

@@ -3,8 +3,9 @@
 import json
 import urllib.request
 
-from bed import install, java, records
-from bed.process import free_port
+from bed import java
+from harness import install, records
+from harness.process import free_port
 from runner.programs import eventually
 
 WORKER = """\
@@ -62,7 +63,7 @@ def start(world, cluster, name):
     """Starts both programs without local state, and returns them with Connect's port."""
     port, settings = free_port(), world.directory / f"{name}.properties"
     settings.write_text(WORKER.format(brokers=cluster.addresses, port=port))
-    streams = [install.kafka_jars("streams"), install.JAVA / "Totals.java", cluster.addresses, world.directory / name]
+    streams = [install.kafka_jars("streams"), install.STREAMS_APPLICATION, cluster.addresses, world.directory / name]
     connect = [install.kafka_jars("connect"), "org.apache.kafka.connect.cli.ConnectDistributed", settings]
     return [world.program([*java.JAVA, "-cp", *words], f"{name}.log") for words in [streams, connect]], port
 

@@ -2,7 +2,7 @@
 
 import time
 
-from bed import kafka, records
+from harness import kafka, records
 
 PARTITIONS = 6
 QUERY = (

@@ -3,8 +3,9 @@ readers never see a row twice."""
 
 from concurrent.futures import ThreadPoolExecutor
 
-from bed import lake, records
+from bed import lake
 from bed.audit import audit
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 12

@@ -5,7 +5,8 @@ import contextlib
 
 from confluent_kafka import Producer
 
-from bed import lake, records
+from bed import lake
+from harness import records
 from runner.programs import eventually
 
 KEYS, ROUNDS = 100, 30

@@ -1,6 +1,7 @@
 """Three consumers read the same records from the archive: Kafka's, librdkafka and franz-go."""
 
-from bed import install, kafka, records
+from bed import install
+from harness import kafka, records
 from runner.programs import eventually, run
 
 SEGMENT_BYTES = 1 << 20

@@ -4,8 +4,8 @@ import os
 import pathlib
 import random
 
-from bed import records
-from bed.store import BUCKET
+from harness import records
+from harness.store import BUCKET
 
 PARTITIONS = 3
 

@@ -4,8 +4,8 @@ import json
 import os
 from unittest import mock
 
-from bed import records
-from bed.store import BUCKET
+from harness import records
+from harness.store import BUCKET
 
 
 def test_a_broker_uses_the_role_of_its_machine_or_container(world):

@@ -3,8 +3,8 @@
 import random
 import time
 
-from bed import records
-from bed.store import BUCKET
+from harness import records
+from harness.store import BUCKET
 
 # There is one object of each kind per megabyte: batches, their index, and table rows.
 KINDS = [".log", ".idx", ".parquet"]

@@ -1,6 +1,6 @@
 """Without a bucket, a directory that all brokers share can be the archive, and a query engine reads its files."""
 
-from bed import records
+from harness import records
 
 PARTITIONS = 3
 

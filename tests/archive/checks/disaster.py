@@ -6,7 +6,7 @@ import time
 
 from confluent_kafka import Consumer, TopicPartition
 
-from bed import records
+from harness import records
 from runner.programs import eventually
 
 BROKERS = 3

@@ -6,7 +6,8 @@ The catalogue is Iceberg's own, which renumbers the fields of the tables that it
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from bed import java, lake, records
+from bed import java, lake
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 6

@@ -2,8 +2,9 @@
 
 from confluent_kafka import TopicPartition
 
-from bed import lake, records, release, traces
-from bed.store import BUCKET
+from bed import lake, release, traces
+from harness import records
+from harness.store import BUCKET
 from runner.programs import eventually
 
 PARTITIONS = 3

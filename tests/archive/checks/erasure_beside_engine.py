@@ -4,7 +4,8 @@ import pyarrow
 from confluent_kafka import TopicPartition
 from pyiceberg.catalog import load_catalog
 
-from bed import java, lake, records, release
+from bed import java, lake, release
+from harness import records
 from runner.programs import eventually
 
 COUNT = 10

@@ -8,7 +8,8 @@ import time
 
 import fastavro
 
-from bed import records, registry
+from bed import registry
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 3

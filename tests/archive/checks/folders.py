@@ -2,7 +2,7 @@
 
 import json
 
-from bed import records
+from harness import records
 
 KINDS = ["plain", "a/b", "urn:dev:1=x", "50%", "it's", None]
 NO_KIND = "kind IS NULL OR kind = '__HIVE_DEFAULT_PARTITION__'"

@@ -1,7 +1,8 @@
 """A leader that is frozen while it uploads rows, and continues after they were merged, adds nothing to the table."""
 
-from bed import lake, records
+from bed import lake
 from bed.audit import audit
+from harness import records
 from runner.programs import eventually
 
 from .zombie import KILOBYTES_PER_SECOND

@@ -11,7 +11,7 @@ import jsonschema
 import schemathesis
 from schemathesis.specs.openapi import checks
 
-from bed.process import free_port
+from harness.process import free_port
 from runner.programs import eventually
 
 CHECKS = [

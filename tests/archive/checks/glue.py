@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from pyiceberg.exceptions import CommitFailedException, CommitStateUnknownException
 
-from bed import lake, records
+from bed import lake
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 3

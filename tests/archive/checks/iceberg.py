@@ -4,7 +4,8 @@ and a switch from folders."""
 import json
 import time
 
-from bed import lake, records
+from bed import lake
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 30

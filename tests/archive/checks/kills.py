@@ -3,8 +3,8 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from bed import records
 from bed.audit import audit
+from harness import records
 
 PARTITIONS = 3
 RATE = 2000

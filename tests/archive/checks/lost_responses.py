@@ -1,7 +1,7 @@
 """Each record is archived once and becomes one row, although 30 % of the store's responses are lost."""
 
-from bed import records
 from bed.audit import audit
+from harness import records
 
 PARTITIONS = 6
 SHARE = 0.3

@@ -2,8 +2,8 @@
 
 import time
 
-from bed import records
-from bed.store import BUCKET
+from harness import records
+from harness.store import BUCKET
 
 # A connection to S3 according to its performance guide: about 90 MB/s, and about 20 ms until the first byte.
 KILOBYTES_PER_SECOND = 90_000

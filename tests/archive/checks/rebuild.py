@@ -7,7 +7,8 @@ import json
 import pyarrow.parquet
 from confluent_kafka import TopicPartition
 
-from bed import lake, records, release
+from bed import lake, release
+from harness import records
 from runner.programs import eventually
 
 DAY_MS = 86_400_000

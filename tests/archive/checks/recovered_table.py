@@ -4,7 +4,8 @@ a restore from a backup, it has exactly the topic's records."""
 import json
 import shutil
 
-from bed import lake, records
+from bed import lake
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 2

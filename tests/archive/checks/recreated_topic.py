@@ -1,6 +1,6 @@
 """After a topic was deleted and created again with the same name, neither table contains records of the other topic."""
 
-from bed import records
+from harness import records
 
 PARTITIONS = 3
 

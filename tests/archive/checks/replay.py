@@ -3,7 +3,7 @@
 import datetime
 import json
 
-from bed import records
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 3

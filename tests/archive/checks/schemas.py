@@ -4,7 +4,8 @@ import json
 
 import fastavro
 
-from bed import records, registry
+from bed import registry
+from harness import records
 
 PARTITIONS = 3
 # Each schema is used for the same number of records.

@@ -7,8 +7,9 @@ import time
 
 from confluent_kafka import Producer
 
-from bed import install, java, lake, records
-from bed.process import free_port
+from bed import install, java, lake
+from harness import records
+from harness.process import free_port
 from runner.programs import environment, eventually
 
 PARTITIONS = 6

@@ -4,7 +4,8 @@ files."""
 import random
 import time
 
-from bed import lake, records
+from bed import lake
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 6

@@ -1,6 +1,6 @@
 """An archive that is switched off is deleted. Switched on again, it has all records that the disks have."""
 
-from bed import records
+from harness import records
 from runner.programs import eventually
 
 SWITCH = ["config", "set", "topic", "orders"]

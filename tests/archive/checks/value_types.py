@@ -9,7 +9,8 @@ from uuid import UUID
 import fastavro
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
-from bed import records, registry
+from bed import registry
+from harness import records
 
 
 class Row(dict):

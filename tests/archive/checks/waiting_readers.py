@@ -3,7 +3,7 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from bed import kafka, records
+from harness import kafka, records
 
 # Small prefetch buffers, so that the consumer notices the outage.
 LITTLE = {"queued.max.messages.kbytes": 100, "fetch.queue.backoff.ms": 10, "fetch.message.max.bytes": 100_000}

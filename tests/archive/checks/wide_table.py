@@ -6,7 +6,8 @@ import pathlib
 import re
 import time
 
-from bed import lake, records
+from bed import lake
+from harness import records
 from runner.programs import eventually
 
 PARTITIONS = 100

@@ -4,8 +4,8 @@ import json
 import threading
 import time
 
-from bed import records
 from bed.audit import audit
+from harness import records
 from runner.programs import eventually
 
 # Number of records of one kilobyte. They must not fit into the socket buffers, which the kernel would still send for a

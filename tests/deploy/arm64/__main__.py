@@ -11,8 +11,8 @@ emulate x86-64.
 import sys
 from pathlib import Path
 
-# The runner, the package `bed`, and the helpers for packages.
-sys.path.extend(str(Path(__file__).resolve().parents[2] / folder) for folder in ["", "archive", "deploy/packages"])
+# The runner, the harness, and the helpers for packages.
+sys.path.extend(str(Path(__file__).resolve().parents[2] / folder) for folder in ["", "deploy/packages"])
 from runner import suite
 
 suite.main(__doc__, Path(__file__).parent)

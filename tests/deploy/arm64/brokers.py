@@ -6,8 +6,8 @@ import struct
 from collections.abc import Iterator
 from pathlib import Path
 
-from bed.process import Process, free_port
 from binaries import ARM64, X86_64, klamm
+from harness.process import Process, free_port
 from runner.programs import attempt, eventually, need, run
 from runner.suite import scratch
 

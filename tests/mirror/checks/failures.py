@@ -5,7 +5,7 @@ import os
 
 from testbed import Testbed
 
-from bed.process import free_port
+from harness.process import free_port
 from runner.programs import attempt, binary, eventually
 
 

@@ -9,7 +9,7 @@ from applications import Application, audit, wait_until_read
 from kafkas import JAVA
 from testbed import Testbed
 
-from bed import install
+from harness import install
 from runner.programs import eventually
 
 
@@ -152,7 +152,7 @@ def test_streams_keeps_its_state():
         program = bed.path("streams") / "Totals.java"
         program.parent.mkdir()
         program.write_text(
-            (install.JAVA / "Totals.java").read_text().replace('storage.enable", "true"', 'storage.enable", "false"')
+            install.STREAMS_APPLICATION.read_text().replace('storage.enable", "true"', 'storage.enable", "false"')
         )
 
         def count(side, values, expected):

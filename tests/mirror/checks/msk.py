@@ -7,7 +7,7 @@ from confluent_kafka.admin import AclBinding
 from kafkas import JAVA
 from testbed import Testbed
 
-from bed import install
+from harness import install
 from runner.programs import attempt, binary, eventually, run
 
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}

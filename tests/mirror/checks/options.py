@@ -6,7 +6,7 @@ import time
 from kafkas import JAVA
 from testbed import Testbed
 
-from bed import install
+from harness import install
 from runner.programs import eventually, run
 
 HOUR_MS = 3_600_000

@@ -16,7 +16,7 @@ from confluent_kafka import KafkaError
 from confluent_kafka.admin import AclBinding, ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
 from testbed import Testbed
 
-from bed.store import Directory
+from harness.store import Directory
 from runner.programs import eventually, run
 
 PASSWORD = f"password-{secrets.token_hex(8)}"

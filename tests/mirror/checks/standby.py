@@ -3,7 +3,7 @@
 from applications import Application, audit, wait_until_read
 from testbed import Testbed
 
-from bed.store import Directory
+from harness.store import Directory
 from runner.programs import binary, eventually
 
 

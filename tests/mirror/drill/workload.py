@@ -5,8 +5,8 @@ import urllib.request
 
 from kafkas import HERE, JAVA
 
-from bed.install import kafka_jars
-from bed.process import free_port
+from harness.install import kafka_jars
+from harness.process import free_port
 from runner.install import digest, once
 from runner.programs import LIMIT_SECONDS, eventually, run
 

@@ -5,7 +5,7 @@ import re
 import devices
 from testbed import Testbed
 
-from bed.process import Process
+from harness.process import Process
 from runner.programs import ROOT, environment, need
 
 # `cargo ci --install` unpacks them there, because installing either would make it the machine's logger.

@@ -11,7 +11,7 @@ from botocore.config import Config
 from relay import Relay
 from testbed import Testbed
 
-from bed.process import Process, free_port
+from harness.process import Process, free_port
 from runner.programs import eventually, need, run
 
 SEED = os.environ.get("SEED", "1")

@@ -8,7 +8,7 @@ from devices import Device
 from receivers import Lambda, records_of
 from testbed import REGION, Testbed
 
-from bed.duck import Duck
+from harness.duck import Duck
 from runner.programs import eventually
 
 

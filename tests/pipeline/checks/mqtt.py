@@ -10,7 +10,7 @@ from paho.mqtt.client import MQTTv311
 from paho.mqtt.packettypes import PacketTypes
 from testbed import Testbed
 
-from bed.process import Process, free_port
+from harness.process import Process, free_port
 from runner.programs import LIMIT_SECONDS, need, run
 
 NUMBERS = [b"%d" % n for n in range(2_000)]

@@ -5,7 +5,7 @@ import time
 from devices import Device
 from testbed import Testbed
 
-from bed import kafka
+from harness import kafka
 from runner.programs import eventually
 
 LIMIT = 10_000

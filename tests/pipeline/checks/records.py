@@ -11,7 +11,7 @@ from cloudevents.v1.http import CloudEvent
 from confluent_kafka import Producer
 from testbed import Testbed
 
-from bed.records import QUIET
+from harness.records import QUIET
 from runner.programs import need, run
 
 PATH = "/v1/topics/t/records"

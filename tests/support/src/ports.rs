@@ -12,8 +12,8 @@ const COUNT: u32 = 10_000;
 #[derive(Default)]
 pub struct Ports {
     /// The UDP ports with the same numbers. They tell the tests of all processes that the TCP ports
-    /// are taken, and the kernel releases them when this process ends. `bed/process.py` in
-    /// `tests/archive` does the same.
+    /// are taken, and the kernel releases them when this process ends.
+    /// `tests/harness/process.py` does the same.
     reservations: Vec<UdpSocket>,
 }
 

@@ -1,0 +1,12 @@
+"""The servers and clients that several Python suites and benchmarks use.
+
+    process    background processes and free ports
+    cluster    brokers, and `klamm` commands against them
+    records    numbered records, written and read with librdkafka
+    store      a bucket or a directory for an archive
+    duck       DuckDB, which reads tables
+    kafka      Kafka's command line tools
+    install    Kafka's jars, and a Kafka Streams application
+
+Unlike `runner`, most of these modules need packages. A suite lists them in its own `requirements.txt`.
+"""

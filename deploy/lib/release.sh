@@ -48,7 +48,8 @@ publish() {
         docker tag "klamm:$version" "$repository:$version"
         docker push "$repository:$version" >&2
     fi
-    for file in "$here"/host/*; do
+    assemble_host_script >"$work/klamm-host"
+    for file in "$work/klamm-host" "$here"/host/*.*; do
         aws s3api put-object --bucket "$bucket" --key "$version/host/${file##*/}" --body "$file" >/dev/null
     done
     # The checksums come last, and so mark the release as complete.
@@ -56,4 +57,16 @@ publish() {
         aws s3api put-object --bucket "$bucket" --key "$version/${file##*/}" --body "$file" >/dev/null
     done
     echo "published $version" >&2
+}
+
+# Prints host/klamm-host with the files of host/lib in place of the lines that source them.
+assemble_host_script() {
+    local line sources_part='^source ".*/(lib/[^/]+)"$'
+    while IFS= read -r line; do
+        if [[ $line =~ $sources_part ]]; then
+            cat "$here/host/${BASH_REMATCH[1]}"
+        else
+            printf '%s\n' "$line"
+        fi
+    done <"$here/host/klamm-host"
 }

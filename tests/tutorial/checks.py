@@ -3,6 +3,8 @@
 import re
 import shutil
 import sys
+import tempfile
+from pathlib import Path
 
 import page
 import terminal
@@ -15,7 +17,7 @@ CLIENTS = ROOT / "tests/conformance/clients"
 
 
 def test_short_page_works_without_java_and_go():
-    return follow([step for step in page.steps(TEXT) if step.heading not in {"Java", "Go"}], **offline_pip())
+    return follow([step for step in page.steps(TEXT) if step.heading not in {"Java", "Go"}], **offline_tools())
 
 
 def test_whole_page_works():
@@ -23,7 +25,7 @@ def test_whole_page_works():
     copy = shutil.copytree(page.EXAMPLES, scratch() / "examples")
     run(need("mvn"), "--batch-mode", "dependency:copy-dependencies", cwd=copy / "java", limit=None)
     run(need("go"), "mod", "download", cwd=copy / "go", limit=None)
-    return follow(page.steps(TEXT), **offline_pip())
+    return follow(page.steps(TEXT), **offline_tools())
 
 
 def test_short_mistakes_in_the_page_are_found():
@@ -61,9 +63,29 @@ def follow(steps, **variables):
     return f"{len(steps)} blocks of commands work as shown"
 
 
+def offline_tools():
+    """Returns the variables with which pip and DuckDB work without a network."""
+    return offline_pip() | {"DUCKDB_HOME": duckdb_home()}
+
+
 def offline_pip():
     """Downloads the packages that the page installs, and returns the variables with which pip finds them."""
     packages = re.findall(r"[\w-]+==[\d.]+", TEXT)
     download = [sys.executable, "-m", "pip", "download", *packages, "--dest"]
     wheels = once(f"wheels-{digest(f'{packages} {sys.version}')}", lambda folder: run(*download, folder, limit=None))
     return {"PIP_NO_INDEX": 1, "PIP_FIND_LINKS": wheels}
+
+
+def duckdb_home():
+    """Returns a home directory with the extensions that DuckDB would download to read an Iceberg table."""
+    version = re.search(r"duckdb-cli==([\d.]+)", TEXT)[1]
+    packages = [f"duckdb-extension-{name}=={version}" for name in ["avro", "httpfs", "iceberg"]]
+
+    def install(home):
+        with tempfile.TemporaryDirectory() as venv:
+            run(sys.executable, "-m", "venv", venv)
+            run(f"{venv}/bin/pip", "install", "--no-deps", f"duckdb-cli=={version}", *packages, limit=None)
+            for extension in Path(venv, "lib").rglob("*.duckdb_extension"):
+                run(f"{venv}/bin/duckdb", "-c", f"FORCE INSTALL '{extension}'", HOME=home)
+
+    return once(f"duckdb-home-{version}", install)

@@ -20,11 +20,13 @@ UNSHARE = ["unshare", "--map-current-user", "--keep-caps", "--net", "--pid", "--
 # Only a failure takes this long, even if a busy machine has to compile the Go client.
 BLOCK_LIMIT_SECONDS = 600
 
-# The exit code of `wait` is that of a process which the page has stopped on purpose.
+# The exit code of `wait` is that of a process which the page has stopped on purpose. Only DuckDB gets another home
+# directory, because Maven and Go have their caches in the real one.
 PROLOGUE = """
 set -o pipefail -o errtrace
 trap 'code=$?; [[ $BASH_COMMAND == wait* ]] || echo "FAILED with $code: $BASH_COMMAND"' ERR
 ip link set lo up
+venv/bin/duckdb() { HOME=$DUCKDB_HOME command venv/bin/duckdb "$@"; }
 """
 
 # Colours, and bash's notice that a background job was killed, which it prints at some later time.

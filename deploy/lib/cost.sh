@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Estimates what an idle cluster costs. docs/sizing.md has the sources of the prices, and the costs of a load.
+# Estimates what an idle cluster costs. docs/sizing.md lists the assumed prices, and the costs of a load.
 
 # List prices in us-east-1, in dollars.
 readonly GIB_MONTH=0.08 IOPS_MONTH=0.005 MIB_PER_SECOND_MONTH=0.04 ENDPOINT_HOUR=0.01 BALANCER_HOUR=0.0225

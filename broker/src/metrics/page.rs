@@ -9,13 +9,21 @@ const HEAD: &str = "\
 
 <!-- Made from the table in the code: KLAMM_WRITE_DOCS=1 cargo test -p klamm-broker metrics_page -->
 
-`GET /metrics` on the admin port (`klamm.admin.listener`) returns these metrics in Prometheus' text
-format (0.0.4). Histograms of times have buckets from 50 µs to 10 s, and add `_bucket`, `_sum` and
-`_count` to their names. [Alerts](monitoring.md#alerts) lists the most important metrics.
+To read a broker's metrics, send a request to its admin port (`klamm.admin.listener`):
 
-Counters are always current. The data plane reports gauges (partitions, groups, connections,
-requests in flight) at each scrape. While it is stuck, the previous values are shown, and
-`klamm_heartbeat_age_seconds` grows.
+```sh
+curl http://127.0.0.1:9644/metrics
+```
+
+The response is in the Prometheus text format 0.0.4. [Alerts](monitoring.md#alerts) lists the most important metrics,
+and [How Klamm works](concepts.md#terms) defines the terms.
+
+Each histogram has series with the suffixes `_bucket`, `_sum` and `_count`. The buckets for durations range from 50 µs
+to 10 s.
+
+Counters are always up to date. The gauges for partitions, groups, connections and in-flight requests come from the
+*data plane*, the thread that handles Kafka requests. If this thread is stuck, these gauges keep their previous values,
+and `klamm_heartbeat_age_seconds` grows.
 
 | Name | Type | Labels | Description |
 |---|---|---|---|

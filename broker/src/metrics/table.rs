@@ -126,14 +126,14 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["api"])
-    .says("Requests read, by API."),
+    .says("Requests received, by API."),
     counter("klamm_request_errors_total", |from, to| {
         for (api, error, count) in from.counters.errors() {
             to.add(&[api.name(), error], count);
         }
     })
     .labels(&["api", "error"])
-    .says("Errors in responses, by API and error code. A response has one for each affected partition, topic or group. Errors that never happened are not listed."),
+    .says("Errors in responses, by API and error code. Each affected partition, topic or group counts as one error. An error code appears only after it has first occurred."),
     counter("klamm_denied_total", |from, to| {
         for (api, count) in from.counters.denials() {
             to.add(&[api.name()], count);
@@ -144,7 +144,7 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["api"])
-    .says("Operations that ACLs do not allow the client, by API; `admin` is the admin port, and `ingest` are the ports for devices. With `klamm.authorizer.mode=report`, they were not refused."),
+    .says("Operations denied by ACLs, by API. The label value `admin` stands for the admin port, and `ingest` stands for the device ports. With `klamm.authorizer.mode=report`, violations are counted even though the operations are allowed."),
     histogram("klamm_request_seconds", |from, to| {
         for kind in RequestKind::ALL {
             to.add_histogram(&[kind.label()], from.counters.request_time(kind));
@@ -152,7 +152,7 @@ const BROKER: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(&["request"])
-    .says("Time from reading a request until its response is handed to the socket: `produce`, `fetch` (answered at once), `delayed_fetch` (waited for records or the disk), `rebalance` (JoinGroup and SyncGroup, which wait for members), `end_transaction` (commits and aborts), `other`. Includes waiting for fsyncs and other threads."),
+    .says("Time from reading a request until its response is handed to the socket, including waits for fsyncs and other threads. The request types are `produce`, `fetch` (answered immediately), `delayed_fetch` (waited for records or the disk), `rebalance` (JoinGroup and SyncGroup, which wait for other members), `end_transaction` (commits and aborts) and `other`."),
     histogram("klamm_turn_seconds", |from, to| {
         for stage in Stage::ALL {
             to.add_histogram(&[stage.label()], from.counters.turn_time(stage));
@@ -160,7 +160,7 @@ const BROKER: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(&["stage"])
-    .says("Duration of a turn, in which the data plane handles everything that became ready at once, by stage: `staged`, from reading the first request until every batch has its offset; `written`, until all batches are written or handed to the writer's thread; `answered`, until consumers and producers are answered."),
+    .says("Duration of each stage of a turn. A turn is one round in which the data plane handles all requests that are ready. In the stage `staged`, the data plane reads the requests and assigns offsets. In `written`, it writes the batches or hands them to a writer thread. In `answered`, it responds to consumers and producers."),
     histogram("klamm_turn_batches", |from, to| {
         to.add_histogram(&[], &from.counters.turn_batches);
     })
@@ -172,31 +172,31 @@ const BROKER: &[Metric] = &[
     counter("klamm_delayed_fetches_total", |from, to| {
         to.add(&[], from.counters.delayed_fetches.get());
     })
-    .says("Fetch requests that waited, for more records or for data that was not in memory."),
+    .says("Fetch requests that had to wait for new records or for data that was not in memory."),
     gauge("klamm_delayed_requests", |from, to| {
         to.add(&[], from.survey.delayed_requests);
     })
-    .says("Requests that are waiting, and pending deadlines of consumer groups."),
+    .says("Number of waiting requests, plus the number of pending consumer group timers."),
     gauge("klamm_request_bytes_in_flight", |from, to| {
         to.add(&[], from.survey.request_bytes);
     })
     .unit(Unit::Bytes)
-    .says("Unanswered requests in memory."),
+    .says("Total size of the unanswered requests in memory."),
     gauge("klamm_request_bytes_in_flight_max", |from, to| {
         to.add(&[], from.survey.request_bytes_max);
     })
     .unit(Unit::Bytes)
-    .says("Limit for unanswered requests in memory, at which the broker stops reading (`queued.max.request.bytes`)."),
+    .says("Limit on the total size of unanswered requests (`queued.max.request.bytes`). At this limit, the broker stops reading requests."),
     gauge("klamm_reply_bytes_unread", |from, to| {
         to.add(&[], from.survey.unread_bytes);
     })
     .unit(Unit::Bytes)
-    .says("Responses in memory that clients have not read yet. Fetched records count only if they come from the archive."),
+    .says("Memory used by responses that clients have not read yet. Fetched records count only if they come from the archive or from the buffer of recent writes."),
     gauge("klamm_reply_bytes_unread_max", |from, to| {
         to.add(&[], from.survey.unread_bytes_max);
     })
     .unit(Unit::Bytes)
-    .says("Limit for unread responses, beyond which connections are closed (`klamm.queued.max.response.bytes`)."),
+    .says("Limit on the memory for unread responses (`klamm.queued.max.response.bytes`). Above this limit, the broker closes connections."),
     // ---- Records ----
     counter("klamm_appended_records_total", |from, to| {
         to.add(&[], from.counters.appended.records.get());
@@ -220,7 +220,7 @@ const BROKER: &[Metric] = &[
         by_topic(from, to, |(appended, _)| appended.records.get());
     })
     .labels(&["topic"])
-    .says("`klamm_appended_records_total` by topic. Topics beyond the first 200 share the label `(others)`; deleted ones are not listed."),
+    .says("`klamm_appended_records_total` by topic. The first 200 topics have their own series, and the remaining topics are summed under `(others)`. Deleted topics are not listed."),
     counter("klamm_topic_appended_bytes_total", |from, to| {
         by_topic(from, to, |(appended, _)| appended.bytes.get());
     })
@@ -246,7 +246,7 @@ const BROKER: &[Metric] = &[
     gauge("klamm_connections_max", |from, to| {
         to.add(&[], from.survey.connections_max);
     })
-    .says("Maximum number of client connections: `max.connections`, or half of the open files if that is less."),
+    .says("Maximum number of client connections. This is `max.connections`, capped at half of the open-file limit."),
     counter("klamm_connections_accepted_total", |from, to| {
         to.add(&[], from.counters.connections_accepted.get());
     })
@@ -257,7 +257,7 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["reason"])
-    .says("Connections refused or closed by the broker: `address_limit`, too many from one address; `address_rate`, too many per second from one address; `handshake`, no TLS connection, see the log; `login`, no valid login; `accept_failed`, usually because no file descriptor was left; `frame`, not a Kafka client, or the request is too large; `request`, malformed or not supported; `slow`, took longer than `klamm.request.receive.timeout.ms` to arrive; `unread`, responses were not read and all of them together exceeded `klamm.queued.max.response.bytes`."),
+    .says("Connections that the broker refused or closed, by reason. `address_limit`: one IP address had too many connections. `address_rate`: one IP address opened too many connections per second. `handshake`: the TLS handshake failed, and the broker's log has details. `login`: the client failed to log in. `accept_failed`: the broker could not accept the connection, usually for lack of file descriptors. `frame`: the data was not a Kafka request, or was too large. `request`: a request was malformed or unsupported. `slow`: a request took longer than `klamm.request.receive.timeout.ms` to arrive. `unread`: the client did not read its responses, and the broker exceeded `klamm.queued.max.response.bytes`."),
     counter("klamm_logins_total", |from, to| {
         for ((listener, mechanism), counts) in from.counters.logins.read() {
             to.add(&[&listener, mechanism, "accepted"], counts.accepted);
@@ -265,11 +265,11 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["listener", "mechanism", "outcome"])
-    .says("Logins of clients: `accepted` or `refused`."),
+    .says("Client login attempts. The outcome is `accepted` or `refused`."),
     counter("klamm_audit_omissions_total", |from, to| {
         to.add(&[], from.counters.audit_omissions.get());
     })
-    .says("Entries that the audit log lacks, because there were more than 1,000 different ones in a second."),
+    .says("Audit log entries that were dropped because more than 1,000 distinct entries occurred in one second."),
     // ---- Quotas ----
     histogram("klamm_throttle_seconds", |from, to| {
         for key in QuotaKey::ALL {
@@ -278,7 +278,7 @@ const BROKER: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(&["quota"])
-    .says("How long clients were throttled because of a quota, by Kafka's name of the quota. If a request exceeds two quotas, the longer time counts."),
+    .says("How long clients were throttled, by Kafka quota name. If a request exceeds two quotas, only the longer throttle time is recorded."),
     gauge("klamm_certificate_expires_seconds", |from, to| {
         for certificate in &from.survey.certificates {
             let expires_at = certificate.expires_at.millis() as f64 / 1_000.0;
@@ -294,33 +294,33 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["listener"])
-    .says("Whether the keystore or truststore of a TLS listener has changed and cannot be used, so that the old one stays in use (1) or not (0)."),
+    .says("1 if a TLS listener could not load a changed keystore or truststore, otherwise 0. The listener keeps using the previous certificates."),
     gauge("klamm_certificates_to_renew", |from, to| {
         to.add(&[], from.survey.certificates_to_renew);
     })
-    .says("TLS listeners whose certificate is not valid, could not be replaced, or expires within 14 days and a sixth of its lifetime. `klamm cluster status` names them."),
+    .says("TLS listeners whose certificate is invalid, could not be reloaded, or expires soon. The warning period is 14 days or a sixth of the certificate's lifetime, whichever is shorter. `klamm cluster status` lists these listeners."),
     gauge("klamm_muted_connections", |from, to| {
         to.add(&[], from.survey.muted_connections);
     })
-    .says("Connections that are not read because their clients are throttled."),
+    .says("Connections that the broker has paused because the client is throttled."),
     gauge("klamm_quota_sensors", |from, to| {
         to.add(&[], from.survey.quota_sensors);
     })
-    .says("Tracked users and client-ids, one for each quota. At most 10,000; newcomers beyond that share one."),
+    .says("Number of quota sensors. A sensor tracks the usage of one quota by one user or client id. Once there are 10,000 sensors, new clients share a single sensor."),
     // ---- Logs ----
-    gauge("klamm_topics", |from, to| to.add(&[], from.survey.topics)).says("Topics."),
+    gauge("klamm_topics", |from, to| to.add(&[], from.survey.topics)).says("Number of topics."),
     gauge("klamm_partitions", |from, to| {
         to.add(&["online"], from.survey.partitions_online);
         to.add(&["offline"], from.survey.partitions_offline);
     })
     .labels(&["state"])
-    .says("Partitions on this broker, including the metadata: `online`, or `offline` because the disk failed or they could not be opened."),
+    .says("Partitions on this broker, including the metadata log. The state is `online` or `offline`. A partition is offline if its disk has failed or its files could not be opened."),
     gauge("klamm_sleeping_partitions", |from, to| {
         to.add(&[], from.survey.asleep);
     })
-    .says("Idle partitions whose replicas exchange no heartbeats until something happens. Always 0 on a single broker."),
+    .says("Idle partitions whose replicas have paused their Raft heartbeats. Always 0 on a single broker."),
     gauge("klamm_segments", |from, to| to.add(&[], from.survey.segments))
-        .says("Segments of all logs."),
+        .says("Total number of log segments on this broker."),
     counter("klamm_segments_rolled_total", |from, to| {
         to.add(&[], from.counters.segments_rolled.get());
     })
@@ -339,7 +339,7 @@ const BROKER: &[Metric] = &[
     })
     .unit(Unit::Bytes)
     .labels(&["when"])
-    .says("Size of the segments that compactions replaced: `before` and `after`."),
+    .says("Size of the compacted segments, measured `before` and `after` each compaction."),
     gauge("klamm_uncleanable_partitions", |from, to| {
         to.add(&[], from.survey.uncleanable);
     })
@@ -358,23 +358,23 @@ const BROKER: &[Metric] = &[
         to.add(&[], from.survey.archive.backlog_bytes);
     })
     .unit(Unit::Bytes)
-    .says("Segments of partitions led here that still have to be archived."),
+    .says("Size of the segments that are waiting to be archived. Covers the partitions that this broker leads."),
     gauge("klamm_archive_freshness_seconds", |from, to| {
         to.add_real(&[], from.survey.archive.waits_for.as_secs_f64());
     })
     .unit(Unit::Seconds)
-    .says("Longest time that a record of a partition led here has been waiting to be archived: what the loss of all disks would cost now. A new leader counts from 0."),
+    .says("How long the oldest unarchived record has been waiting. If all disks failed now, the records of this period would be lost. Covers the partitions that this broker leads. The time restarts at 0 after a leader change."),
     gauge("klamm_table_freshness_seconds", |from, to| {
         to.add_real(&[], from.survey.archive.table_waits_for.as_secs_f64());
     })
     .unit(Unit::Seconds)
-    .says("Longest time that a record of a partition led here has been waiting to be written to its table (Firehose's `DeliveryToS3.DataFreshness`). A new leader counts from 0."),
+    .says("How long the oldest pending record has been waiting to be written to its table (Firehose's `DeliveryToS3.DataFreshness`). Covers the partitions that this broker leads. The time restarts at 0 after a leader change."),
     counter("klamm_table_rows_total", |from, to| {
         to.add(&["row"], from.counters.table_rows.get());
         to.add(&["error"], from.counters.table_errors.get());
     })
     .labels(&["kind"])
-    .says("Records written to tables (Firehose's `DeliveryToS3.Records`), or to their tables of errors."),
+    .says("Records written to tables (Firehose's `DeliveryToS3.Records`). The kind is `row` for converted records, and `error` for records written to an error table."),
     gauge("klamm_table_records", |from, to| {
         for (topic, table) in &from.survey.archive.tables {
             to.add(&[topic.as_str(), "row"], table.rows);
@@ -382,7 +382,7 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["topic", "kind"])
-    .says("Rows and errors of each table, for the partitions led here. Add up all brokers. A new leader continues the count, and a redrive lowers the errors."),
+    .says("Number of rows and of failed records in each table. Covers the partitions that this broker leads, so sum the metric over all brokers. The counts survive a leader change. The error count drops when `klamm table redrive` converts failed records."),
     gauge("klamm_table_last_error_timestamp_seconds", |from, to| {
         for (topic, table) in &from.survey.archive.tables {
             if let Some((time, code)) = &table.last_error {
@@ -392,11 +392,11 @@ const BROKER: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(&["topic", "code"])
-    .says("When a record of a partition led here last became an error of its table, with its `error_code`."),
+    .says("Time of the last failure to convert a record to a table row. The `code` label is the `error_code` from the error table. Covers the partitions that this broker leads."),
     counter("klamm_table_mismatches_total", |from, to| {
         to.add(&[], from.counters.table_mismatches.get());
     })
-    .says("Fields that did not match their schema, and times outside the years 1 to 9999. They are null in the table; the values of JSON fields are in the column `_rest`."),
+    .says("Fields that were written to a table as null because they did not match their schema. This includes times outside the years 1 to 9999. For JSON records, the column `_rest` keeps the original value."),
     counter("klamm_table_bytes_total", |from, to| {
         to.add(&[], from.counters.table_bytes.get());
     })
@@ -409,23 +409,23 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["topic"])
-    .says("Data files in each Iceberg table whose partition 0 is led here."),
+    .says("Number of data files in each Iceberg table. Only the leader of the topic's partition 0 reports this metric."),
     counter("klamm_table_merged_files_total", |from, to| {
         to.add(&[], from.counters.table_merged_files.get());
     })
-    .says("Small files of Iceberg tables that were merged into larger ones."),
+    .says("Small Iceberg files that were merged into larger files."),
     counter("klamm_table_merged_bytes_total", |from, to| {
         to.add(&[], from.counters.table_merged_bytes.get());
     })
-    .says("Size of these files."),
+    .says("Size of the small Iceberg files that were merged into larger files."),
     counter("klamm_table_deleted_files_total", |from, to| {
         to.add(&[], from.counters.table_deleted_files.get());
     })
-    .says("Files of Iceberg tables that were deleted because no snapshot has them, including metadata."),
+    .says("Iceberg data and metadata files that were deleted because no snapshot refers to them."),
     gauge("klamm_archive_failing_partitions", |from, to| {
         to.add(&[], from.survey.archive.failing);
     })
-    .says("Partitions led here that cannot be archived at the moment; the log says why."),
+    .says("Partitions that this broker leads and currently cannot archive. The broker's log gives the reason."),
     counter("klamm_archive_dropped_records_total", |from, to| {
         to.add(&[], from.counters.archive_dropped_records.get());
     })
@@ -441,14 +441,14 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["verb"])
-    .says("Requests to the archive's store, which are billed."),
+    .says("Billable requests to the archive's object store."),
     counter("klamm_archive_request_failures_total", |from, to| {
         for verb in Verb::ALL {
             to.add(&[verb.label()], from.counters.archive_requests.failed(verb));
         }
     })
     .labels(&["verb"])
-    .says("Requests to the archive's store that were refused or not answered."),
+    .says("Requests that the archive's object store rejected or did not answer."),
     gauge("klamm_log_dir_bytes", |from, to| {
         for dir in &from.survey.log_dirs {
             to.add(&[&dir.path], dir.bytes);
@@ -470,7 +470,7 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["dir"])
-    .says("1 if a write or an fsync has failed in a log directory: replace the disk, then restart."),
+    .says("1 if a write or an fsync has failed in the log directory. Replace the disk, and then restart the broker."),
     gauge("klamm_log_dir_usable_bytes", |from, to| {
         for dir in &from.survey.log_dirs {
             if let Some(space) = dir.space {
@@ -497,21 +497,21 @@ const BROKER: &[Metric] = &[
         }
     })
     .labels(&["dir"])
-    .says("1 if the log directory's own thread writes, 0 if the data plane does (`klamm.log.writer`)."),
+    .says("1 if a separate thread writes to the log directory, and 0 if the data plane writes directly. See `klamm.log.writer`."),
     histogram("klamm_write_seconds", |from, to| {
         to.add_histogram(&[], &from.counters.write_times);
     })
     .unit(Unit::Seconds)
-    .says("Writes of batches to the page cache."),
+    .says("Time taken to write batches to the page cache."),
     counter("klamm_write_stalls_total", |from, to| {
         to.add(&[], from.counters.write_stalls.get());
     })
-    .says("Writes that the file system blocked for more than 0.5 ms. Waiting for a processor does not count."),
+    .says("Writes that the file system blocked for more than 0.5 ms. Time spent waiting for a CPU does not count."),
     histogram("klamm_fsync_seconds", |from, to| {
         to.add_histogram(&[], &from.counters.fsync_times);
     })
     .unit(Unit::Seconds)
-    .says("Fsyncs of logs, in the background."),
+    .says("Time taken to fsync a log in the background."),
 ];
 
 const PROCESS: &[Metric] = &[
@@ -521,12 +521,12 @@ const PROCESS: &[Metric] = &[
         to.add_real(&[], from.heartbeat_age.as_secs_f64());
     })
     .unit(Unit::Seconds)
-    .says("Time since the data plane last reported, which it does twice a second."),
+    .says("Time since the data plane's last heartbeat. A healthy data plane sends two heartbeats per second."),
     counter("klamm_data_plane_cpu_seconds_total", |from, to| {
         to.add_real(&[], from.survey.cpu.as_secs_f64());
     })
     .unit(Unit::Seconds)
-    .says("CPU time of the data plane's thread. At one second per second it is at its limit."),
+    .says("CPU time of the data plane's thread. A rate of 1 means that the thread is saturated."),
     gauge("klamm_cpu_seconds_per_record", |from, to| {
         let records = from.counters.appended.records.get();
         if records > 0 {
@@ -534,7 +534,7 @@ const PROCESS: &[Metric] = &[
         }
     })
     .unit(Unit::Seconds)
-    .says("CPU time of the process for each record appended since its start. For the current value, divide the rates of `process_cpu_seconds_total` and `klamm_appended_records_total`."),
+    .says("Average CPU time per appended record since the broker started. For the current value, divide the rate of `process_cpu_seconds_total` by the rate of `klamm_appended_records_total`."),
     gauge("klamm_build_info", |_, to| to.add(&[env!("CARGO_PKG_VERSION")], 1))
         .labels(&["version"])
         .says("Always 1; the version is in the label."),
@@ -556,18 +556,18 @@ const PROCESS: &[Metric] = &[
         }
     })
     .unit(Unit::Bytes)
-    .says("Resident memory without mapped files: the part that the kernel cannot take back."),
+    .says("Resident memory, excluding memory-mapped files. The kernel cannot reclaim this memory."),
     gauge("klamm_memory_budget_bytes", |from, to| {
         to.add(&[], from.survey.memory_budget_bytes);
     })
     .unit(Unit::Bytes)
-    .says("The memory of which all large buffers get a share (`klamm.memory.bytes`)."),
+    .says("The broker's memory budget (`klamm.memory.bytes`), which determines the sizes of all large buffers."),
     gauge("klamm_recent_entries_bytes", |from, to| {
         let bytes = from.counters.recent_entry_bytes.load(Ordering::Relaxed);
         to.add(&[], bytes as u64);
     })
     .unit(Unit::Bytes)
-    .says("Written batches that are kept in memory for followers and consumers that are a little behind."),
+    .says("Size of the recently written batches that the broker keeps in memory. These batches serve followers and consumers that are slightly behind."),
     gauge("process_open_fds", |from, to| {
         if let Some(files) = from.process.open_files {
             to.add(&[], files);

@@ -16,7 +16,7 @@ pub(super) const ROWS: &[Metric] = &[
         protocols(from).for_each(|(name, counters)| to.add(&[name], counters.records.get()));
     })
     .labels(&["protocol"])
-    .says("Records of devices that were written, by protocol: `http`, `rest_proxy`, `firehose`, `kinesis`, `mqtt`."),
+    .says("Records received from devices and written to topics. The protocol is `http`, `rest_proxy`, `firehose`, `kinesis` or `mqtt`."),
     counter("klamm_ingest_refusals_total", |from, to| {
         for (name, counters) in protocols(from) {
             for (cause, count) in Cause::ALL.into_iter().zip(&counters.refusals) {
@@ -25,13 +25,13 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(&["protocol", "reason"])
-    .says("Requests, logins and single records of devices that were refused: `invalid`, `login`, `denied`, `no_destination`, `quota`, or `unavailable` (a full buffer, or a partition that takes no records). Includes MQTT messages with QoS 0, which are lost."),
+    .says("Device requests, logins and individual records that the broker rejected. The reason is `invalid`, `login`, `denied`, `no_destination`, `quota` or `unavailable`. `unavailable` means that the buffer was full or the partition did not accept writes. The count includes rejected MQTT messages with QoS 0, which are lost."),
     histogram("klamm_ingest_seconds", |from, to| {
         protocols(from).for_each(|(name, counters)| to.add_histogram(&[name], &counters.times));
     })
     .unit(Unit::Seconds)
     .labels(&["protocol"])
-    .says("Time from a parsed request or message of a device until its records are written."),
+    .says("Time from parsing a device's request or MQTT message until the records are written."),
     gauge("klamm_ingest_connections", |from, to| {
         if let Some(counters) = from.counters.ingest.get() {
             to.add(&["http"], counters.http_connections.load(Ordering::Relaxed));
@@ -39,18 +39,18 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(&["port"])
-    .says("Open connections of devices. The limit of both together is `klamm.ingest.connections.max`."),
+    .says("Open device connections on the `http` and `mqtt` ports. `klamm.ingest.connections.max` limits the total."),
     counter("klamm_ingest_refused_connections_total", |from, to| {
         if let Some(counters) = from.counters.ingest.get() {
             to.add(&[], counters.refused_connections.get());
         }
     })
-    .says("Connections of devices that were closed because of a limit, or because their TLS handshake failed. The log names the reason."),
+    .says("Device connections that were closed because of a limit or a failed TLS handshake. The broker's log gives the reason."),
     gauge("klamm_ingest_buffered_bytes", |from, to| {
         if let Some(counters) = from.counters.ingest.get() {
             to.add(&[], counters.buffered_bytes.load(Ordering::Relaxed));
         }
     })
     .unit(Unit::Bytes)
-    .says("Records of devices that wait to be written. The limit is `klamm.ingest.buffer.bytes`."),
+    .says("Size of the device records that are waiting to be written. The limit is `klamm.ingest.buffer.bytes`."),
 ];

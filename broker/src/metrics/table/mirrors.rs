@@ -23,14 +23,14 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(BY_TOPIC)
-    .says("Time since the partitions of a mirror topic last had everything that the source had. It grows while the source is unreachable."),
+    .says("Time since the mirror topic was last fully caught up with the source cluster. The value grows while the source is unreachable."),
     gauge("klamm_mirror_lag_records", |from, to| {
         for mirror in &from.survey.mirrors {
             mirror.lags.iter().for_each(|(topic, (_, records))| to.add(&[&mirror.name, topic], *records));
         }
     })
     .labels(BY_TOPIC)
-    .says("Offsets that the source had in its last response, and that are not copied yet."),
+    .says("Number of offsets that remain to be copied, based on the source cluster's last response."),
     gauge("klamm_mirror_partitions", |from, to| {
         for mirror in &from.survey.mirrors {
             for state in TopicState::KNOWN {
@@ -40,7 +40,7 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(BY_STATE)
-    .says("Partitions of a mirror, by the states of `klamm mirror status`."),
+    .says("Number of mirrored partitions in each state. The states are the same as in `klamm mirror status`."),
     counter("klamm_mirror_bytes_total", |from, to| each(from, to, |counts| counts.bytes))
         .unit(Unit::Bytes)
         .labels(BY_NAME)
@@ -53,10 +53,10 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(&["mirror", "reason"])
-    .says("Failed attempts to copy a partition: `unreachable`, `login`, `refused`, `protocol`, or `local` for a problem of this cluster."),
+    .says("Failed attempts to copy a partition from the source cluster. The reason is `unreachable`, `login`, `refused`, `protocol` or `local`. `local` means a problem in this cluster."),
     counter("klamm_mirror_forwarded_records_total", |from, to| each(from, to, |counts| counts.forwarded_records))
         .labels(BY_NAME)
-        .says("Records of this cluster's producers that the source has appended."),
+        .says("Records that producers sent to this cluster and that were successfully forwarded to the source cluster."),
     counter("klamm_mirror_foreign_records_total", |from, to| each(from, to, |counts| counts.foreign_records))
         .labels(BY_NAME)
         .says("New records that producers have written to the source directly."),
@@ -65,7 +65,7 @@ pub(super) const ROWS: &[Metric] = &[
         .says("Offsets that the source had deleted before they were copied."),
     counter("klamm_mirror_converted_batches_total", |from, to| each(from, to, |counts| counts.converted_batches))
         .labels(BY_NAME)
-        .says("Batches of the record formats 0 and 1, which were converted."),
+        .says("Batches that the mirror converted from Kafka's old record formats v0 and v1."),
     gauge("klamm_mirror_late_records", |from, to| {
         for mirror in &from.survey.mirrors {
             for (topic, records) in &mirror.late_records {
@@ -74,7 +74,7 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(BY_TOPIC)
-    .says("Offsets that the source has beyond those at which a topic was promoted. Only the controller has this metric."),
+    .says("Records that exist only at the source cluster, because they come after the offset at which the topic was promoted. The count is based on offsets. Only the controller reports this metric."),
     gauge("klamm_mirror_groups", |from, to| {
         for mirror in &from.survey.mirrors {
             for place in GroupPlace::KNOWN {
@@ -84,11 +84,11 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(BY_STATE)
-    .says("Groups of a mirror: `at_source`, `idle`, `moved`, or `both` if they have members on both sides."),
+    .says("Mirrored consumer groups, by state. `at_source`: the group is active on the source cluster. `idle`: the group is inactive and has not moved yet. `moved`: the group has moved to this cluster. `both`: the group has members on both clusters."),
     gauge("klamm_mirror_offsets_age_seconds", |from, to| {
         from.survey.mirrors.iter().for_each(|mirror| to.add_real(&[&mirror.name], mirror.offsets_age_seconds));
     })
     .unit(Unit::Seconds)
     .labels(BY_NAME)
-    .says("The longest time since the offsets of a group that has not moved were copied."),
+    .says("Time since the mirror last copied a group's committed offsets. The value is the maximum over all groups that have not yet moved to this cluster."),
 ];

@@ -25,7 +25,7 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(BY_NAME)
-    .says("Time from the timestamp of a record until the endpoint has taken it, with buckets from 1 ms to a day. The timestamp is that of the append if the topic has `LogAppendTime`, and otherwise the producer's."),
+    .says("Time from a record's timestamp until the push endpoint accepts the record. The producer sets the timestamp, unless the topic uses `LogAppendTime`. The buckets range from 1 ms to one day."),
     gauge("klamm_push_oldest_seconds", |from, to| {
         for (name, _, progress) in &from.survey.pushes {
             to.add_real(&[name], seconds(progress.oldest_ms));
@@ -33,7 +33,7 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(BY_NAME)
-    .says("Age of the oldest record that this broker has read for a subscription and not delivered; 0 if there is none."),
+    .says("Age of the oldest record that this broker has read for a subscription but has not yet delivered. The value is 0 if no record is waiting."),
     counter("klamm_push_attempts_total", |from, to| {
         for (name, _, progress) in &from.survey.pushes {
             to.add(&[name, "succeeded"], progress.calls_succeeded);
@@ -42,24 +42,24 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(&["subscription", "outcome"])
-    .says("Calls of an endpoint: `succeeded`, `rejected` (wholly or in part), or `unavailable`."),
+    .says("Calls to the subscription's endpoint. The outcome is `succeeded`, `rejected` (some or all records failed) or `unavailable`."),
     counter("klamm_push_delivered_total", |from, to| each(from, to, |one| one.delivered))
         .labels(BY_NAME)
-        .says("Records that an endpoint has taken."),
+        .says("Records that the subscription's endpoint has accepted."),
     counter("klamm_push_dead_total", |from, to| each(from, to, |one| one.dead))
         .labels(BY_NAME)
         .says("Records that were written to the dead-letter topic of a subscription."),
     gauge("klamm_push_in_flight", |from, to| each(from, to, |one| one.in_flight))
         .labels(BY_NAME)
-        .says("Running calls."),
+        .says("Calls to the subscription's endpoint that are in progress."),
     gauge("klamm_push_failing", |from, to| each(from, to, |one| one.is_failing.into()))
         .labels(BY_NAME)
-        .says("1 if the endpoint is only probed, or something else stops the deliveries of this broker. `klamm push status` says what."),
+        .says("1 if this broker cannot deliver the subscription's records, for example because the endpoint is down. `klamm push status` gives the reason."),
     gauge("klamm_push_paused", |from, to| {
         for (name, is_paused, _) in &from.survey.pushes {
             to.add(&[name], u64::from(*is_paused));
         }
     })
     .labels(BY_NAME)
-    .says("1 if an operator has paused the subscription, or its endpoint has answered with 410."),
+    .says("1 if the subscription is paused, either by an operator or because the endpoint returned HTTP status 410."),
 ];

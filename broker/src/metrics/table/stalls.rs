@@ -9,11 +9,11 @@ pub(super) const ROWS: &[Metric] = &[
         to.add_histogram(&[], &from.counters.pass_times);
     })
     .unit(Unit::Seconds)
-    .says("Time that the data plane works between two polls of its sockets. A request that arrives meanwhile waits for it."),
+    .says("Duration of a pass, which is the data plane's work between two polls of its sockets. New requests have to wait until the current pass ends."),
     counter("klamm_data_plane_stalls_total", |from, to| {
         to.add(&[], from.counters.stalls.count.get());
     })
-    .says("Passes of the data plane that took more than 20 ms."),
+    .says("Number of stalls. A stall means that the data plane did not poll its sockets for more than 20 ms."),
     counter("klamm_data_plane_stall_seconds_total", |from, to| {
         let stalls = &from.counters.stalls;
         for (state, nanos) in [
@@ -26,5 +26,5 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(&["state"])
-    .says("Time of those passes: `running` on a processor, `queued` for one, or `asleep`, which means waiting for a disk, a lock or the hypervisor."),
+    .says("Total duration of the data plane's stalls, by thread state. The states are `running` (using a CPU), `queued` (waiting for a CPU) and `asleep` (waiting for a disk, a lock or the hypervisor)."),
 ];

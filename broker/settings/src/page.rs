@@ -13,39 +13,62 @@ const HEAD: &str = "\
 
 <!-- Made from the tables in the code: KLAMM_WRITE_DOCS=1 cargo test -p klamm-settings settings_page -->
 
-Settings have Kafka's names wherever Kafka has them; Klamm's own begin with `klamm.`. Defaults are
-those of Apache Kafka 4.4 unless the description says otherwise. [Which to decide on first](setup.md#settings-to-decide-on-first)
+You can pass a setting when you start a broker, and change many settings while the cluster runs:
 
-There are three ways to set them. Later ones win:
+```sh
+klamm serve --config server.properties --set log.dirs=/var/lib/klamm
+klamm config set broker default log.retention.ms=86400000
+klamm config set topic orders retention.ms=3600000
+```
 
-1. A file: `klamm serve --config FILE`, in the format of Kafka's `server.properties` (`name=value`,
-   `#` starts a comment, a backslash at the end continues the line). UTF-8, Latin-1, or UTF-16 with
-   a byte-order mark.
-2. Environment variables: `KLAMM_` and the name in upper case with `_` for each `.`, such as
-   `KLAMM_LOG_DIRS` for `log.dirs`. For names that begin with `klamm.`, the prefix appears once:
-   `KLAMM_LOG_LEVEL` is `klamm.log.level`.
-3. The command line: `klamm serve --set NAME=VALUE`, any number of times.
+Klamm uses Kafka's setting names. Settings that only Klamm has begin with `klamm.`. The defaults are the same as in
+Apache Kafka 4.4, unless the description says otherwise. For a new cluster, start with the
+[most important settings](setup.md#settings-to-decide-on-first).
 
-The broker does not start with an unknown name, a value out of range, or a contradiction, and says
-what to change. It ignores, and logs, variables that container platforms set for services named
-klamm (`KLAMM_PORT`, `KLAMM_0_SERVICE_HOST`) and those of Kafka's images, such as `KLAMM_HEAP_OPTS`.
-The [image](docker.md#settings) also reads the variables `KAFKA_*`.
+## How to set a value
 
-**When** says when a change takes effect: *at start*, or *at once* if it is made while the broker
-runs, for one broker or for all (`kafka-configs --alter --entity-type brokers`). *At once for a
-listener* is the same for names with the prefix of a listener. Settings of topics and groups always
-change at once.
+At startup, a broker reads three sources. Each source overrides the sources before it.
 
-**The prefix** `listener.name.NAME.` sets a security setting, `max.connections` or
-`max.connection.creation.rate` for one listener, whose name is in lower case:
-`listener.name.external.ssl.keystore.location`. Settings for one login mechanism have its name as well:
-`listener.name.external.plain.sasl.jaas.config`. In environment variables, a `_` is `__` and a `-` is
-`___`. See [settings for one listener](security.md#settings-for-one-listener).
+1. **A file,** given with `--config FILE`. As in Kafka's `server.properties`, each line has the form `name=value`. `#`
+   starts a comment, and a trailing backslash continues the line. The file may be in UTF-8, Latin-1, or UTF-16 with a
+   byte-order mark.
+2. **Environment variables,** such as `KLAMM_LOG_DIRS` for `log.dirs`. Write the name in upper case, and add the prefix
+   `KLAMM_`. Replace each dot with one underscore, each underscore with two, and each hyphen with three. Do not repeat
+   the prefix for Klamm's own settings: `klamm.log.level` becomes `KLAMM_LOG_LEVEL`. The
+   [container image](docker.md#settings) also reads `KAFKA_*` variables.
+3. **The command line,** with `--set NAME=VALUE`. You can repeat this option.
+
+The broker refuses to start if a name is unknown, a value is out of range, or two settings conflict. The error message
+says what to change. Two kinds of unknown variables are only logged and then ignored:
+
+- Variables that container platforms create for a service named klamm, such as `KLAMM_PORT` and `KLAMM_0_SERVICE_HOST`.
+- Variables carried over from Kafka's container images, such as `KLAMM_HEAP_OPTS`.
+
+### Listener prefixes
+
+To apply a setting to a single listener, add the prefix `listener.name.NAME.` with the listener's name in lower case. An
+example is `listener.name.external.ssl.keystore.location`. The prefix works for security settings, `max.connections` and
+`max.connection.creation.rate`.
+
+To configure a single login mechanism, also add the mechanism's name, as in
+`listener.name.external.plain.sasl.jaas.config`. See [settings for one listener](security.md#settings-for-one-listener).
+
+### When a change takes effect
+
+To find out whether a change needs a restart, look at the **When** column in the tables below:
+
+- *at start*: You have to restart the broker.
+- *at once*: You can change the value with [`klamm config set broker`](cli.md#change-settings), for one broker or for
+  all brokers. No restart is needed.
+- *at once for a listener*: You can change the value without a restart, but only if you use a listener prefix.
+
+Changes to topic and group settings always take effect immediately.
 ";
 
 const OBSOLETE: &str = "\
-Unlike Kafka 4, Klamm accepts these settings, so that MirrorMaker can create the topics of Kafka 3
-and Confluent. They are not stored, and the controller logs a warning.
+When MirrorMaker copies a topic from Kafka 3 or Confluent, the topic may have the following settings. Kafka 4 rejects
+these settings, but Klamm accepts them so that the topic can be created. The controller logs a warning and discards the
+values.
 
 | Name | Why it has no effect |
 |---|---|

@@ -18,7 +18,7 @@ const MATCH: &str = "match";
 const ROWS: &[Setting] = &[
     setting(METRICS, Kind::List, Some(""))
         .at_once()
-        .says("The metrics that clients send, as prefixes of their names, or `*` for all. Empty means none."),
+        .says("Name prefixes of the metrics that clients should send. `*` selects all metrics, and an empty list selects none."),
     setting(INTERVAL, Kind::Int, Some("300000"))
         .unit(Unit::Millis)
         .valid(ValidValues::Between(100, 3_600_000))
@@ -26,7 +26,7 @@ const ROWS: &[Setting] = &[
         .says("The interval at which clients send metrics."),
     setting(MATCH, Kind::List, Some(""))
         .at_once()
-        .says("The clients that the subscription applies to, as pairs such as `client_id=app-.*`. All regular expressions must match, each the whole value. The names are `client_instance_id`, `client_id`, `client_software_name`, `client_software_version`, `client_source_address` and `client_source_port`. Empty means all clients."),
+        .says("Selects the clients that should send metrics. Each entry is a property and a regular expression, such as `client_id=app-.*`. A client must match all entries, and each expression must match the whole value. The properties are `client_instance_id`, `client_id`, `client_software_name`, `client_software_version`, `client_source_address` and `client_source_port`. An empty list selects all clients."),
 ];
 
 /// The properties by which clients can be selected.

@@ -221,10 +221,10 @@ const fn plain(name: &'static str, kind: Kind, default: &'static str) -> Setting
     setting(name, kind, Some(default)).at_once()
 }
 
-const SESSION: &str =
-    "How long a member may send no heartbeat before it is removed from the group.";
-const HEARTBEAT: &str = "How often a member sends a heartbeat. Unless this is set for the group or the broker, the interval is shorter while the coordinator has few members, and during a rebalance.";
-const ASSIGNMENT: &str = "The shortest time between two assignments.";
+const SESSION: &str = "A member is removed from the group if it sends no heartbeat for this long.";
+const HEARTBEAT: &str = "How often a member sends a heartbeat. By default, the coordinator shortens the interval during rebalances, and while it serves few members. Setting a value on the group or the broker makes the interval fixed.";
+const ASSIGNMENT: &str =
+    "The minimum time before the coordinator recomputes the group's assignment.";
 
 const CONSUMER: &[Setting] = &[
     millis("consumer.session.timeout.ms", "45000", 1)
@@ -254,22 +254,22 @@ const SHARE: &[Setting] = &[
     plain("share.delivery.count.limit", Kind::Int, "5")
         .valid(ValidValues::Between(2, 25))
         .synonyms(&[Synonym::same("group.share.delivery.count.limit")])
-        .says("How many times a record is delivered at most."),
+        .says("The maximum number of delivery attempts for a record."),
     plain("share.partition.max.record.locks", Kind::Int, "2000")
         .valid(ValidValues::AtLeast(100))
         .synonyms(&[Synonym::same("group.share.partition.max.record.locks")])
-        .says("How many records of a partition may be delivered but not finished."),
+        .says("The maximum number of in-flight records per partition."),
     plain(OFFSET_RESET, Kind::String, "latest")
-        .says("Where the group begins in a topic that is new to it: `latest`, `earliest`, or a time ago, such as `by_duration:PT1H`."),
+        .says("Where the group starts when it reads a topic for the first time. Use `latest`, `earliest`, or a duration such as `by_duration:PT1H` for one hour ago."),
     plain("share.isolation.level", Kind::String, "read_uncommitted")
         .valid(ValidValues::OneOf(&["read_committed", "read_uncommitted"]))
         .says("Whether records of open and aborted transactions are delivered."),
     plain("share.renew.acknowledge.enable", Kind::Boolean, "true")
         .says("Whether a member may extend the lock of a record."),
     plain(DEAD_LETTER_TOPIC, Kind::String, "")
-        .says("The topic that gets a [dead letter](groups.md#dead-letters) for each record that is rejected, or delivered too often."),
+        .says("The group's [dead-letter topic](groups.md#dead-letters). The broker writes a dead letter when a record is rejected or reaches the delivery limit."),
     plain("errors.deadletterqueue.copy.record.enable", Kind::Boolean, "false")
-        .says("Whether dead letters have the keys and values of their records."),
+        .says("Whether a dead letter includes the key and value of the original record."),
 ];
 
 const STREAMS: &[Setting] = &[

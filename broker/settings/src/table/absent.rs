@@ -8,31 +8,31 @@ use klamm_metadata::setting::{Kind, Setting};
 
 use super::{string, unset};
 
-const ZOOKEEPER: &str = "there is no ZooKeeper: the brokers elect a controller themselves";
-const CONTROLLER: &str =
-    "there are no controller processes: the brokers elect a controller themselves";
+const ZOOKEEPER: &str =
+    "there is no ZooKeeper, because the brokers elect a controller among themselves";
+const CONTROLLER: &str = "Klamm has no separate controller processes, because the brokers elect a controller among themselves";
 const METADATA_LOG: &str = "the metadata log is small and stored beside the other logs";
-const THREADS: &str = "one thread handles requests, `num.network.threads` help it, and the other thread pools have fixed sizes";
+const THREADS: &str = "one thread handles all requests, and its worker threads are configured with `num.network.threads`; other thread pools have fixed sizes";
 const QUEUE: &str =
     "requests are limited by queued.max.request.bytes and klamm.requests.in.flight.max";
 const PURGATORY: &str = "a waiting request is removed as soon as it is answered";
-const REPLICATION: &str = "replicas follow by Raft, which has no fetchers to configure";
+const REPLICATION: &str = "Klamm replicates with Raft, and has no replica fetchers";
 const LEADERS: &str = "leaders are elected by the replicas themselves";
 const MUTATION_QUOTA: &str = "there is no quota for metadata changes";
 const METRICS: &str = "metrics are not reported through Java classes";
 const REMOTE: &str = "the archive is configured by klamm.archive.url and related settings, without plugins or thread pools";
-const OTHER_REMOTE: &str = "except for the settings with `remote` above, these configure plugins and thread pools of Kafka";
-const ASSIGNMENTS: &str =
-    "except for the settings above, these configure plugins, threads and warm-up tasks of Kafka";
+const OTHER_REMOTE: &str = "the `remote.*` settings that are not listed separately configure plugins and thread pools that only Kafka has";
+const ASSIGNMENTS: &str = "the group settings that are not listed separately configure plugins, threads and warm-up tasks that only Kafka has";
 const SHARE_STATE: &str = "the state of share groups is in `__consumer_offsets`";
-const GROUPS: &str = "groups are kept in memory and have no threads of their own";
-const VERSIONS: &str = "there is only one version of the formats";
+const GROUPS: &str =
+    "the group coordinator keeps its state in memory and has no threads of its own";
+const VERSIONS: &str = "Klamm has only one version of these protocol and record formats";
 const OTHER_BROKERS: &str = "brokers connect to each other's klamm.peer.listener";
 const LOGGING: &str = "logging is configured by klamm.log.level and klamm.log.format";
-const TIMEOUTS: &str = "this timeout of Kafka's threads has no counterpart";
+const TIMEOUTS: &str = "Klamm has no such timeout";
 const LISTENERS: &str = "use listeners and advertised.listeners instead";
-const NO_QUOTA_CLASS: &str = "Java classes are not supported, and starting without this one would lift its limits: leave it unset, and set quotas with kafka-configs";
-const DYNAMIC_QUOTA: &str = "Kafka has removed this setting, and starting without it would lift the limit: set a quota with kafka-configs --entity-type clients --entity-default";
+const NO_QUOTA_CLASS: &str = "Java classes are not supported, and ignoring the class would remove your quotas, so use `klamm quota set` instead";
+const DYNAMIC_QUOTA: &str = "Kafka has removed this setting, and ignoring it would leave clients without a quota, so use `klamm quota set --default-client-id` instead";
 
 /// A setting that is accepted with a warning.
 const fn absent(name: &'static str, reason: &'static str) -> Setting {
@@ -109,7 +109,7 @@ pub(super) const ROWS: &[Setting] = &[
     absent("log.dir.failure.timeout.ms", TIMEOUTS),
     absent(
         "cordoned.log.dirs",
-        "every log directory takes new partitions",
+        "new partitions can be placed in any log directory",
     ),
     absent("replication.quota.*", REPLICATION),
     absent("alter.log.dirs.replication.quota.*", REPLICATION),
@@ -126,7 +126,7 @@ pub(super) const ROWS: &[Setting] = &[
     absent("share.coordinator.*", SHARE_STATE),
     absent(
         "errors.deadletterqueue.*",
-        "except for the settings above, these belong to groups and topics",
+        "the dead-letter settings that are not listed separately must be set on a group or a topic",
     ),
     absent("group.coordinator.*", GROUPS),
     absent("offsets.commit.required.acks", GROUPS),
@@ -140,13 +140,16 @@ pub(super) const ROWS: &[Setting] = &[
     ),
     absent(
         "broker.id.generation.enable",
-        "a broker without an id always gets one",
+        "the cluster always assigns an id to a broker that has no id",
     ),
     absent(
         "reserved.broker.max.id",
-        "a broker without an id always gets one",
+        "the cluster always assigns an id to a broker that has no id",
     ),
     absent("log4j*", LOGGING),
     absent("kafka.logs.dir", LOGGING),
-    absent("confluent.*", "it belongs to another product"),
+    absent(
+        "confluent.*",
+        "this setting is specific to Confluent's products",
+    ),
 ];

@@ -6,29 +6,29 @@ use super::{boolean, long, string};
 
 pub(super) const ROWS: &[Setting] = &[
     string("klamm.archive.url", "")
-        .says("Where topics with `remote.storage.enable` are archived: `s3://bucket/prefix`, `dir:path` for a directory that all brokers share, or `none`. Empty: a single broker uses the directory `archive` in the first of `log.dirs`; a cluster has no archive."),
+        .says("Location of the archive for topics with `remote.storage.enable`. Use `s3://bucket/prefix` for S3, `dir:path` for a directory that all brokers share, or `none` for no archive. By default, a single broker uses the subdirectory `archive` of its first log directory. A multi-broker cluster has no archive by default."),
     string("klamm.archive.lost.cluster", "wait")
         .valid(ValidValues::OneOf(&["wait", "leave"]))
-        .says("What a new cluster does if it finds the archive of another cluster, which may have lost its disks: `wait` for `klamm recover`, while clients get errors that they retry, or `leave` the archive alone and start empty. With `leave`, nothing is archived until `klamm.archive.url` names another place."),
+        .says("What a new cluster does if the archive belongs to another cluster. This happens, for example, after all disks were lost. With `wait`, clients get retriable errors until you run `klamm recover`. With `leave`, the cluster starts empty and does not touch the archive. The cluster then archives nothing until you change `klamm.archive.url`."),
     long("klamm.archive.interval.ms", "300000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(100))
         .at_once()
-        .says("How long a record may wait in an open segment before it is archived. This is what the loss of all disks can cost. Each interval costs about five requests for every partition with new records."),
+        .says("Maximum time that a record waits in the active segment before it is archived. If all disks are lost, the records of the last interval can be lost. Each partition with new records makes about five object store requests per interval."),
     long("klamm.archive.delete.delay.ms", "3600000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .at_once()
-        .says("How long archived objects are kept after their records are deleted, for consumers that are still reading them."),
+        .says("How long an object stays in the archive after its records are deleted. The delay lets consumers finish reading the object."),
     long("klamm.archive.deleted.retention.ms", "604800000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .at_once()
-        .says("How long the archive of a deleted topic is kept, for `klamm undelete`. Its table is never deleted."),
+        .says("How long a deleted topic stays in the archive, so that `klamm undelete` can restore it. The topic's table is never deleted."),
     long("klamm.archive.cache.bytes", "-1")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(-1))
-        .says("Disk space for caching data read from the archive, in the first of `log.dirs`. -1 is a tenth of the free space, up to 10 GiB, and no cache if the archive is a directory."),
+        .says("Size of the disk cache for data read from the archive. The cache is in the first log directory. -1 means a tenth of the free space, up to 10 GiB. If the archive is a directory, -1 disables the cache."),
     long("remote.log.manager.copy.max.bytes.per.second", NEVER)
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1))
@@ -38,82 +38,82 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
         .at_once()
-        .says("How long a fetch waits for records from the archive. After that, the response is empty and the consumer tries again; the records may be cached by then."),
+        .says("How long a fetch waits for records from the archive. After this time, the consumer gets an empty response and retries. The records may be in the cache by then."),
     long("remote.list.offsets.request.timeout.ms", "30000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
         .at_once()
-        .says("How long looking up an offset by time in the archive may take."),
+        .says("Timeout for looking up an offset by timestamp in the archive."),
     percent("klamm.archive.disk.tight.percent", "80")
-        .says("Disk usage from which archived records are deleted early from the disk, and data read from the archive is no longer cached."),
+        .says("Disk usage, in percent, at which the broker starts to free up space. The broker then deletes local copies of archived records early, and stops caching data read from the archive."),
     percent("klamm.archive.disk.slow.percent", "90")
-        .says("Disk usage from which producers of archived topics are slowed down, increasingly: the store may be unreachable."),
+        .says("Disk usage, in percent, at which the broker starts to throttle producers of archived topics. The throttling increases as the disk fills up. This protects the disk while the object store is unreachable."),
     percent("klamm.archive.disk.full.percent", "95")
-        .says("Disk usage from which producers of archived topics get an error that they retry, unless `klamm.archive.full.policy` is `drop-oldest`. Other topics accept records until the disk is full."),
+        .says("Disk usage, in percent, at which producers of archived topics get a retriable error. Topics with `klamm.archive.full.policy=drop-oldest` delete their oldest records instead. Topics that are not archived accept records until the disk is full."),
     long("remote.log.manager.fetch.max.bytes.per.second", NEVER)
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1))
         .at_once()
         .says("Maximum bytes per second that a broker sends to consumers from the archive."),
     string("klamm.schema.registry.url", "")
-        .says("Schema registry with Confluent's API, such as `https://registry:8081`, for tables with a column for each field and for searches. Several URLs, separated by commas, are tried in turn. A URL may contain `user:password@`, which is never shown."),
+        .says("URL of a Confluent-compatible schema registry, such as `https://registry:8081`. Brokers use the schemas to decode records for tables and searches. If you list several comma-separated URLs, they are tried in order. A URL may contain `user:password@`, and these credentials are never displayed."),
     setting("klamm.schema.registry.basic.auth.user.info", Kind::Password, None)
-        .says("Credentials for the schema registry, unless its URL has them: `user:password`."),
+        .says("Credentials for the schema registry, as `user:password`. Used if the registry's URL contains no credentials."),
     setting("klamm.schema.registry.ssl.truststore.location", Kind::String, None)
-        .says("File with the certificates that sign that of the schema registry: PKCS#12, JKS or PEM. Without it, the system's certificates are trusted."),
+        .says("PKCS#12, JKS or PEM file with the CA certificates for verifying the schema registry. Defaults to the system's CA certificates."),
     setting("klamm.schema.registry.ssl.truststore.password", Kind::Password, None)
-        .says("Password of that truststore."),
+        .says("Password of the truststore for the schema registry."),
     setting("klamm.schema.registry.ssl.keystore.location", Kind::String, None)
-        .says("File with a private key and its certificate chain, for a schema registry that asks for them."),
+        .says("File with a private key and certificate chain. Needed if the schema registry asks for a client certificate."),
     setting("klamm.schema.registry.ssl.keystore.password", Kind::Password, None)
-        .says("Password of that keystore."),
+        .says("Password of the keystore for the schema registry."),
     setting("klamm.schema.registry.ssl.key.password", Kind::Password, None)
-        .says("Password of its private key, if it differs from that of the keystore."),
+        .says("Password of the private key for the schema registry. Needed if the key and the keystore have different passwords."),
     string("klamm.catalog.region", "")
-        .says("AWS region of Glue, and of a REST catalogue with signed requests. Empty: that of the bucket, the environment, the profile or the machine."),
+        .says("AWS region for Glue, and for signing requests to a REST catalogue. By default, the region comes from the bucket, the environment, the AWS profile or the instance metadata."),
     string("klamm.catalog.glue.endpoint", "")
-        .says("URL of Glue's API, such as that of a VPC endpoint. Empty: AWS's public one."),
+        .says("URL of the Glue API, for example a VPC endpoint. Defaults to the public AWS endpoint."),
     string("klamm.catalog.rest.uri", "")
-        .says("URL of a catalogue with Iceberg's REST API, without `/v1`, for tables with `klamm.table.catalog=rest:NAMESPACE`."),
+        .says("URL of an Iceberg REST catalogue, without the trailing `/v1`. Tables with `klamm.table.catalog=rest:NAMESPACE` use this catalogue."),
     string("klamm.catalog.rest.warehouse", "")
-        .says("Warehouse in that catalogue, if it has several."),
+        .says("The warehouse to use if the REST catalogue has several warehouses."),
     setting("klamm.catalog.rest.token", Kind::Password, None)
-        .says("Bearer token for that catalogue."),
+        .says("Bearer token for the REST catalogue."),
     setting("klamm.catalog.rest.credential", Kind::Password, None)
-        .says("`client id:secret`, with which brokers get tokens for that catalogue by OAuth 2."),
+        .says("OAuth 2 client credentials for the REST catalogue, as `CLIENT_ID:SECRET`."),
     string("klamm.catalog.rest.oauth2.server.uri", "")
-        .says("URL that issues these tokens. Empty: the catalogue's own `/v1/oauth/tokens`."),
+        .says("URL of the OAuth 2 token endpoint for the REST catalogue. Defaults to the catalogue's own `/v1/oauth/tokens`."),
     string("klamm.catalog.rest.scope", "catalog")
-        .says("Scope of these tokens."),
+        .says("OAuth 2 scope that brokers request for the REST catalogue."),
     string("klamm.catalog.rest.signing.name", "")
-        .says("AWS service for which requests to that catalogue are signed (SigV4), such as `execute-api`. Empty: they are not signed."),
+        .says("AWS service name for signing REST catalogue requests with SigV4, such as `execute-api`. If the value is empty, requests are not signed."),
     setting("klamm.catalog.ssl.truststore.location", Kind::String, None)
-        .says("File with the certificates that sign those of catalogues: PKCS#12, JKS or PEM. Without it, the system's certificates are trusted."),
+        .says("PKCS#12, JKS or PEM file with the CA certificates for verifying catalogues. Defaults to the system's CA certificates."),
     setting("klamm.catalog.ssl.truststore.password", Kind::Password, None)
-        .says("Password of that truststore."),
+        .says("Password of the truststore for catalogues."),
     string("klamm.archive.s3.endpoint", "")
-        .says("Endpoint of an S3-compatible store: `http://` or `https://`, host and port. Empty: `AWS_ENDPOINT_URL`, or AWS."),
+        .says("Endpoint of an S3-compatible store, as `http://host:port` or `https://host:port`. Defaults to the variable `AWS_ENDPOINT_URL`, or else to Amazon S3."),
     string("klamm.archive.s3.region", "")
-        .says("Region of the bucket. Empty: taken from the environment, the profile or the machine; with an endpoint, from the environment, or else `us-east-1`."),
+        .says("Region of the bucket. By default, the region comes from the environment, the AWS profile or the instance metadata. With a custom endpoint, the broker checks only the environment, and falls back to `us-east-1`."),
     string("klamm.archive.s3.path.style", "auto")
         .valid(ValidValues::OneOf(&["auto", "true", "false"]))
-        .says("Whether requests name the bucket in the path instead of the host name. `auto` does if an endpoint is set."),
+        .says("Whether to put the bucket name in the URL's path instead of the host name. `auto` uses the path if a custom endpoint is set."),
     string("klamm.archive.s3.access.key.id", "")
-        .says("Access key id. Empty: credentials are taken from the environment, the profile, the container or the machine."),
+        .says("Access key id for S3. By default, credentials come from the environment, the AWS profile, the container's role or the instance's role."),
     setting("klamm.archive.s3.secret.access.key", Kind::Password, None)
         .says("Secret access key; required if `klamm.archive.s3.access.key.id` is set."),
     string("klamm.archive.s3.checksum", "crc64nvme")
         .valid(ValidValues::OneOf(&["crc64nvme", "crc32c", "sha256", "when-required"]))
-        .says("Checksum by which the store detects damaged uploads. `when-required` is for stores that refuse the others."),
+        .says("Checksum algorithm that lets the object store detect damaged uploads. Use `when-required` if your store rejects all three algorithms."),
     string("klamm.archive.s3.encryption", "bucket")
         .valid(ValidValues::OneOf(&["bucket", "aes256", "kms"]))
-        .says("How the store encrypts objects: as configured for the bucket, with a key of S3 (`aes256`), or with a KMS key."),
+        .says("Server-side encryption of archived objects. `bucket` uses the bucket's configuration, `aes256` uses an S3-managed key, and `kms` uses a KMS key."),
     string("klamm.archive.s3.kms.key.id", "")
-        .says("KMS key for `klamm.archive.s3.encryption=kms`. Empty: S3's default key in KMS."),
+        .says("KMS key for `klamm.archive.s3.encryption=kms`. Defaults to the AWS-managed key for S3."),
     boolean("klamm.archive.s3.kms.bucket.key", "true")
         .says("Whether to use an S3 bucket key, which reduces the number of KMS requests."),
     string("klamm.archive.s3.ca.bundle", "")
-        .says("File with CA certificates (PEM) for the endpoint. Empty: the system's certificates."),
+        .says("PEM file with the CA certificates for verifying the S3 endpoint. Defaults to the system's CA certificates."),
 ];
 
 const fn percent(name: &'static str, default: &'static str) -> Setting {

@@ -13,28 +13,28 @@ pub(super) const ROWS: &[Setting] = &[
     int("log.cleaner.threads", "1")
         .valid(ValidValues::AtLeast(0))
         .at_once()
-        .says("Number of logs that are compacted at the same time, by threads with low priority."),
+        .says("Number of logs that can be compacted at the same time. The compaction threads have low priority."),
     long("log.cleaner.backoff.ms", "15000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .at_once()
-        .says("Pause before the broker checks again for logs to compact, after it found none."),
+        .says("How long the cleaner sleeps when no log needs compaction."),
     long("log.cleaner.dedupe.buffer.size", "134217728")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1_048_576))
         .at_once()
-        .says("Memory for the keys of all running compactions, 24 bytes for each key, and temporarily up to half as much more. It is allocated as needed and released afterwards. If there are more keys, a log is compacted in several passes. Unless this is set, it is limited by its share of the [memory](memory.md)."),
+        .says("Total size of the buffers in which running compactions track keys. Each key takes 24 bytes. If a log's keys do not fit, the log is compacted in several passes. The memory is allocated as needed and released afterwards. Usage can briefly exceed this size by 50 %. The default is smaller on brokers with little [memory](memory.md)."),
     setting("log.cleaner.io.buffer.load.factor", Kind::Double, Some("0.9"))
         .valid(ValidValues::RealBetween(0.0, 1.0))
         .at_once()
-        .says("How full the memory for keys may get. A higher value fits more keys but slows down each lookup."),
+        .says("Maximum load factor of the cleaner's dedupe buffer. A higher value fits more keys but slows down each lookup."),
     int("log.cleaner.io.buffer.size", "524288")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(0))
         .at_once()
-        .says("Size of the write buffers of all running compactions together."),
+        .says("Total size of the write buffers for all running compactions."),
     setting("log.cleaner.io.max.bytes.per.second", Kind::Double, Some(UNLIMITED))
         .unit(Unit::Bytes)
         .at_once()
-        .says("Maximum bytes per second that all compactions together read and write."),
+        .says("Maximum total I/O rate of all compactions, counting both reads and writes."),
 ];

@@ -6,76 +6,76 @@ use super::{boolean, int, long, string, unset};
 
 pub(super) const ROWS: &[Setting] = &[
     setting("klamm.seed.brokers", Kind::List, Some(""))
-        .says("Addresses of other brokers of the cluster: `host:port` of their `klamm.peer.listener`, separated by commas. The broker's own address may be included, so that all brokers can use the same list. Names are resolved again at each attempt, and one name may stand for several brokers. Empty: the broker is a cluster of its own and opens no peer listener."),
+        .says("Addresses at which the broker looks for the other brokers of its cluster, as a comma-separated list of `host:port`. Use each broker's peer port (`klamm.peer.listener`). The list may include this broker, so all brokers can use the same list. A DNS name may resolve to several brokers, and is looked up on every connection attempt. If the list is empty, the broker runs alone and opens no peer port."),
     unset("controller.quorum.voters", Kind::String)
         .internal()
-        .says("Kafka's list of `ID@host:port`. Unless `klamm.seed.brokers` is set, several entries [form a cluster](docker.md#several-brokers) through their controller listeners."),
+        .says("Kafka's list of controllers, as `ID@host:port`. If the list has several entries, these nodes [form a cluster](docker.md#several-brokers) over their controller listeners. Ignored if `klamm.seed.brokers` is set."),
     unset("controller.quorum.bootstrap.servers", Kind::String)
         .internal()
-        .says("The same as a list of `host:port`."),
+        .says("An alternative to `controller.quorum.voters`, with entries of the form `host:port`."),
     unset("process.roles", Kind::String)
         .internal()
-        .says("Every node of Klamm has both of Kafka's roles. Unless `klamm.seed.brokers` is set, a new node with only one of them is refused."),
+        .says("The node's roles in Kafka. Every Klamm node has both roles, `broker` and `controller`. A new node that is configured with only one role refuses to start. Ignored if `klamm.seed.brokers` is set."),
     string("klamm.peer.listener", ":9192")
         .valid(ValidValues::NonEmpty)
-        .says("Where the broker listens for other brokers, as `host:port`. An empty host means all addresses, port 0 any free port. Opened only if `klamm.seed.brokers` is set. Connections are encrypted and authenticated if `klamm.cluster.secret` is set; otherwise use a network that only brokers can reach."),
+        .says("Address on which the broker listens for other brokers, as `host:port`. An empty host means all addresses, and port 0 means any free port. The port is opened only if `klamm.seed.brokers` is set. Set `klamm.cluster.secret` to encrypt and authenticate the connections. Without a secret, use a network that only brokers can reach."),
     string("klamm.peer.advertised", "")
-        .says("Address that other brokers connect to, as `host:port`. Empty: the host of `klamm.peer.listener` or, if that means all addresses, of the first of `advertised.listeners`, and the port of the peer listener."),
+        .says("Address that other brokers use to connect to this broker, as `host:port`. Defaults to the host and port of `klamm.peer.listener`. If the peer listener binds to all addresses, the host is taken from the first entry of `advertised.listeners`."),
     unset("klamm.cluster.secret", Kind::Password)
-        .says("Lets brokers recognise each other, and encrypts their connections, and the users in the archive. All brokers need the same: the output of `openssl rand -base64 32`, or at least 32 hexadecimal digits, 22 characters of base64 or 52 of other text, without a comma. To replace it, restart the brokers with `new,old`, and then with `new`."),
+        .says("Shared secret that authenticates and encrypts the connections between brokers. The secret also encrypts the user accounts stored in the archive. Generate it with `openssl rand -base64 32`, and give all brokers the same value. The minimum length is 32 characters for hexadecimal, 22 for Base64, and 52 for other text. A secret must not contain a comma. To rotate the secret, restart the brokers with the value `NEW,OLD`, and then again with `NEW`."),
     unset("klamm.peer.security", Kind::String)
         .valid(ValidValues::OneOf(&["open", "accept", "require"]))
-        .says("Protection of the connections between brokers. `require`: encrypted, and only with brokers that have `klamm.cluster.secret`; the default if that is set. `accept`: the same, but unencrypted with brokers that do not support it yet; for the time until all have the secret. `open`: never encrypted, and anybody who reaches `klamm.peer.listener` can read and change everything; the default without a secret. Has to be set explicitly if clients are encrypted or authenticated, but brokers listen beyond this machine without a secret."),
+        .says("How connections between brokers are protected. `require` allows only encrypted connections with brokers that know `klamm.cluster.secret`. `accept` also allows unencrypted connections, for use while you roll out the secret. `open` never encrypts, so anyone who can reach the peer port can read and change all data. The default is `require` with a secret, and `open` without a secret. If clients use TLS or authentication, you must either set a secret or choose `open` explicitly. This rule does not apply if the peer port listens only on loopback."),
     int("klamm.cluster.size", "-1")
         .valid(ValidValues::AtLeast(-1))
-        .says("Number of brokers without data that have to meet before they found a new cluster. -1 is the number of entries in `klamm.seed.brokers`; set it if one name stands for several brokers. Has no effect on brokers with data, or if a cluster exists already."),
+        .says("Number of empty brokers that must find each other before they create a new cluster. -1 means the number of entries in `klamm.seed.brokers`. Set the size explicitly if one seed name resolves to several brokers. Ignored if the broker has data or the cluster already exists."),
     unset("replica.selector.class", Kind::Class)
         .valid(ValidValues::OneOf(&["org.apache.kafka.common.replica.RackAwareReplicaSelector", "org.apache.kafka.common.replica.LeaderSelector"]))
-        .says("Which replica consumers with a `client.rack` read from. `org.apache.kafka.common.replica.RackAwareReplicaSelector`: one in their rack that is in sync, if there is one (KIP-392). Otherwise the leader."),
+        .says("Selects the replica that a consumer reads from. With `org.apache.kafka.common.replica.RackAwareReplicaSelector`, a consumer prefers an in-sync replica in its `client.rack` (KIP-392). Otherwise, consumers read from the leader."),
     setting("leader.replication.throttled.rate", Kind::Long, None)
         .internal()
         .at_once()
-        .says("Maximum bytes per second that this broker sends when logs are copied from the replicas in `leader.replication.throttled.replicas` (KIP-73). New replicas, and those that were away for long, copy a log; normal replication is not limited. Set by `kafka-reassign-partitions --throttle`."),
+        .says("Maximum bytes per second that this broker sends when other brokers copy its logs (KIP-73). A log is copied when a replica is new or has been offline for a long time. Normal replication is never throttled. The limit applies to the replicas in `leader.replication.throttled.replicas`. Set it with `klamm config set broker` or `kafka-reassign-partitions --throttle`."),
     setting("follower.replication.throttled.rate", Kind::Long, None)
         .internal()
         .at_once()
-        .says("The same for logs that this broker receives, and `follower.replication.throttled.replicas`."),
+        .says("Maximum bytes per second that this broker receives when it copies logs from other brokers. Normal replication is never throttled. The limit applies to the replicas in `follower.replication.throttled.replicas`."),
     setting("replica.alter.log.dirs.io.max.bytes.per.second", Kind::Long, None)
         .internal()
         .at_once()
-        .says("Maximum bytes per second that this broker copies between its log directories when replicas move (KIP-113). Set by `kafka-reassign-partitions --replica-alter-log-dirs-throttle`."),
+        .says("Maximum bytes per second at which this broker moves replicas between its log directories (KIP-113). Set the limit with `klamm config set broker` or `kafka-reassign-partitions --replica-alter-log-dirs-throttle`."),
     long("replica.lag.time.max.ms", "30000")
         .valid(ValidValues::AtLeast(1))
-        .says("How long a follower may lag behind its leader before it is out of sync. A follower on an unreachable broker is out of sync at once. Clients see the replicas in sync (`kafka-topics.sh --under-replicated-partitions`), and `acks=all` never waits for the others. Elections do not depend on it."),
+        .says("How long a follower may lag behind its leader before it counts as out of sync. A follower on an unreachable broker is out of sync immediately. `klamm topic describe` shows the in-sync replicas. Writes with `acks=all` never wait for out-of-sync replicas. Leader elections do not depend on this setting."),
     int("klamm.metadata.voters", "3")
         .valid(ValidValues::Between(1, 7))
-        .says("Maximum number of brokers that vote on the cluster's metadata. A majority of them has to run to create or change topics. The actual number is odd and at most the number of brokers; all others follow."),
+        .says("Maximum number of metadata voters, the brokers that elect the controller and agree on metadata changes. You can create or change topics only while a majority of the voters is running. The actual number of voters is odd, and never exceeds the number of brokers. The other brokers replicate the metadata without voting."),
     long("klamm.metadata.voter.replacement.ms", "300000")
         .valid(ValidValues::AtLeast(-1))
-        .says("How long a metadata voter may be unreachable before another broker gets its vote, if one is available and a majority agrees. The replaced broker follows when it is back. -1 means never."),
+        .says("How long a metadata voter may be unreachable before another broker replaces it. -1 means never. The replacement requires an available non-voting broker, and the agreement of a majority of the voters. If the replaced broker returns, it rejoins as a non-voter."),
     unset("klamm.balance", Kind::String)
         .valid(ValidValues::OneOf(&["on", "repair", "off"]))
         .at_once()
-        .says("Which replicas the controller moves by itself. `repair`: those on lost brokers, on disks above `klamm.balance.disk.percent`, and those that share a rack or a machine needlessly. `on`: also evens out the brokers' shares, for example when one was added. `off`: none. Drains and removals work in every mode. The default is `on`, but `repair` in a cluster that was founded below `klamm.version` 10."),
+        .says("Controls automatic replica moves. `repair` moves replicas off lost brokers, and off disks that are fuller than `klamm.balance.disk.percent`. It also spreads each partition's replicas over racks and machines. `on` does the same and also evens out the load, for example after you add a broker. `off` disables automatic moves. You can drain and remove brokers in every mode. The default is `on`, or `repair` if the cluster was created with a [feature level](upgrading.md#versions) (`klamm.version`) below 10."),
     long("klamm.balance.delay.ms", "600000")
         .valid(ValidValues::AtLeast(0))
         .at_once()
-        .says("How long a broker has to be more than 10 % off its share before balancing starts by itself."),
+        .says("How long an imbalance must last before automatic balancing starts. An imbalance means that a broker's load differs from its fair share by more than 10 %."),
     int("klamm.balance.disk.percent", "80")
         .valid(ValidValues::Between(10, 100))
         .at_once()
-        .says("Share of a broker's disk space above which replicas move to other brokers. No drain fills a disk beyond it; a repair may use 90 %."),
+        .says("Disk usage, in percent, above which replicas move to other brokers. Draining a broker never fills the other brokers' disks beyond this level. Rebuilding lost replicas may fill them up to 90 %."),
     long("klamm.broker.dead.ms", "900000")
         .valid(ValidValues::AtLeast(-1))
         .at_once()
-        .says("How long a broker may be unreachable before its replicas are rebuilt on other brokers. It stays registered, and may return. Nothing is rebuilt while more than a third of the brokers is away, or a whole rack with several. -1 means never."),
+        .says("How long a broker may be unreachable before its replicas are rebuilt on other brokers. -1 means never. The broker stays registered and can return later. No replicas are rebuilt while more than a third of the brokers are unreachable, or while an entire multi-broker rack is unreachable."),
     long("klamm.move.bytes.per.second", "67108864")
         .valid(ValidValues::PositiveOrNoLimit)
         .at_once()
-        .says("Maximum bytes per second that one broker copies for reassignments, including drains and balancing. Replacing the replica of an unreachable broker may use twice as much. Kafka's throttles apply as well. -1 means no limit."),
+        .says("Maximum bytes per second that one broker copies for reassignments, including drains and balancing. The limit is doubled for rebuilding the replicas of an unreachable broker. Kafka's replication throttles also apply. -1 means no limit."),
     boolean("auto.leader.rebalance.enable", "true")
-        .says("Whether preferred leaders take over again automatically after they return. Otherwise use `kafka-leader-election.sh --election-type preferred`."),
+        .says("Whether leadership automatically moves back to a preferred replica when its broker returns. If you disable this, use `klamm topic elect-leaders`."),
     long("klamm.leader.restore.delay.ms", "12000")
         .valid(ValidValues::AtLeast(0))
-        .says("How long a broker has to be reachable before it gets its preferred partitions back, and how long after its start other replicas are elected first. Clients avoid a broker that refused them: librdkafka waits up to 10 s (`reconnect.backoff.max.ms`) and would not find the leader meanwhile."),
+        .says("How long a broker must be reachable before leadership moves back to its preferred replicas. After a broker starts, elections also favour other brokers for this long. The delay gives clients time to reconnect. After a failed connection, librdkafka avoids a broker for up to 10 s (`reconnect.backoff.max.ms`)."),
 ];

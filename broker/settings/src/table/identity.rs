@@ -7,13 +7,13 @@ use super::{boolean, int, string, unset};
 /// The broker's id can be given under either name.
 const NODE_ID: &[Synonym] = &[Synonym::same("node.id"), Synonym::same("broker.id")];
 
-const NO_POLICY: &str = "Java classes are not supported, and starting without the policy would allow what it forbids: leave it unset";
+const NO_POLICY: &str = "Java classes are not supported, and ignoring the policy would allow forbidden changes, so leave this setting unset";
 
 pub(super) const ROWS: &[Setting] = &[
     unset("node.id", Kind::Int)
         .valid(ValidValues::AtLeast(0))
         .synonyms(NODE_ID)
-        .says("The broker's number. If not set, the cluster assigns one, or 1 for a single broker; a broker with data keeps its number."),
+        .says("The broker's id. If you set no id, the cluster assigns one, and a single broker uses 1. A broker that already has data keeps its id."),
     int("broker.id", "-1")
         .valid(ValidValues::AtLeast(-1))
         .synonyms(&[Synonym::same("broker.id")])
@@ -27,9 +27,9 @@ pub(super) const ROWS: &[Setting] = &[
         .valid(ValidValues::NonEmpty)
         .says("Data directory, if `log.dirs` is not set. (Kafka's default is in `/tmp`.)"),
     setting("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"))
-        .says("Where the broker listens for clients: `NAME://host:port`, separated by commas. An empty host or 0.0.0.0 means all addresses, port 0 any free port. (Kafka listens on all addresses by default.) A listener named in `controller.listener.names` serves no clients."),
+        .says("Addresses on which the broker listens for clients, as a comma-separated list of `NAME://host:port`. An empty host or 0.0.0.0 means all addresses. Port 0 means any free port. Listeners named in `controller.listener.names` do not serve clients. (Kafka listens on all addresses by default.)"),
     unset("advertised.listeners", Kind::List)
-        .says("Addresses that clients connect to, in the same form and with the same names as `listeners`, which is the default. Clients have to be able to reach them."),
+        .says("Addresses that the broker tells clients to connect to. Clients must be able to reach these addresses. Use the same format and listener names as in `listeners`. Defaults to the value of `listeners`."),
     setting(
         "listener.security.protocol.map",
         Kind::String,
@@ -37,7 +37,7 @@ pub(super) const ROWS: &[Setting] = &[
     )
     .says("Security protocol of each listener name, as `NAME:PROTOCOL` pairs."),
     setting("controller.listener.names", Kind::List, Some(""))
-        .says("Listeners for Kafka's controllers. They serve no clients. With several `controller.quorum.voters`, the first is the default of `klamm.peer.listener`."),
+        .says("Names of the controller listeners in a Kafka configuration. These listeners do not serve clients. If `controller.quorum.voters` has several entries, `klamm.peer.listener` defaults to the first controller listener."),
     string("security.inter.broker.protocol", "PLAINTEXT")
         .ignored("klamm.cluster.secret encrypts the connections between brokers")
         .says("Security protocol between brokers."),
@@ -48,9 +48,9 @@ pub(super) const ROWS: &[Setting] = &[
         .default_only(NO_POLICY)
         .says("Class that validates changes of settings."),
     setting("config.providers", Kind::List, Some(""))
-        .says("Names of providers, whose values replace `${NAME:path:key}` and `${NAME:key}` in other settings when the broker starts. See [secrets](security.md#secrets-in-settings)."),
+        .says("Names of the configuration providers. At startup, the broker replaces the placeholders `${NAME:path:key}` and `${NAME:key}` in other settings with values from the provider NAME. See [secrets](security.md#secrets-in-settings)."),
     unset("config.providers.*", Kind::String)
-        .says("The class of a provider (`config.providers.NAME.class`): Kafka's `FileConfigProvider`, `DirectoryConfigProvider` or `EnvVarConfigProvider`, each with the prefix `org.apache.kafka.common.config.provider.`, and its parameter `param.allowed.paths` or `param.allowlist.pattern`."),
+        .says("Class and parameters of a configuration provider. Set `config.providers.NAME.class` to `FileConfigProvider`, `DirectoryConfigProvider` or `EnvVarConfigProvider`, prefixed with `org.apache.kafka.common.config.provider.`. The supported parameters are `param.allowed.paths` and `param.allowlist.pattern`."),
     boolean("remote.log.storage.system.enable", "false")
         .ignored("topics with remote.storage.enable are archived to klamm.archive.url")
         .says("Kafka's switch for remote storage."),
@@ -65,25 +65,25 @@ pub(super) const ROWS: &[Setting] = &[
         .valid(ValidValues::Between(1, 32_767))
         .says("Default number of replicas of a new topic."),
     boolean("klamm.replication.factor.clamp", "false")
-        .says("Whether a topic that requests more replicas than there are brokers gets one for each broker instead of an error. For development with programs that insist on three replicas."),
+        .says("Whether to cap a new topic's replication factor at the number of brokers, instead of returning an error. This helps in development, with applications that insist on three replicas."),
     int("klamm.partitions.max", "-1")
         .valid(ValidValues::AtLeast(-1))
         .at_once()
-        .says("Maximum number of partitions in the cluster. More are refused with `POLICY_VIOLATION`; existing ones stay, and `__consumer_offsets` is always created. -1 limits the replicas on each broker instead, by half of its open files (five for each replica) and `vm.max_map_count` (two for each), at most 20,000. (Kafka has no limit.)"),
+        .says("Maximum number of partitions in the cluster. Requests for more partitions fail with `POLICY_VIOLATION`. The limit does not affect existing partitions or the creation of `__consumer_offsets`. With -1, each broker can hold as many replicas as its system limits allow, up to 20,000. A replica needs five open files and two memory mappings (`vm.max_map_count`). Replicas may use half of the open-file limit. (Kafka has no limit.)"),
     int("max.request.partition.size.limit", "2000")
         .valid(ValidValues::AtLeast(1))
         .says("Maximum number of partitions in one DescribeTopicPartitions response."),
     string("klamm.admin.listener", "127.0.0.1:9644")
-        .says("Where the admin port serves metrics, health checks and the archive's commands over HTTP, as `host:port`. An empty host means all addresses, port 0 any free port, and an empty value closes it. It has TLS if `listener.name.admin.ssl.keystore.location` is set. If a configured port is in use, the broker does not start; if the default port is in use, it warns and continues without."),
+        .says("Address of the admin port, as `host:port`. This HTTP port serves metrics, health checks and administrative commands. An empty host means all addresses, and port 0 means any free port. An empty value disables the port. To enable TLS, set `listener.name.admin.ssl.keystore.location`. If you set a port that is in use, the broker does not start. If the default port is in use, the broker logs a warning and runs without an admin port."),
     string("klamm.admin.metrics", "restricted")
         .valid(ValidValues::OneOf(&["restricted", "open"]))
-        .says("Who may read metrics from other machines if there is an authorizer: users with the permission Describe on the cluster, or, with `open`, everybody."),
+        .says("Controls access to the metrics from other machines when ACLs are enabled. `restricted` requires the Describe permission on the cluster. `open` allows everyone."),
     setting("klamm.http.listeners", Kind::List, Some("127.0.0.1:8080"))
-        .says("Where the [web console](console.md) and its HTTP API are served, as `host:port`, separated by commas. An empty host means all addresses, port 0 any free port, and an empty value turns the console off. They have TLS if `listener.name.http.ssl.keystore.location` is set. If a configured port is in use, the broker does not start; if the default port is in use, it warns and continues without."),
+        .says("Addresses of the [web console](console.md) and the HTTP API, as a comma-separated list of `host:port`. An empty host means all addresses, and port 0 means any free port. An empty value disables the console. To enable TLS, set `listener.name.http.ssl.keystore.location`. If you set a port that is in use, the broker does not start. If the default port is in use, the broker logs a warning and runs without a console."),
     setting("klamm.http.host.names", Kind::List, Some(""))
-        .says("Further host names under which browsers may open a console without TLS, such as that of a proxy. IP addresses, `localhost`, the machine's name and the hosts of its listeners always work. Other names are rejected, because any web site could point its own name at the console."),
+        .says("Additional host names that browsers may use to open the console without TLS, for example a proxy's name. IP addresses, `localhost`, the machine's name and the listeners' host names always work. Other names are rejected, because a malicious web site could point its own DNS name at the console."),
     setting("klamm.http.trusted.proxies", Kind::List, Some(""))
-        .says("The addresses or ranges, such as `10.0.1.0/28`, of [proxies](console.md#behind-a-proxy) in front of the console or of `klamm.ingest.listeners`. Their headers `X-Forwarded-For` and `X-Forwarded-Proto` say who the client is, and whether it has TLS."),
+        .says("Addresses of the [proxies](console.md#behind-a-proxy) in front of the console or `klamm.ingest.listeners`. You can use ranges such as `10.0.1.0/28`. The broker trusts these proxies to report the client's address in `X-Forwarded-For`, and the client's use of TLS in `X-Forwarded-Proto`."),
     string("klamm.log.level", "info")
         .valid(ValidValues::NonEmpty)
         .says("Log level: `off`, `error`, `warn`, `info`, `debug` or `trace`, or levels by module such as `info,klamm_storage=debug`."),

@@ -12,29 +12,29 @@ pub(super) const ROWS: &[Setting] = &[
     long("klamm.flush.bytes", "4194304")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(4096))
-        .says("Bytes after which a log is synced before `flush.ms` has passed, so that no sync takes long."),
+        .says("A log is flushed to disk as soon as it has this many unflushed bytes, even if `flush.ms` has not passed. This keeps each fsync short."),
     string("klamm.log.writer", "auto")
         .valid(ValidValues::OneOf(&["auto", "inline", "offload"]))
-        .says("Which thread writes to logs. `inline`: the data plane, which is fastest. `offload`: one thread for each log directory, so that a slow write delays nothing else. `auto`: the data plane, or for ten seconds the directory's thread after the file system has repeatedly blocked writes."),
+        .says("Selects the thread that writes to the logs. `inline` uses the thread that handles requests, which is fastest. `offload` uses a separate thread for each log directory, so that a slow write delays nothing else. `auto` normally writes inline, but offloads for ten seconds when the file system repeatedly blocks writes."),
     long("klamm.log.check.bytes.per.second", "4194304")
         .valid(ValidValues::AtLeast(0))
-        .says("How fast the broker reads all its logs in the background, at most once a day, to find and repair damage. 0 turns that off."),
+        .says("Read rate of the background scan that finds and repairs damaged logs. The broker scans all its logs at most once a day. 0 disables the scan."),
     int("log.flush.offset.checkpoint.interval.ms", "60000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
-        .says("How often recovery points are written: a start after a crash reads only what comes after them."),
+        .says("How often the broker saves each log's recovery point. After a crash, the broker has to check only the data after the recovery point."),
     int("log.flush.start.offset.checkpoint.interval.ms", "60000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
-        .says("How often the start offsets of logs are written, after DeleteRecords."),
+        .says("How often the broker saves log start offsets that DeleteRecords requests have changed."),
     long("replica.high.watermark.checkpoint.interval.ms", "5000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
-        .says("How often high watermarks are written."),
+        .says("How often the broker saves the high watermarks to disk."),
     long("klamm.metadata.snapshot.bytes", "2097152")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1024))
-        .says("Size of the metadata log from which the controller writes a snapshot into it, so that brokers can delete the changes before. A large cluster waits until the log is three times as large as its last snapshot."),
+        .says("When the metadata log reaches this size, the controller appends a snapshot. Brokers can then delete the older entries. In a large cluster, the controller also waits until the log is three times the size of the last snapshot."),
     long("log.retention.check.interval.ms", "300000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
@@ -43,5 +43,5 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .internal()
-        .says("How long after the start the first check for old segments runs."),
+        .says("Delay between the broker's start and the first retention check."),
 ];

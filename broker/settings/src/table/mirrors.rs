@@ -14,12 +14,9 @@ pub(super) const ROWS: &[Setting] = &[
     .valid(ValidValues::AtLeast(1))
     .at_once()
     .says(
-        "How fast this broker's [mirrors](migration.md) reduce their backlog. What the \
-            source receives in the meantime is copied in addition.",
+        "Maximum rate at which this broker's [mirrors](migration.md) catch up on a backlog. The total copy rate is this rate plus the rate of new writes at the source cluster.",
     ),
     boolean("klamm.mirror.aws.role.enable", "false").says(
-        "Whether mirrors may log in at Amazon MSK with this broker's own AWS credentials. \
-            They are then used only for hosts under `amazonaws.com` whose certificates the \
-            system trusts.",
+        "Whether mirrors may log in to Amazon MSK with this broker's own AWS credentials. The broker uses its credentials only for `amazonaws.com` hosts. The host's certificate must come from a CA that the system trusts.",
     ),
 ];

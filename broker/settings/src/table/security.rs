@@ -5,9 +5,8 @@ use klamm_metadata::setting::{Kind, Setting, Unit, ValidValues, setting};
 
 use super::{boolean, int, long, string, unset};
 
-const JAVA_TLS: &str = "it configures Java's implementation of TLS";
-const OF_CLIENTS: &str =
-    "it is for clients, and brokers connect to each other's klamm.peer.listener";
+const JAVA_TLS: &str = "Klamm does not use Java's TLS implementation";
+const OF_CLIENTS: &str = "this is a Kafka client setting, and brokers use their own protocol to talk to each other (klamm.peer.listener)";
 
 /// A setting that has no effect on a broker of Klamm.
 const fn ignored(name: &'static str, reason: &'static str) -> Setting {
@@ -20,90 +19,90 @@ const fn ignored(name: &'static str, reason: &'static str) -> Setting {
 pub(super) const ROWS: &[Setting] = &[
     unset("ssl.keystore.location", Kind::String)
         .at_once_for_listener()
-        .says("File with the broker's private key and certificate chain: PKCS#12, JKS or PEM, whatever `ssl.keystore.type` says. A changed file is used for new connections within 5 s."),
+        .says("File with the broker's private key and certificate chain. The broker detects the format (PKCS#12, JKS or PEM) and ignores `ssl.keystore.type`. If the file changes, new connections use the new contents within 5 s."),
     unset("klamm.ssl.key.location", Kind::String)
         .at_once_for_listener()
-        .says("PEM file with the private key, if `ssl.keystore.location` has only the certificates, as with ACME clients and Kubernetes. A changed file is used within 5 s."),
+        .says("PEM file with the private key. Set this if `ssl.keystore.location` contains only certificates, as is usual with ACME clients and Kubernetes. If the file changes, the broker reloads it within 5 s."),
     unset("ssl.keystore.password", Kind::Password)
         .at_once_for_listener()
-        .says("Password of the keystore file. PEM files have none."),
+        .says("Password of the keystore file. Not needed for PEM files."),
     unset("ssl.key.password", Kind::Password)
         .at_once_for_listener()
-        .says("Password of the private key, if it differs from that of the keystore, or if a PEM key is encrypted."),
+        .says("Password of the private key. Needed if the key and the keystore have different passwords, or if a PEM key is encrypted."),
     unset("ssl.keystore.key", Kind::Password)
         .at_once_for_listener()
         .says("Private key as PEM text, instead of a keystore file."),
     unset("ssl.keystore.certificate.chain", Kind::Password)
         .at_once_for_listener()
-        .says("Certificate chain as PEM text, together with `ssl.keystore.key`."),
+        .says("Certificate chain as PEM text. Use this together with `ssl.keystore.key`."),
     unset("ssl.truststore.location", Kind::String)
         .at_once_for_listener()
-        .says("File with the certificates that sign those of clients. Required if `ssl.client.auth` asks for certificates."),
+        .says("File with the CA certificates for verifying clients. Required if `ssl.client.auth` asks for client certificates."),
     unset("ssl.truststore.password", Kind::Password)
         .at_once_for_listener()
         .says("Password of the truststore file."),
     unset("ssl.truststore.certificates", Kind::Password)
         .at_once_for_listener()
-        .says("The certificates that sign those of clients as PEM text, instead of a truststore file."),
+        .says("CA certificates for verifying clients, as PEM text. This is an alternative to a truststore file."),
     string("ssl.keystore.type", "JKS")
-        .ignored("the file itself tells")
+        .ignored("the format is detected from the file's contents")
         .says("Format of the keystore."),
     string("ssl.truststore.type", "JKS")
-        .ignored("the file itself tells")
+        .ignored("the format is detected from the file's contents")
         .says("Format of the truststore."),
     string("ssl.client.auth", "none")
         .valid(ValidValues::OneOf(&["required", "requested", "none"]))
-        .says("Whether clients of an `SSL` listener authenticate with a certificate. For a `SASL_SSL` listener, it has to be set with the listener's prefix."),
+        .says("Whether clients of `SSL` listeners authenticate with a certificate. To apply this setting to a `SASL_SSL` listener, add the listener prefix."),
     string("ssl.principal.mapping.rules", "DEFAULT")
         .says("Rules that turn the subject of a client's certificate into its user name, as in Kafka: `RULE:pattern/replacement/[LU]` or `DEFAULT`, separated by commas."),
     setting("ssl.enabled.protocols", Kind::List, Some("TLSv1.2,TLSv1.3"))
-        .says("Versions of TLS. Older ones than `TLSv1.2` are not supported."),
+        .says("Allowed TLS versions. Versions before `TLSv1.2` are not supported."),
     setting("ssl.cipher.suites", Kind::List, Some(""))
-        .says("Names of cipher suites, as in Java. Empty means all that Klamm supports: AES-GCM and ChaCha20 with ECDHE."),
+        .says("Allowed cipher suites, by their Java names. An empty list allows all supported suites: AES-GCM and ChaCha20 with ECDHE."),
     string("klamm.ssl.crl.location", "")
-        .says("PEM file with certificate revocation lists for the certificates of clients. A changed file is used within 5 s."),
+        .says("PEM file with revocation lists for client certificates. If the file changes, the broker reloads it within 5 s."),
     boolean("klamm.tls.v1.certificates", "true")
-        .says("Whether clients may use X.509 v1 certificates, which `openssl x509 -req` makes without an extension file."),
+        .says("Whether clients may use X.509 v1 certificates. `openssl x509 -req` creates such certificates if you give it no extension file."),
     int("klamm.handshake.timeout.ms", "10000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
         .says("How long a TLS handshake may take."),
     setting("sasl.enabled.mechanisms", Kind::List, Some("GSSAPI"))
-        .says("How clients of `SASL_PLAINTEXT` and `SASL_SSL` listeners log in: `SCRAM-SHA-512`, `SCRAM-SHA-256`, `PLAIN`, `OAUTHBEARER`. GSSAPI (Kerberos) is not supported, so the setting is required for such listeners."),
+        .says("Login mechanisms for `SASL_PLAINTEXT` and `SASL_SSL` listeners. Choose from `SCRAM-SHA-512`, `SCRAM-SHA-256`, `PLAIN` and `OAUTHBEARER`. If you have a SASL listener, you must change the default, because Klamm does not support GSSAPI (Kerberos)."),
     unset("sasl.jaas.config", Kind::Password)
         .at_once_for_listener()
-        .says("Users for PLAIN, only with the prefix of listener and mechanism: `listener.name.L.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"secret\";`. Users created with `kafka-configs` can log in with PLAIN, too."),
+        .says("Defines users for the PLAIN mechanism. Prefix the setting with the listener and the mechanism, for example `listener.name.external.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"secret\";`. Users created with `klamm user set` can also log in with PLAIN."),
     unset("klamm.initial.users", Kind::Password)
-        .says("File with the first users of a new cluster, so that an administrator can log in: `alice=SCRAM-SHA-512=[password=...]` on each line, or the users themselves. The broker that founds the cluster reads it; later, it has no effect."),
+        .says("File with the first users of a new cluster, so that an administrator can log in. Each line has the form `alice=SCRAM-SHA-512=[password=...]`. Instead of a file name, you can put the user definitions directly in the value. The setting is read only once, by the broker that creates the cluster."),
     string("klamm.jaas.path", "")
-        .says("File with JAAS sections (`KafkaServer { … };`), which Kafka reads from `java.security.auth.login.config`."),
+        .says("Path of a JAAS file with sections such as `KafkaServer { … };`. This setting replaces the Java property `java.security.auth.login.config`."),
     string("sasl.oauthbearer.jwks.endpoint.url", "")
-        .says("Where the public keys of the identity provider are, for OAUTHBEARER: an `https:`, `http:` or `file:` URL. The options `ssl.truststore.*` and `ssl.keystore.*` of the login module apply to it."),
+        .says("URL of the identity provider's public keys, for OAUTHBEARER. The scheme can be `https:`, `http:` or `file:`. To configure TLS for this URL, use the login module's `ssl.truststore.*` and `ssl.keystore.*` options."),
     long("sasl.oauthbearer.jwks.endpoint.refresh.ms", "3600000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
-        .says("How often the keys are fetched. An unknown key is fetched at once, but at most every 10 s."),
+        .says("How often the broker refreshes the identity provider's keys. A token signed with an unknown key also triggers a refresh, at most once every 10 s."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "100")
         .unit(Unit::Millis)
-        .says("The pause after a failed fetch of the keys. It doubles with each attempt."),
+        .says("Initial delay before the broker retries a failed download of the identity provider's keys. The delay doubles with each attempt."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", "10000")
         .unit(Unit::Millis)
-        .says("How long a failed fetch of the keys is retried."),
+        .says("How long the broker keeps retrying a failed download of the identity provider's keys."),
     unset("sasl.oauthbearer.jwt.validator.class", Kind::Class)
         .internal()
-        .says("Class that checks tokens. Only with Kafka's own (`DefaultJwtValidator`, `BrokerJwtValidator`) does a listener with OAUTHBEARER start."),
+        .says("Class that validates tokens. Only Kafka's `DefaultJwtValidator` and `BrokerJwtValidator` are accepted. Any other class prevents OAUTHBEARER listeners from starting."),
     string("sasl.oauthbearer.expected.issuer", "")
         .says("The issuer (`iss`) that a token must have."),
     setting("sasl.oauthbearer.expected.audience", Kind::List, Some(""))
-        .says("The audiences (`aud`) of which a token must have one."),
+        .says("The accepted audiences. A token's `aud` claim must contain at least one of these values."),
     boolean("sasl.oauthbearer.allow.unverified.issuer", "false")
-        .says("Whether to accept tokens of any issuer whose key is known, if no issuer is expected."),
+        .says("Whether to skip the issuer check when `sasl.oauthbearer.expected.issuer` is empty. Tokens must still be signed with a known key."),
     boolean("sasl.oauthbearer.allow.unverified.audience", "false")
-        .says("Whether to accept tokens for any audience, if none is expected."),
+        .says("Whether to skip the audience check when `sasl.oauthbearer.expected.audience` is empty."),
     int("sasl.oauthbearer.clock.skew.seconds", "30")
         .unit(Unit::Seconds)
         .valid(ValidValues::AtLeast(0))
-        .says("By how much the clocks of the identity provider and the broker may differ."),
+        .says("Maximum allowed difference between the identity provider's clock and the broker's clock."),
     string("sasl.oauthbearer.sub.claim.name", "sub")
         .says("The claim that contains the user's name."),
     string("sasl.oauthbearer.scope.claim.name", "scope")
@@ -111,23 +110,23 @@ pub(super) const ROWS: &[Setting] = &[
     int("sasl.server.max.receive.size", "524288")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1))
-        .says("Maximum size of a request before its client is logged in."),
+        .says("Maximum size of a request from a client that has not logged in yet."),
     long("connections.max.reauth.ms", "0")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
-        .says("Time after which a client has to log in again (KIP-368); otherwise its connection is closed. 0 means never."),
+        .says("Time after which a client must re-authenticate to keep its connection (KIP-368). 0 means never."),
     int("connection.failed.authentication.delay.ms", "100")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
-        .says("How long a client that could not log in waits for the answer."),
+        .says("How long the broker delays its response to a failed login."),
     unset("delegation.token.secret.key", Kind::Password)
-        .says("Secret from which the passwords of delegation tokens follow; the same on all brokers. Without it, there are no tokens."),
+        .says("Secret used to derive the passwords of delegation tokens. All brokers need the same value. If no secret is set, delegation tokens are disabled."),
     unset("delegation.token.master.key", Kind::Password)
         .says("The old name of `delegation.token.secret.key`."),
     long("delegation.token.max.lifetime.ms", "604800000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
-        .says("How long a delegation token can be renewed."),
+        .says("Maximum lifetime of a delegation token, including all renewals."),
     long("delegation.token.expiry.time.ms", "86400000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
@@ -137,34 +136,34 @@ pub(super) const ROWS: &[Setting] = &[
         .valid(ValidValues::AtLeast(1))
         .says("How often expired delegation tokens are removed."),
     string("authorizer.class.name", "")
-        .says("Whether access control lists apply: Kafka's `org.apache.kafka.metadata.authorizer.StandardAuthorizer`, or empty for no restrictions."),
+        .says("Set this to `org.apache.kafka.metadata.authorizer.StandardAuthorizer` to enable ACLs. If the value is empty, all operations are allowed."),
     string("super.users", "")
         .says("Users who may do everything, separated by semicolons: `User:alice;User:bob`."),
     boolean("allow.everyone.if.no.acl.found", "false")
-        .says("Whether everybody may use a resource that no ACL names."),
+        .says("Whether everyone may access a resource that has no ACLs."),
     string("klamm.authorizer.mode", "enforce")
         .valid(ValidValues::OneOf(&["enforce", "report"]))
         .at_once()
-        .says("`report` only logs what would be refused, to try ACLs before they apply."),
+        .says("Whether ACLs are enforced. With `report`, the broker logs ACL violations but allows the operations, so that you can test new ACLs."),
     string("klamm.audit.log", "")
-        .says("File for the audit log: refused operations and logins, and changes of settings, users and ACLs, as one JSON object per line. Empty means the normal log, with the logger `klamm_audit`."),
+        .says("File for the audit log, with one JSON object per line. The audit log records denied operations, failed logins, and changes to settings, users and ACLs. If the value is empty, the entries go to the broker's normal log, under the logger `klamm_audit`."),
     unset("sasl.server.callback.handler.class", Kind::Class)
-        .says("Class that checks logins. Only with Kafka's own for the mechanism does a listener start."),
+        .says("Class that checks logins. Only Kafka's built-in class for each mechanism is accepted. Any other class prevents the listener from starting."),
     unset("principal.builder.class", Kind::Class)
         .at_once()
-        .says("Class that names users. Only with Kafka's own (`DefaultKafkaPrincipalBuilder`) does a listener start."),
+        .says("Class that determines a client's principal. Only Kafka's `DefaultKafkaPrincipalBuilder` is accepted. Any other class prevents the listener from starting."),
     unset("ssl.engine.factory.class", Kind::Class)
-        .says("Class that creates TLS connections. Only with Kafka's own (`DefaultSslEngineFactory`) do listeners with TLS start."),
+        .says("Class that creates TLS connections. Only Kafka's `DefaultSslEngineFactory` is accepted. Any other class prevents TLS listeners from starting."),
     string("ssl.protocol", "TLSv1.3").ignored(JAVA_TLS).says("Protocol of Java's `SSLContext`."),
     ignored("ssl.provider", JAVA_TLS),
     ignored("ssl.keymanager.algorithm", JAVA_TLS),
     unset("ssl.trustmanager.algorithm", Kind::String)
         .internal()
-        .says("How Java verifies certificates. Only with `PKIX` or `SunX509` does a listener start that asks for them."),
+        .says("Java's algorithm for verifying certificates. Only `PKIX` and `SunX509` are accepted. With any other value, listeners that ask for client certificates do not start."),
     ignored("ssl.secure.random.implementation", JAVA_TLS),
     unset("security.providers", Kind::String)
         .internal()
-        .says("Classes that replace parts of TLS or SASL. Secured listeners do not start with them."),
+        .says("Java classes that replace parts of TLS or SASL. Such classes are not supported, and prevent TLS and SASL listeners from starting."),
     ignored("ssl.endpoint.identification.algorithm", OF_CLIENTS),
     ignored("ssl.allow.dn.changes", "a new certificate may have any name"),
     ignored("ssl.allow.san.changes", "a new certificate may have any name"),

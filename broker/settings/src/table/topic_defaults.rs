@@ -32,11 +32,11 @@ pub(super) const ROWS: &[Setting] = &[
         .valid(ValidValues::PositiveOrNoLimit)
         .synonyms(RETENTION)
         .at_once()
-        .says("The default of `retention.ms`; before `log.retention.minutes` and `log.retention.hours`."),
+        .says("The default of `retention.ms`. Takes precedence over `log.retention.minutes` and `log.retention.hours`."),
     unset("log.retention.minutes", Kind::Int)
         .unit(Unit::Minutes)
         .valid(ValidValues::PositiveOrNoLimit)
-        .says("The default of `retention.ms`, in minutes; before `log.retention.hours`."),
+        .says("The default of `retention.ms`, in minutes. Takes precedence over `log.retention.hours`."),
     int("log.retention.hours", "168")
         .unit(Unit::Hours)
         .valid(ValidValues::PositiveOrNoLimit)
@@ -58,7 +58,7 @@ pub(super) const ROWS: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .at_once()
-        .says("The default of `flush.ms`. (Kafka's is never.)"),
+        .says("The default of `flush.ms`. (By default, Kafka never forces a flush.)"),
     int("log.segment.bytes", "1073741824")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1_048_576))
@@ -69,7 +69,7 @@ pub(super) const ROWS: &[Setting] = &[
         .valid(ValidValues::AtLeast(1))
         .synonyms(ROLL)
         .at_once()
-        .says("The default of `segment.ms`; before `log.roll.hours`."),
+        .says("The default of `segment.ms`. Takes precedence over `log.roll.hours`."),
     int("log.roll.hours", "168")
         .unit(Unit::Hours)
         .valid(ValidValues::AtLeast(1))
@@ -79,7 +79,7 @@ pub(super) const ROWS: &[Setting] = &[
         .valid(ValidValues::AtLeast(0))
         .synonyms(JITTER)
         .at_once()
-        .says("The default of `segment.jitter.ms`; before `log.roll.jitter.hours`."),
+        .says("The default of `segment.jitter.ms`. Takes precedence over `log.roll.jitter.hours`."),
     int("log.roll.jitter.hours", "0")
         .unit(Unit::Hours)
         .valid(ValidValues::AtLeast(0))
@@ -162,7 +162,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("The default of the topic setting of the same name."),
     boolean("unclean.leader.election.enable", "false")
         .at_once()
-        .ignored("unclean elections happen only on request (`kafka-leader-election.sh --election-type unclean`), whatever this setting says")
+        .ignored("unclean elections happen only on request (`klamm topic elect-leaders --unclean`)")
         .says("The default of the topic setting of the same name."),
     long("log.local.retention.ms", "-2")
         .unit(Unit::Millis)

@@ -15,7 +15,10 @@ pub const OBSOLETE_SETTINGS: [(&str, &str); 4] = [
         "message.timestamp.difference.max.ms",
         "use message.timestamp.before.max.ms and message.timestamp.after.max.ms",
     ),
-    ("confluent.*", "it belongs to another product"),
+    (
+        "confluent.*",
+        "this setting is specific to Confluent's products",
+    ),
 ];
 
 /// The row of [`OBSOLETE_SETTINGS`] for a setting, if it is obsolete.

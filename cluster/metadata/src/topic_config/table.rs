@@ -28,7 +28,7 @@ const KEEPING: &[Setting] = &[
     topic("cleanup.policy", Kind::List, Some("delete"))
         .valid(ValidValues::OneOf(&["compact", "delete"]))
         .synonyms(&[Synonym::same("log.cleanup.policy")])
-        .says("How old records are removed. `delete` deletes segments that exceed `retention.ms` or `retention.bytes`; `compact` keeps only the newest record of each key. Both can be combined. Empty keeps all records."),
+        .says("How old records are removed. `delete` deletes segments that exceed `retention.ms` or `retention.bytes`. `compact` keeps only the newest record of each key. You can combine both policies. An empty value keeps all records."),
     topic("retention.ms", Kind::Long, Some("604800000"))
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(-1))
@@ -41,12 +41,12 @@ const KEEPING: &[Setting] = &[
     topic("retention.bytes", Kind::Long, Some("-1"))
         .unit(Unit::Bytes)
         .synonyms(&[Synonym::same("log.retention.bytes")])
-        .says("The size of a partition above which its oldest segments are deleted, with the cleanup policy `delete`. -1 means no limit."),
+        .says("The maximum size of a partition with the cleanup policy `delete`. Above this size, the oldest segments are deleted. -1 means no limit."),
     topic("file.delete.delay.ms", Kind::Long, Some("60000"))
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .synonyms(&[Synonym::same("log.segment.delete.delay.ms")])
-        .says("How long the renamed files of a deleted segment stay on disk, for readers that still use them."),
+        .says("How long the files of a deleted segment stay on disk under a temporary name. The delay lets running reads finish."),
     topic("flush.messages", Kind::Long, NEVER)
         .valid(ValidValues::AtLeast(1))
         .synonyms(&[Synonym::same("log.flush.interval.messages")])
@@ -55,7 +55,7 @@ const KEEPING: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .synonyms(&[Synonym::same("log.flush.interval.ms")])
-        .says("The longest time before a written record is synced to disk. If all replicas lose power at once, the records of this time can be lost. (Kafka's default is never.)"),
+        .says("The longest time before a written record is synced to disk. If all replicas lose power at once, records that have not been synced can be lost. (By default, Kafka never forces a sync.)"),
 ];
 
 const SEGMENTS: &[Setting] = &[
@@ -91,7 +91,7 @@ const SEGMENTS: &[Setting] = &[
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1))
         .internal()
-        .says("Overrides `segment.bytes` without its lower limit, for tests."),
+        .says("Overrides `segment.bytes`, and allows much smaller segments. Intended for tests."),
 ];
 
 const BATCHES: &[Setting] = &[
@@ -99,12 +99,12 @@ const BATCHES: &[Setting] = &[
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(0))
         .synonyms(&[Synonym::same("message.max.bytes")])
-        .says("The largest accepted record batch, in the size in which it is sent (after compression)."),
+        .says("The maximum size of a record batch as the producer sends it, after compression."),
     topic("max.decompressed.message.bytes", Kind::Int, Some("2147483639"))
         .unit(Unit::Bytes)
         .valid(ValidValues::Between(1, 2_147_483_639))
         .synonyms(&[Synonym::same("max.decompressed.message.bytes")])
-        .says("The largest accepted record in a compressed batch, after decompression."),
+        .says("The maximum decompressed size of a single record in a compressed batch."),
     topic("compression.type", Kind::String, Some("producer"))
         .valid(ValidValues::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]))
         .synonyms(&[Synonym::same("compression.type")])
@@ -116,7 +116,7 @@ const BATCHES: &[Setting] = &[
     topic("compression.lz4.level", Kind::Int, Some("9"))
         .valid(ValidValues::Between(1, 17))
         .synonyms(&[Synonym::same("compression.lz4.level")])
-        .says("The compression level if `compression.type` is `lz4`. As in Kafka, 9 selects the fast compressor, and all other levels the high-compression one."),
+        .says("The compression level if `compression.type` is `lz4`. As in Kafka, level 9 selects LZ4's fast mode. All other levels select the high-compression mode."),
     topic("compression.zstd.level", Kind::Int, Some("3"))
         .valid(ValidValues::Between(-131_072, 22))
         .synonyms(&[Synonym::same("compression.zstd.level")])
@@ -129,12 +129,12 @@ const BATCHES: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .synonyms(&[Synonym::same("log.message.timestamp.before.max.ms")])
-        .says("How far in the past a producer's timestamp may be. Batches with older ones are refused. Ignored with `LogAppendTime`."),
+        .says("How far in the past a producer's timestamp may be. Batches with older timestamps are refused. Ignored with `LogAppendTime`."),
     topic("message.timestamp.after.max.ms", Kind::Long, Some("3600000"))
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .synonyms(&[Synonym::same("log.message.timestamp.after.max.ms")])
-        .says("How far in the future a producer's timestamp may be. Batches with later ones are refused. Ignored with `LogAppendTime`."),
+        .says("How far in the future a producer's timestamp may be. Batches with later timestamps are refused. Ignored with `LogAppendTime`."),
 ];
 
 const COMPACTION: &[Setting] = &[
@@ -148,7 +148,7 @@ const COMPACTION: &[Setting] = &[
         .valid(ValidValues::AtLeast(0))
         .synonyms(&[Synonym::same("log.cleaner.min.compaction.lag.ms")])
         .says(
-            "The minimum time before a record can be compacted. At most `max.compaction.lag.ms`.",
+            "The minimum time before a record can be compacted. Must not exceed `max.compaction.lag.ms`.",
         ),
     topic("max.compaction.lag.ms", Kind::Long, NEVER)
         .unit(Unit::Millis)
@@ -158,27 +158,27 @@ const COMPACTION: &[Setting] = &[
     topic("min.cleanable.dirty.ratio", Kind::Double, Some("0.5"))
         .valid(ValidValues::RealBetween(0.0, 1.0))
         .synonyms(&[Synonym::same("log.cleaner.min.cleanable.ratio")])
-        .says("The share of a log that must be new before the log is compacted."),
+        .says("The fraction of a log that must be uncompacted before a compaction starts."),
 ];
 
 const REPLICATION: &[Setting] = &[
     topic("min.insync.replicas", Kind::Int, Some("1"))
         .valid(ValidValues::AtLeast(1))
         .synonyms(&[Synonym::same("min.insync.replicas")])
-        .says("The number of replicas that must write a record before a produce request with `acks=all` is acknowledged. A majority is always required. If fewer replicas are in sync, such requests are refused. A number above the replication factor means all replicas. Consumers see records as soon as a majority has them."),
+        .says("The number of replicas that must write a record before a request with `acks=all` is acknowledged. If too few replicas are in sync, such requests are refused. Klamm always requires a majority of the replicas, even if this value is lower. A value above the replication factor means all replicas. Consumers can read a record as soon as a majority has it."),
     topic("unclean.leader.election.enable", Kind::Boolean, Some("false"))
         .synonyms(&[Synonym::same("unclean.leader.election.enable")])
-        .ignored("unclean elections happen only on request (`kafka-leader-election.sh --election-type unclean`), independently of this setting")
+        .ignored("unclean elections happen only on request (`klamm topic elect-leaders --unclean`)")
         .says("Whether a replica that lacks acknowledged records may become leader if no other replica is left."),
     topic("leader.replication.throttled.replicas", Kind::List, Some(""))
         .valid(ValidValues::ThrottledReplicas)
-        .says("The replicas that send log data no faster than `leader.replication.throttled.rate`, as pairs of partition and broker such as `0:1,1:2`, or `*` for all. Followers that are close behind their leader are never throttled."),
+        .says("The replicas whose sending rate is limited by `leader.replication.throttled.rate`. List `partition:broker` pairs such as `0:1,1:2`, or use `*` for all replicas. Followers that are close behind their leader are never throttled."),
     topic("follower.replication.throttled.replicas", Kind::List, Some(""))
         .valid(ValidValues::ThrottledReplicas)
-        .says("The replicas that receive log data no faster than `follower.replication.throttled.rate`, as pairs of partition and broker such as `0:1,1:2`, or `*` for all. Followers that are close behind their leader are never throttled."),
+        .says("The replicas whose receiving rate is limited by `follower.replication.throttled.rate`. List `partition:broker` pairs such as `0:1,1:2`, or use `*` for all replicas. Followers that are close behind their leader are never throttled."),
     topic("klamm.mirror.successor", Kind::String, None)
         .internal()
-        .says("The id of the cluster that takes over the topic in a [planned switch](standby.md#planned-switch). That cluster sets it."),
+        .says("The id of the standby cluster that takes over the topic in a [planned switch](standby.md#planned-switch). The standby sets this value automatically."),
     topic("errors.deadletterqueue.group.enable", Kind::Boolean, Some("false"))
         .says("Whether share groups may write undeliverable records to this topic."),
 ];
@@ -189,34 +189,34 @@ const TABLES: &[Setting] = &[
         .says("Whether to also write the records to a table of Parquet files in the archive, for query engines such as Athena, Trino and DuckDB. Needs `remote.storage.enable`. Records archived earlier are added to the table, too."),
     topic("klamm.table.format", Kind::String, Some("files"))
         .valid(ValidValues::OneOf(&["files", "iceberg"]))
-        .says("`files` writes Parquet files into folders, and never changes them. `iceberg` keeps an Apache Iceberg table, whose small files are merged. An existing table can switch to `iceberg`, but not back."),
+        .says("The table's format. `files` writes plain Parquet files into folders, and never changes the files. `iceberg` maintains an Apache Iceberg table and merges small files. An existing table can switch to `iceberg`, but not back."),
     topic("klamm.table.catalog", Kind::String, Some(""))
-        .says("Where the brokers register the table and keep its columns up to date: `glue:DATABASE`, or for an Iceberg table `rest:NAMESPACE` (`klamm.catalog.rest.uri`). Empty means nowhere; the admin port serves all Iceberg tables as a read-only catalogue."),
+        .says("The external catalogue in which the brokers register the table and keep its columns up to date. Use `glue:DATABASE` for AWS Glue. Iceberg tables can also use `rest:NAMESPACE` for the REST catalogue at `klamm.catalog.rest.uri`. An empty value means no external catalogue. The admin port always serves a read-only catalogue of all Iceberg tables."),
     topic("klamm.table.merge.enable", Kind::Boolean, Some("true"))
-        .says("Whether the brokers merge the small files of an Iceberg table. Switch it off if another service does that."),
+        .says("Whether the brokers merge the small files of an Iceberg table. Disable this if another service merges the files."),
     topic("klamm.table.merge.bytes", Kind::Long, Some("134217728"))
         .unit(Unit::Bytes)
         .valid(ValidValues::Between(1_048_576, 536_870_912))
-        .says("The approximate size of merged files. A broker with little [memory](memory.md) writes smaller ones."),
+        .says("The approximate size of merged files. A broker with little [memory](memory.md) writes smaller files."),
     topic("klamm.table.partition.time", Kind::String, Some(""))
-        .says("The column of timestamps or dates whose day is `dt` in an Iceberg table. If this is empty or the column is null, `dt` is the day of the record."),
+        .says("The timestamp or date column used to partition an Iceberg table by day. The day is stored in the partition field `dt`. If you name no column, or a row's value is null, the record's Kafka timestamp is used."),
     topic("klamm.table.partition.by", Kind::String, Some(""))
-        .says("Up to four [partition fields](iceberg.md#partitions) of an Iceberg table besides `dt`, such as `tenant, bucket(16, kafka_key)`."),
+        .says("Up to four extra [partition fields](iceberg.md#partitions) for an Iceberg table, such as `tenant, bucket(16, kafka_key)`. The table is always partitioned by day (`dt`) as well."),
     topic("klamm.table.value.format", Kind::String, Some("json"))
         .valid(ValidValues::OneOf(&["raw", "json", "json-schema", "avro", "protobuf"]))
-        .says("How record values are stored: `raw` as bytes, `json` as text. The other formats have one column per field, and use the schema whose id precedes the value (`klamm.schema.registry.url`). Records that cannot be converted are written to the error table, with their original bytes."),
+        .says("How the table stores record values. `raw` stores each value as bytes, and `json` stores it as text. The other formats create one column per field. They read the schema id at the start of each value, and get the schema from `klamm.schema.registry.url`. Records that cannot be converted are written to the error table, with their original bytes."),
     topic("klamm.table.value.schema", Kind::String, Some(""))
-        .says("The JSON Schema of all values, for the format `json-schema` without a schema registry. The values then have no schema id."),
+        .says("A JSON Schema that describes all record values. Set this to use the format `json-schema` without a schema registry. The values must then be plain JSON without a schema id."),
     topic("klamm.table.value.mismatch", Kind::String, Some("rest"))
         .valid(ValidValues::OneOf(&["rest", "error"]))
-        .says("What happens if a field does not match its JSON Schema, with the format `json-schema`. `rest` writes the row with null in that field, and keeps the value in the column `_rest`. `error` writes the whole record to the error table."),
+        .says("What the format `json-schema` does with a field that does not match the schema. `rest` sets the field to null, and keeps the original value in the column `_rest`. `error` writes the whole record to the error table."),
     topic("klamm.table.key.format", Kind::String, Some("binary"))
         .valid(ValidValues::OneOf(&["binary", "text"]))
         .says("Whether the column `kafka_key` contains bytes or text. With `text`, records whose key is not valid UTF-8 are written to the error table."),
     topic("klamm.table.prefix", Kind::String, Some(""))
-        .says("The location of the table's files in the archive, in the syntax of Amazon Data Firehose, such as `orders/!{timestamp:yyyy/MM/dd/HH}/`. Empty means under `tables/`, by day and hour. Iceberg tables have folders of their own."),
+        .says("The path prefix of the table's files in the archive. The syntax is the same as in Amazon Data Firehose, for example `orders/!{timestamp:yyyy/MM/dd/HH}/`. By default, the files are under `tables/`, in folders for each day and hour. Iceberg tables use their own folder layout instead."),
     topic("klamm.table.error.prefix", Kind::String, Some(""))
-        .says("The location of the error table's files, in the same syntax. Empty means under `errors/`."),
+        .says("The path prefix of the error table's files, in the same syntax as `klamm.table.prefix`. By default, the files are under `errors/`."),
     topic("klamm.table.flush.bytes", Kind::Long, Some("134217728"))
         .unit(Unit::Bytes)
         .valid(ValidValues::Between(1_048_576, 1_073_741_824))
@@ -224,7 +224,7 @@ const TABLES: &[Setting] = &[
     topic("klamm.table.flush.ms", Kind::Long, Some("300000"))
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1000))
-        .says("The longest time that a record waits for others before it is written to the table. This is also how far the table lags behind the topic."),
+        .says("The longest time that the broker collects records before it writes them to the table. The table can lag behind the topic by this much."),
 ];
 
 const REMOTE: &[Setting] = &[
@@ -241,12 +241,12 @@ const REMOTE: &[Setting] = &[
         .synonyms(&[Synonym::same("log.local.retention.bytes")])
         .says("How many bytes of a partition stay on the local disk after they are archived. -2 means the same as `retention.bytes`."),
     topic("remote.log.copy.disable", Kind::Boolean, Some("false"))
-        .says("Whether to stop archiving. Archived records remain readable, and all others are deleted from the local disk according to `retention.ms` and `retention.bytes`."),
+        .says("Whether to stop archiving new records. Records that are already archived remain readable. Unarchived records are deleted from the local disk according to `retention.ms` and `retention.bytes`."),
     topic("remote.log.delete.on.disable", Kind::Boolean, Some("false"))
-        .says("Whether setting `remote.storage.enable` to false deletes the archived records. Otherwise that change is refused."),
+        .says("Whether to delete the archived records when you turn off `remote.storage.enable`. You can turn off `remote.storage.enable` only if this setting is true."),
     topic("klamm.archive.full.policy", Kind::String, Some("refuse"))
         .valid(ValidValues::OneOf(&["refuse", "drop-oldest"]))
-        .says("What happens if the disk is nearly full (`klamm.archive.disk.full.percent`) because the archive is unavailable. `refuse` rejects new records with an error that producers retry, until there is space. `drop-oldest` deletes the oldest records, although they are not archived."),
+        .says("What happens if the archive is unavailable and the disk usage reaches `klamm.archive.disk.full.percent`. `refuse` rejects new records with a retriable error until there is space. `drop-oldest` deletes the oldest records, even though they have not been archived."),
     topic("remote.copy.lag.ms", Kind::Long, Some("0"))
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(-1))

@@ -13,7 +13,7 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(&["state"])
-    .says("Groups coordinated here, by state."),
+    .says("Groups that this broker coordinates, by state."),
     gauge("klamm_typed_groups", |from, to| {
         for kind in GroupType::ALL {
             let groups = from.survey.groups.iter().filter(|((of, _), _)| *of == kind);
@@ -21,13 +21,13 @@ pub(super) const ROWS: &[Metric] = &[
         }
     })
     .labels(&["type"])
-    .says("Groups coordinated here, by type."),
+    .says("Groups that this broker coordinates, by type."),
     counter("klamm_group_assignments_total", |from, to| {
         to.add(&[], from.counters.group_assignments.get());
     })
-    .says("Assignments computed for groups coordinated here, other than classic ones. The log names the groups."),
+    .says("Assignments that this broker has computed for consumer, share and streams groups. Classic groups are not counted. The broker's log names the groups."),
     gauge("klamm_share_sessions", |from, to| to.add(&[], from.survey.share_sessions))
-        .says("Members of share groups that read from this broker. The limit is `group.share.max.share.sessions`."),
+        .says("Share consumers that are reading from this broker. The limit is `group.share.max.share.sessions`."),
     gauge("klamm_share_acquired_records", |from, to| to.add(&[], from.survey.share_acquired))
         .says("Records that members of share groups have received and not yet acknowledged."),
     counter("klamm_share_acknowledged_records_total", |from, to| {
@@ -49,22 +49,22 @@ pub(super) const ROWS: &[Metric] = &[
     counter("klamm_dead_letter_failures_total", |from, to| {
         to.add(&[], from.counters.dead_letter_failures.get());
     })
-    .says("Failed attempts to write dead letters. Their records wait, and the log names the reason."),
+    .says("Failed attempts to write to a share group's dead-letter topic. The affected records wait for a retry. The broker's log gives the reason."),
     gauge("klamm_group_lag_records", |from, to| {
         for series in &from.survey.group_lags {
             to.add(&[&series.group, &series.topic], series.lag);
         }
     })
     .labels(&["group", "topic"])
-    .says("Records after the committed offsets of a group that this broker coordinates, at most 5 s old. Absent while one of the partitions has no leader. All but the 500 largest share the labels `(others)`."),
+    .says("Consumer lag of the groups that this broker coordinates, based on their committed offsets. The value is at most 5 s old. A series is missing while one of the topic's partitions has no leader. The 500 largest lags have their own series, and the rest are combined under `(others)`."),
     counter("klamm_timed_out_members_total", |from, to| {
         to.add(&[], from.counters.timed_out_members.get());
     })
-    .says("Members that were removed from groups coordinated here, because they sent no heartbeat or missed a rebalance. The log names them."),
+    .says("Group members that this broker removed because they sent no heartbeat or missed a rebalance. The broker's log names the members."),
     counter("klamm_expired_offsets_total", |from, to| {
         to.add(&[], from.counters.expired_offsets.get());
     })
-    .says("Committed offsets of groups coordinated here that were deleted after `offsets.retention.minutes`. The log names the groups."),
+    .says("Committed offsets that this broker deleted after `offsets.retention.minutes`. The broker's log names the groups."),
     gauge("klamm_transactions", |from, to| {
         let survey = &from.survey.transactions;
         for (state, count) in TransactionState::ALL.iter().zip(survey.by_state) {
@@ -77,22 +77,22 @@ pub(super) const ROWS: &[Metric] = &[
         to.add_real(&[], from.survey.transactions.oldest.as_secs_f64());
     })
     .unit(Unit::Seconds)
-    .says("Age of the oldest transaction coordinated here that has not ended; 0 if there is none. Readers of committed records wait for it."),
+    .says("Age of the oldest open transaction that this broker coordinates, or 0 if no transaction is open. An open transaction blocks `read_committed` consumers."),
     gauge("klamm_late_transaction_partitions", |from, to| {
         to.add(&[], from.survey.transactions.late_partitions);
     })
-    .says("Partitions led here with a transaction that should have timed out more than 5 minutes ago (`PartitionsWithLateTransactionsCount`). Should be 0."),
+    .says("Partitions with a transaction that should have timed out more than 5 minutes ago (Kafka's `PartitionsWithLateTransactionsCount`). Covers the partitions that this broker leads. The value should be 0."),
     histogram("klamm_transaction_markers_seconds", |from, to| {
         to.add_histogram(&[], &from.counters.marking_times);
     })
     .unit(Unit::Seconds)
-    .says("Time from the result of a transaction until readers see it in all partitions."),
+    .says("Time from the decision to commit or abort a transaction until consumers can see the result in all partitions."),
     counter("klamm_timed_out_transactions_total", |from, to| {
         to.add(&[], from.counters.timed_out_transactions.get());
     })
-    .says("Transactions coordinated here that were aborted after their producer's `transaction.timeout.ms`. The log names their transactional ids."),
+    .says("Transactions that this broker aborted because they exceeded the producer's `transaction.timeout.ms`. The broker's log names the transactional ids."),
     counter("klamm_unowned_transactions_total", |from, to| {
         to.add(&[], from.counters.unowned_transactions.get());
     })
-    .says("Transactions in partitions led here that were aborted because no coordinator knew them. This can happen after a power failure."),
+    .says("Hanging transactions that were aborted because no coordinator knew about them. This can happen after a power failure. Covers the partitions that this broker leads."),
 ];

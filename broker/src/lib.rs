@@ -12,7 +12,6 @@ mod access;
 mod accounts;
 mod admin;
 mod appending;
-mod backoff;
 mod broker;
 mod cleaner;
 mod closer;

@@ -14,8 +14,8 @@ use klamm_data_plane::shard::{
 };
 use klamm_data_plane::tasks;
 use klamm_metadata::Decision;
+use klamm_model::Backoff;
 
-use crate::backoff::Backoff;
 use crate::broker::Broker;
 use crate::cleaner;
 use crate::controller::{Controller, change, snapshots};
@@ -150,11 +150,13 @@ fn remove_expired_tokens(controller: &Rc<Controller>) {
 
 /// Reopens partitions that failed to open, with exponential backoff.
 async fn open_missing(shard: Rc<Shard>) {
-    let mut backoff = Backoff::default();
+    let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
     loop {
-        tokio::time::sleep(backoff.wait()).await;
+        tokio::time::sleep(backoff.next_pause()).await;
         let all_are_open = !shard.hosting.take_unopened() || hosting::open_missing(&shard).await;
-        backoff.tried(all_are_open);
+        if all_are_open {
+            backoff.reset();
+        }
     }
 }
 

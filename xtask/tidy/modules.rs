@@ -60,7 +60,6 @@ const BROKER: &[Layer] = &[
     ],
     &[
         ("appending", "appends to a partition on any broker"),
-        ("backoff", "pauses between retries"),
         ("jobs", "starts processes that are clients of the cluster"),
         ("relay", "carries requests to the admin port's thread"),
         ("closer", "closes files on a thread of its own"),

@@ -15,7 +15,7 @@ use klamm_mirror::following::OpenTransaction;
 use klamm_mirror::translation::Translation;
 use klamm_mirror::{Progress, WriterTracker};
 use klamm_model::record_batch::BatchHeader;
-use klamm_model::{Instant, LeaderEpoch, Offset};
+use klamm_model::{Backoff, Instant, LeaderEpoch, Offset};
 use klamm_protocol::ErrorCode;
 use klamm_source::{PartitionKey, SourceError};
 
@@ -260,7 +260,7 @@ impl LedPartition {
                 }
                 state.retry_at = Some(
                     mirror.shard().clock.now()
-                        + RETRY_MAX.min(RETRY_MIN * (1 << state.failures.min(10))),
+                        + Backoff::new(RETRY_MIN, RETRY_MAX).pause_after(state.failures),
                 );
                 state.failures = state.failures.saturating_add(1);
                 state.problem = Some(reason);

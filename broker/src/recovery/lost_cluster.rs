@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use klamm_archive::opening::{OpenError, described};
 use klamm_data_plane::shard::lost_cluster::{ForeignArchive, Obstacle, has_begun, obstacle};
+use klamm_model::Backoff;
 use klamm_settings::LostClusterPolicy;
 use klamm_tiering::{ObjectStore, StoreError, archive_mark, layout, list_keys};
 use serde_json::{Value, json};
@@ -64,7 +65,7 @@ pub(crate) async fn check(recovery: &Rc<Recovery>) {
 /// Waits until the cluster has begun, or has no reason to wait. Calls `report` whenever the reason
 /// changes.
 pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstacle)) {
-    let mut pause = PAUSE_MIN;
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     let mut reported = None;
     while let Some(obstacle) = obstacle(&recovery.shard) {
         let text = obstacle.to_string();
@@ -78,7 +79,7 @@ pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstac
             }
         };
         let next_check = async {
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(backoff.next_pause()).await;
             update_obstacle(recovery).await;
         };
         tokio::select! {
@@ -86,7 +87,6 @@ pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstac
             () = begun => {}
             () = next_check => {}
         }
-        pause = (pause * 2).min(PAUSE_MAX);
     }
     recovery.shard.lost_cluster.set_obstacle(None);
 }

@@ -4,6 +4,7 @@
 //! drops the record after five failed attempts. Klamm keeps trying: the topic is there to prevent loss.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_coordinator::share_partition::{PendingDeadLetters, RecordState};
@@ -11,11 +12,10 @@ use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::peer::Group;
 use klamm_metadata::NewTopic;
 use klamm_model::record_batch::{BatchBuilder, Record};
-use klamm_model::{Offset, PartitionIndex, RecordBatch};
+use klamm_model::{Backoff, Offset, PartitionIndex, RecordBatch};
 
 use super::{Queue, WRITE_TIMEOUT, read};
 use crate::appending::append;
-use crate::backoff::Backoff;
 use crate::controller::requests;
 
 /// Limits for the letters of one batch.
@@ -28,7 +28,10 @@ const ENABLE_SETTING: &str = "errors.deadletterqueue.group.enable";
 
 /// Returns when no record waits for its letter, or the queue has ended.
 pub(super) async fn write_all(queue: &Queue) {
-    let (sharing, mut backoff) = (&queue.sharing, Backoff::default());
+    let (sharing, mut backoff) = (
+        &queue.sharing,
+        Backoff::new(Duration::from_secs(1), WRITE_TIMEOUT),
+    );
     while queue.check().is_ok()
         && let Some(pending) = queue
             .change(|records| records.next_dead_letters())
@@ -45,11 +48,13 @@ pub(super) async fn write_all(queue: &Queue) {
                 sharing
                     .shard
                     .peers
-                    .wait_for_change(backoff.wait().min(WRITE_TIMEOUT))
+                    .wait_for_change(backoff.next_pause())
                     .await;
             }
         }
-        backoff.tried(written.is_ok());
+        if written.is_ok() {
+            backoff.reset();
+        }
     }
 }
 

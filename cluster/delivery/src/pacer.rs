@@ -4,7 +4,7 @@ mod breaker;
 
 use std::time::Duration;
 
-use klamm_model::Instant;
+use klamm_model::{Backoff, Instant};
 
 use self::breaker::Breaker;
 use crate::CallId;
@@ -46,7 +46,7 @@ pub(crate) struct Pacer {
 /// The pause after this number of failures. It doubles each time.
 pub(crate) fn backoff(failures: u32, call: CallId) -> Duration {
     with_jitter(
-        BACKOFF_MAX.min(BACKOFF_MIN * (1 << failures.saturating_sub(1).min(10))),
+        Backoff::new(BACKOFF_MIN, BACKOFF_MAX).pause_after(failures.saturating_sub(1)),
         call,
     )
 }

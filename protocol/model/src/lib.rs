@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 pub mod archive;
+mod backoff;
 mod byte_reader;
 pub mod compression;
 pub mod ids;
@@ -19,6 +20,7 @@ mod scram;
 pub mod time;
 pub mod wording;
 
+pub use backoff::Backoff;
 pub use byte_reader::{ByteReader, VarintError};
 pub use ids::{
     BrokerId, InvalidTopicName, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,

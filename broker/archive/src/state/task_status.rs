@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use klamm_model::{Instant, TopicPartition};
+use klamm_model::{Backoff, Instant, TopicPartition};
 
 /// Pause before the first retry; doubles after each failure.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -91,11 +91,11 @@ impl TaskStatus {
         if before.is_none_or(|before| before.reason != reason) {
             tracing::error!(%partition, "cannot be archived at the moment: {reason}");
         }
-        let wait = RETRY_AFTER * 2_u32.saturating_pow(times.min(8));
+        let wait = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX).pause_after(times);
         *failure = Some(LastFailure {
             reason,
             times: times + 1,
-            retry_at: now + wait.min(RETRY_AFTER_MAX),
+            retry_at: now + wait,
         });
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use klamm_data_plane::background::Background;
 use klamm_data_plane::tasks;
+use klamm_model::Backoff;
 use klamm_settings::{ArchivePlace, BrokerConfig};
 use klamm_storage::{Disk, FileDisk};
 use klamm_tiering::{
@@ -94,7 +95,10 @@ const FOUNDING_PAUSE: Duration = Duration::from_millis(250);
 
 async fn open(archiver: Rc<Archiver>, place: ArchivePlace) {
     let clock = archiver.shard.clock;
-    let (mut wait, founded_by) = (RETRY_AFTER, clock.now() + FOUNDING_TIME);
+    let (mut backoff, founded_by) = (
+        Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX),
+        clock.now() + FOUNDING_TIME,
+    );
     let opened = loop {
         match open_once(&archiver, &place).await {
             Ok(opened) => break opened,
@@ -103,10 +107,9 @@ async fn open(archiver: Rc<Archiver>, place: ArchivePlace) {
             }
             Err(error) => {
                 archiver.report(&error);
-                tokio::time::timeout(wait, archiver.reopening.notified())
+                tokio::time::timeout(backoff.next_pause(), archiver.reopening.notified())
                     .await
                     .ok();
-                wait = (wait * 2).min(RETRY_AFTER_MAX);
             }
         }
     };

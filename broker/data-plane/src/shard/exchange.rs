@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_model::BrokerId;
+use klamm_model::{Backoff, BrokerId};
 use klamm_partition::EntryLoad;
 use klamm_replication::{PeerMessage, ReplicaId, frame};
 use klamm_storage::GroupId as Group;
@@ -77,7 +77,7 @@ impl Shard {
 
     /// Keeps a connection to a broker until the link is closed.
     async fn keep_connected(self: Rc<Self>, link: Rc<Link>) {
-        let mut pause = RETRY_FIRST;
+        let mut backoff = Backoff::new(RETRY_FIRST, RETRY_LONGEST);
         while !link.is_closed() {
             let greeting = self.peers.greeting(Purpose::Link, Some(link.broker()));
             let encryption = self.peers.encryption();
@@ -86,7 +86,7 @@ impl Shard {
                 .await
             {
                 Ok((connected, welcome)) => {
-                    pause = RETRY_FIRST;
+                    backoff.reset();
                     self.learn_controller(&welcome);
                     // Earlier messages are lost, so ask the replicas there again how much they
                     // have.
@@ -97,8 +97,7 @@ impl Shard {
                 }
                 Err(error) => self.peers.note_refusal(&error),
             }
-            link.pause(pause).await;
-            pause = RETRY_LONGEST.min(pause * 2);
+            link.pause(backoff.next_pause()).await;
         }
     }
 

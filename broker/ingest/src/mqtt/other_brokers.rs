@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use klamm_data_plane::peer::Answer;
 use klamm_data_plane::tasks;
-use klamm_model::BrokerId;
+use klamm_model::{Backoff, BrokerId};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -68,7 +68,7 @@ impl OtherBrokers {
         takeover: Takeover,
     ) -> Option<Vec<Option<ClientHistory>>> {
         let mut histories = BTreeMap::new();
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             let responses = self
                 .ask(Query {
@@ -96,8 +96,7 @@ impl OtherBrokers {
                         .collect(),
                 );
             }
-            sleep(pause).await;
-            pause = PAUSE_MAX.min(2 * pause);
+            sleep(backoff.next_pause()).await;
         }
     }
 

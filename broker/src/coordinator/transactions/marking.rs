@@ -10,7 +10,7 @@ use klamm_data_plane::peer::{Answer, Group, Mark, Request};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_model::record_batch::Marker;
-use klamm_model::{BrokerId, Instant, ProducerEpoch, ProducerId, TopicPartition};
+use klamm_model::{Backoff, BrokerId, Instant, ProducerEpoch, ProducerId, TopicPartition};
 use klamm_protocol::ErrorCode;
 use klamm_storage::MarkerEpoch;
 
@@ -71,7 +71,7 @@ impl MarkerTask {
     /// Tries until the marker is written, or not needed.
     async fn mark(self, id: TopicPartition) {
         let shard = &self.context.controller.shard;
-        let mut pause = PAUSE;
+        let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
         while self.transaction.coordinator.is_active() {
             match self.attempt(shard, &id).await {
                 Ok(()) => break,
@@ -85,8 +85,7 @@ impl MarkerTask {
                     break;
                 }
                 Err(_) => {
-                    shard.peers.wait_for_change(pause).await;
-                    pause = PAUSE_MAX.min(pause * 2);
+                    shard.peers.wait_for_change(backoff.next_pause()).await;
                 }
             }
         }

@@ -3,6 +3,7 @@
 //! Codes and texts are Kafka's where it has them (`org.apache.kafka.common.protocol.Errors` and the
 //! controller's classes), since tools print the texts and programs check the codes.
 
+use klamm_model::wording::short_list;
 use klamm_model::{InvalidTopicName, TopicId, TopicName, TopicPartition};
 
 use crate::acl::{CLUSTER_NAME, InvalidHost};
@@ -379,13 +380,7 @@ impl NeededReplicas {
 /// Lists the first partitions by name, and the number of others.
 fn listed(partitions: &[TopicPartition]) -> String {
     const NAMED_MAX: usize = 20;
-    let named = partitions.iter().take(NAMED_MAX);
-    let named: Vec<_> = named.map(TopicPartition::to_string).collect();
-    let others = match partitions.len().saturating_sub(NAMED_MAX) {
-        0 => String::new(),
-        others => format!(" and {others} more"),
-    };
-    named.join(", ") + &others
+    short_list(partitions, NAMED_MAX)
 }
 
 impl Refusal {

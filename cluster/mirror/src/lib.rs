@@ -35,16 +35,7 @@ pub use progress::{Progress, WriterTracker};
 pub use report::Query;
 
 /// The first few names, for a sentence.
-pub fn some_of(names: impl IntoIterator<Item = impl ToString>) -> String {
+pub fn some_of(names: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
     const SHOWN: usize = 5;
-    let mut names = names.into_iter();
-    let shown: Vec<_> = names
-        .by_ref()
-        .take(SHOWN)
-        .map(|name| name.to_string())
-        .collect();
-    match names.count() {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
+    klamm_model::wording::short_list(names, SHOWN)
 }

@@ -4,19 +4,18 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use klamm_model::BrokerId;
+use klamm_model::wording::short_list;
 
 /// Longer lists end with the number of the others.
 const NAMED_MAX: usize = 10;
 
 /// `a`, `a and b`, `a, b and c`, or `a, b, … and 5 more`.
 pub fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
-    let mut items = items.into_iter();
-    let named = items.by_ref().take(NAMED_MAX);
-    let mut named: Vec<_> = named.map(|item| item.to_string()).collect();
-    let last = match items.count() {
-        0 => named.pop().unwrap_or_default(),
-        others => format!("{others} more"),
-    };
+    let mut named: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
+    if named.len() > NAMED_MAX {
+        return short_list(named, NAMED_MAX);
+    }
+    let last = named.pop().unwrap_or_default();
     match named.is_empty() {
         true => last,
         false => format!("{} and {last}", named.join(", ")),

@@ -27,14 +27,9 @@ pub fn short_list(items: impl IntoIterator<Item = impl Display>, shown_max: usiz
         .take(shown_max)
         .map(|item| item.to_string())
         .collect();
-    shown.join(", ") + &and_more(items.count())
-}
-
-/// The end of a list that leaves out `hidden` items: " and 3 more", or nothing.
-pub fn and_more(hidden: usize) -> String {
-    match hidden {
-        0 => String::new(),
-        _ => format!(" and {hidden} more"),
+    match items.count() {
+        0 => shown.join(", "),
+        hidden => format!("{} and {hidden} more", shown.join(", ")),
     }
 }
 

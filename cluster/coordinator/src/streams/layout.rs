@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_model::wording::short_list;
+
 use super::{CopartitionGroup, InternalTopic, Subtopology, Topology};
 use crate::Catalog;
 use crate::assign::sticky::TaskCount;
@@ -46,7 +48,10 @@ fn plan_repartition_topics(
         .flat_map(|subtopology| &subtopology.sources);
     let absent: BTreeSet<_> = sources.filter(|name| existing(name).is_none()).collect();
     if !absent.is_empty() {
-        let detail = format!("create the source topics {}", some_of(absent.into_iter()));
+        let detail = format!(
+            "create the source topics {}",
+            first_names(absent.into_iter())
+        );
         return Err(Code::MissingSourceTopics.with(detail));
     }
     let mut counts = topology.repartition_counts(|name| existing(name).unwrap_or(0));
@@ -104,7 +109,7 @@ fn derive_tasks(
     if !missing.is_empty() {
         let detail = format!(
             "the internal topics {} are missing",
-            some_of(missing.keys().copied())
+            first_names(missing.keys().copied())
         );
         layout.problem = Some(Code::MissingInternalTopics.with(detail));
     }
@@ -155,11 +160,6 @@ fn copartition<'a>(
     Ok(())
 }
 
-/// The first names of a list.
-fn some_of<'a>(mut names: impl Iterator<Item = &'a String>) -> String {
-    let first = Vec::from_iter(names.by_ref().take(3).map(String::as_str)).join(", ");
-    match names.count() {
-        0 => first,
-        more => format!("{first} and {more} more"),
-    }
+fn first_names<'a>(names: impl Iterator<Item = &'a String>) -> String {
+    short_list(names, 3)
 }

@@ -17,6 +17,7 @@ mod staged;
 
 use std::collections::BTreeMap;
 
+use klamm_model::record_batch::AbortedRange;
 use klamm_model::record_batch::{BatchHeader, Marker};
 use klamm_model::{Offset, ProducerId, RecordBatch, Timestamp};
 
@@ -53,6 +54,17 @@ pub struct AbortedTransaction {
     pub last_offset: Offset,
     /// The last stable offset when the marker was appended.
     pub last_stable_offset: Offset,
+}
+
+impl AbortedTransaction {
+    /// The producer and the offsets, which identify the transaction's batches.
+    pub fn range(&self) -> AbortedRange {
+        AbortedRange {
+            producer_id: self.producer_id,
+            first_offset: self.first_offset,
+            last_offset: self.last_offset,
+        }
+    }
 }
 
 impl ProducerState {

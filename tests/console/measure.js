@@ -44,7 +44,7 @@ async function newPage() {
   return page;
 }
 
-/** Measures from the start of the navigation to the frame that shows the table of topics. */
+/** Measures from the start of the navigation to the frame that shows the overview's first table. */
 async function loadFirstPage() {
   const page = await newPage();
   await page.addInitScript(() => {

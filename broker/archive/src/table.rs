@@ -34,7 +34,6 @@ mod writing;
 
 pub use self::definition::{DefinitionRequest, definition};
 pub use self::error::TableError;
-pub(super) use self::files::aborted;
 pub use self::places::record as record_prefixes;
 pub(super) use self::plans::{FILE_BYTES_MAX, plans_of};
 pub use self::plans::{Plans, plans};

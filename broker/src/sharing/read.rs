@@ -150,12 +150,9 @@ impl FoundBatches {
                 .ok()
                 .filter(|header| header.size_bytes() <= bytes.len());
             let header = header.ok_or(ErrorCode::CorruptMessage)?;
-            let is_aborted = header.is_transactional()
-                && aborted.iter().any(|transaction| {
-                    transaction.producer_id == header.producer_id()
-                        && (transaction.first_offset..=transaction.last_offset)
-                            .contains(&header.base_offset())
-                });
+            let is_aborted = aborted
+                .iter()
+                .any(|transaction| transaction.range().contains(&header));
             let span = BatchSpan {
                 offsets: header.base_offset()..header.last_offset().plus(1),
                 is_deliverable: !header.is_control() && header.record_count() > 0 && !is_aborted,

@@ -1,10 +1,10 @@
 //! Compares the batches of a partition with those of its source.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use klamm_model::record_batch::{BatchBuilder, Compression, Marker, Record};
-use klamm_model::{Offset, RecordBatch};
+use klamm_model::record_batch::{BatchBuilder, CommittedFilter, Compression, Record};
+use klamm_model::{Offset, ProducerId, RecordBatch};
 
 use crate::following::{INFLATED_BYTES_MAX, is_same_batch};
 
@@ -76,25 +76,14 @@ pub fn have_same_records(ours: &RecordBatch, theirs: &RecordBatch) -> bool {
 
 /// Removes markers and aborted batches. `aborted` has the producer and first offset of each aborted transaction.
 pub fn committed(batches: Vec<RecordBatch>, aborted: &[(i64, i64)]) -> Vec<RecordBatch> {
-    let mut later =
-        BTreeSet::from_iter(aborted.iter().map(|(producer, first)| (*first, *producer)));
-    let mut aborting = BTreeSet::new();
-    let is_committed = |batch: &RecordBatch| {
-        let header = batch.header();
-        while let Some((_, producer)) = later
-            .first()
-            .filter(|(first, _)| *first <= header.last_offset().get())
-        {
-            aborting.insert(*producer);
-            later.pop_first();
-        }
-        if header.is_control() && Marker::read(batch).is_some_and(|marker| marker.aborts) {
-            aborting.remove(&header.producer_id().0);
-        }
-        !(header.is_control()
-            || header.is_transactional() && aborting.contains(&header.producer_id().0))
-    };
-    batches.into_iter().filter(is_committed).collect()
+    let mut filter = CommittedFilter::default();
+    for &(producer_id, first_offset) in aborted {
+        filter.add_aborted(ProducerId(producer_id), first_offset);
+    }
+    batches
+        .into_iter()
+        .filter(|batch| filter.accepts(batch))
+        .collect()
 }
 
 /// Takes the batches of both sides in the order of their offsets, and finds the first difference.
@@ -218,6 +207,7 @@ impl Comparison {
 
 #[cfg(test)]
 mod tests {
+    use klamm_model::record_batch::Marker;
     use klamm_model::{ProducerEpoch, ProducerId, Timestamp};
 
     use super::*;

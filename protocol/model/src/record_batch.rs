@@ -21,6 +21,7 @@
 //! A [`RecordBatch`] owns its 61 header bytes and shares its records. So stamping changes neither
 //! the receive buffer that contains the records nor the checksum.
 
+mod aborted;
 mod builder;
 mod facts;
 #[cfg(test)]
@@ -33,6 +34,7 @@ mod renumber;
 mod retain;
 mod varint;
 
+pub use aborted::{AbortedRange, CommittedFilter};
 pub use builder::BatchBuilder;
 pub use facts::{RecordFacts, RecordFactsIter};
 pub use header::{BatchHeader, Compression, TimestampType};

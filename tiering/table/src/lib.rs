@@ -80,7 +80,7 @@ pub use klamm_schema::{
 };
 pub use layout::{TableFileName, day_of, hour_of};
 pub use partitioning::{DAY_ID, InvalidPartitioning, PartitionScheme, PartitionValue};
-pub use plan::{AbortedProducer, TablePlan};
+pub use plan::TablePlan;
 pub use plan_note::PlanNote;
 pub use prefix::{InvalidPrefix, Prefix};
 pub use proposal::Proposal;

@@ -1,6 +1,7 @@
 //! The contents of one plan's files, as agreed by the partition's group.
 
-use klamm_model::{Offset, PartitionIndex, ProducerId, RecordBatch, Timestamp, TopicId, TopicName};
+use klamm_model::record_batch::AbortedRange;
+use klamm_model::{PartitionIndex, RecordBatch, Timestamp, TopicId, TopicName};
 use klamm_tiering::ObjectName;
 
 use crate::schema::TableSchema;
@@ -22,28 +23,7 @@ pub struct TablePlan {
     /// The columns of typed values. Other formats ignore it.
     pub schema: TableSchema,
     /// The aborted transactions of the range.
-    pub aborted: Vec<AbortedProducer>,
-}
-
-/// An aborted transaction. Its records are in the log but not in the table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AbortedProducer {
-    /// The producer of the transaction.
-    pub producer_id: ProducerId,
-    /// Its first offset.
-    pub first_offset: Offset,
-    /// The offset of its marker.
-    pub last_offset: Offset,
-}
-
-impl AbortedProducer {
-    /// Whether the batch is part of this transaction.
-    pub fn has_written(&self, batch: &RecordBatch) -> bool {
-        let header = batch.header();
-        header.is_transactional()
-            && self.producer_id == header.producer_id()
-            && (self.first_offset..=self.last_offset).contains(&batch.base_offset())
-    }
+    pub aborted: Vec<AbortedRange>,
 }
 
 impl TablePlan {
@@ -56,6 +36,6 @@ impl TablePlan {
     pub(crate) fn is_aborted(&self, batch: &RecordBatch) -> bool {
         self.aborted
             .iter()
-            .any(|aborted| aborted.has_written(batch))
+            .any(|aborted| aborted.contains(batch.header()))
     }
 }

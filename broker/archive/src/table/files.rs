@@ -8,8 +8,8 @@ use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_model::{LeaderEpoch, RecordBatch};
 use klamm_storage::AbortedTransaction;
 use klamm_table::{
-    AbortedProducer, Audit, LastError, PlanNote, SchemaChanged, SchemaWanted, TableBuilder,
-    TableConfig, TableFile, TableFiles, TablePlan, TableSchema,
+    Audit, LastError, PlanNote, SchemaChanged, SchemaWanted, TableBuilder, TableConfig, TableFile,
+    TableFiles, TablePlan, TableSchema,
 };
 use klamm_tiering::{ObjectName, ObjectStore, StoreError};
 
@@ -74,7 +74,11 @@ pub(super) async fn write(
         range: name,
         at: part.at,
         schema,
-        aborted: records.aborted.iter().map(aborted).collect(),
+        aborted: records
+            .aborted
+            .iter()
+            .map(AbortedTransaction::range)
+            .collect(),
     };
     let conversion = build(archiver, archive, plan, config, records, |_| true).await?;
     let writer = PlanWriter {
@@ -230,15 +234,6 @@ impl PlanWriter<'_> {
 
 fn all_files(files: &TableFiles) -> impl Iterator<Item = &TableFile> {
     files.rows.iter().chain(&files.errors)
-}
-
-/// Converts an aborted transaction to the type that tables use.
-pub(crate) fn aborted(transaction: &AbortedTransaction) -> AbortedProducer {
-    AbortedProducer {
-        producer_id: transaction.producer_id,
-        first_offset: transaction.first_offset,
-        last_offset: transaction.last_offset,
-    }
 }
 
 /// Builds the files for the batches that `is_wanted` selects. May send requests to the schema registry.

@@ -3,14 +3,13 @@
 //! A fetch never waits for new records: the leader would then serve it before it acknowledges each
 //! write. It is also small, because the data plane serves nobody else while it sends a response.
 
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_data_plane::tasks::AbortOnDrop;
-use klamm_model::BrokerId;
-use klamm_model::record_batch::{Marker, Record, RecordBatch};
+use klamm_model::record_batch::{CommittedFilter, Record, RecordBatch};
+use klamm_model::{BrokerId, ProducerId};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::client::fetch_response::PartitionData;
@@ -49,8 +48,7 @@ pub struct FetchedPartition {
     high_watermark: i64,
     /// The first offset of the oldest open transaction, or the high watermark.
     last_stable_offset: i64,
-    /// The first offset and the producer of each aborted transaction.
-    aborted: BTreeSet<(i64, i64)>,
+    committed: CommittedFilter,
 }
 
 impl UserClient {
@@ -152,15 +150,16 @@ fn request(topic: &str, offsets: &[(i32, i64)], partition_bytes: i32) -> FetchRe
 
 impl FetchedPartition {
     fn from_response(data: PartitionData) -> Self {
-        let aborted = data.aborted_transactions.iter().flatten();
+        let mut committed = CommittedFilter::default();
+        for aborted in data.aborted_transactions.iter().flatten() {
+            committed.add_aborted(ProducerId(aborted.producer_id.0), aborted.first_offset);
+        }
         Self {
             partition: data.partition_index,
             error: code_of(data.error_code),
             high_watermark: data.high_watermark,
             last_stable_offset: data.last_stable_offset,
-            aborted: aborted
-                .map(|transaction| (transaction.first_offset, transaction.producer_id.0))
-                .collect(),
+            committed,
             batches: data.records.unwrap_or_default(),
         }
     }
@@ -176,23 +175,11 @@ impl FetchedPartition {
         let damaged = |offset: i64, error: &dyn std::fmt::Display| {
             format!("the batch at offset {offset} cannot be read: {error}")
         };
-        let mut aborted_producers = BTreeSet::new();
         while !self.batches.is_empty() {
             let batch = RecordBatch::parse(&mut self.batches);
             let batch = batch.map_err(|error| damaged(*next, &error))?;
-            while let Some((first, producer)) = self.aborted.first().copied()
-                && first <= batch.last_offset().get()
-            {
-                self.aborted.pop_first();
-                aborted_producers.insert(producer);
-            }
-            let (header, offset) = (batch.header(), batch.base_offset().get());
-            let producer = header.producer_id().0;
-            if header.is_control() {
-                if Marker::read(&batch).is_some_and(|marker| marker.aborts) {
-                    aborted_producers.remove(&producer);
-                }
-            } else if !(header.is_transactional() && aborted_producers.contains(&producer)) {
+            let offset = batch.base_offset().get();
+            if self.committed.accepts(&batch) {
                 let records = batch.records(INFLATED_BYTES_MAX);
                 for record in records.map_err(|error| damaged(offset, &error))? {
                     let record = record.map_err(|error| damaged(offset, &error))?;
@@ -214,6 +201,7 @@ impl FetchedPartition {
 #[cfg(test)]
 mod tests {
     use klamm_model::record_batch::BatchBuilder;
+    use klamm_model::record_batch::Marker;
     use klamm_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
     use super::*;
@@ -249,13 +237,17 @@ mod tests {
             next = batch.next_offset();
             batches.extend(batch.to_bytes());
         }
+        let mut committed = CommittedFilter::default();
+        for &(first_offset, producer_id) in aborted {
+            committed.add_aborted(ProducerId(producer_id), first_offset);
+        }
         FetchedPartition {
             partition: 0,
             error: code_of(0),
             batches: batches.into(),
             high_watermark: next.get(),
             last_stable_offset: next.get(),
-            aborted: aborted.iter().copied().collect(),
+            committed,
         }
     }
 

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use klamm_model::record_batch::AbortedRange;
 use klamm_model::record_batch::{BatchBuilder, Compression, Header};
 use klamm_model::{LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId};
 use klamm_model::{Timestamp, TopicId, TopicName};
@@ -11,7 +12,6 @@ use super::*;
 use crate::checksum::is_whole;
 use crate::config::ValueFormat;
 use crate::layout::TableFileName;
-use crate::plan::AbortedProducer;
 use crate::prefix::Prefix;
 use crate::read_back::{RowRead, read_rows};
 
@@ -28,7 +28,7 @@ fn plan(from: i64, to: i64) -> TablePlan {
         range: ObjectName::new(from, to, LeaderEpoch(4), 9).unwrap(),
         at: AT,
         schema: TableSchema::default(),
-        aborted: vec![AbortedProducer {
+        aborted: vec![AbortedRange {
             producer_id: ABORTED,
             first_offset: Offset::ZERO,
             last_offset: Offset::new(i64::MAX),

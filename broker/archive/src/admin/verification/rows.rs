@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klamm_model::{Offset, RecordBatch};
+use klamm_storage::AbortedTransaction;
 use klamm_storage::GroupId;
 use klamm_table::{Audit, PlanNote, is_whole};
 use klamm_tiering::{
@@ -166,9 +167,11 @@ async fn find_missing_row(
     let aborted = reading::aborted(reader, objects, range.clone())
         .await
         .ok()?;
-    let aborted: Vec<_> = aborted.iter().map(table::aborted).collect();
+    let aborted: Vec<_> = aborted.iter().map(AbortedTransaction::range).collect();
     let is_missing = |batch: &RecordBatch| {
-        let is_aborted = aborted.iter().any(|aborted| aborted.has_written(batch));
+        let is_aborted = aborted
+            .iter()
+            .any(|aborted| aborted.contains(batch.header()));
         let has_records = batch.header().record_count() > 0 && !batch.header().is_control();
         range.contains(&batch.base_offset()) && has_records && !is_aborted && !is_in_table(batch)
     };

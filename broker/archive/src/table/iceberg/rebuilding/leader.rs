@@ -7,6 +7,7 @@ use bytes::Bytes;
 use klamm_data_plane::peer::Answer;
 use klamm_lake::{BuildOrder, BuildOutput, Progress};
 use klamm_model::{Offset, RecordBatch};
+use klamm_storage::AbortedTransaction;
 use klamm_storage::GroupId;
 use klamm_table::{TableFile, TablePlan};
 use klamm_tiering::ObjectName;
@@ -140,7 +141,11 @@ async fn convert(
             range,
             at: archiver.shard.clock.wall(),
             schema,
-            aborted: records.aborted.iter().map(files::aborted).collect(),
+            aborted: records
+                .aborted
+                .iter()
+                .map(AbortedTransaction::range)
+                .collect(),
         };
         let order = order.clone();
         let bytes_max = config.inflated_batch_bytes_max;

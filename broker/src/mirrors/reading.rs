@@ -191,7 +191,7 @@ impl<'a> Reader<'a> {
         partition: &Rc<Partition>,
     ) -> Result<RawRead, String> {
         let from = partition.driver().after_gap(self.offsets.start);
-        let (batches, mut aborted) = if from < partition.driver().log_start_offset() {
+        let (batches, mut aborted) = if partition.driver().needs_archive(from) {
             let wanted = ArchiveFetch {
                 from,
                 bytes_max: READ_BYTES,

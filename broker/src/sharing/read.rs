@@ -60,7 +60,7 @@ pub(super) async fn batches(
 ) -> Result<FoundBatches, ErrorCode> {
     request.bytes_max = request.bytes_max.min(BYTES_MAX);
     let from = queue.partition.driver().after_gap(request.offsets.start);
-    let is_archived = from < queue.partition.driver().log_start_offset();
+    let is_archived = queue.partition.driver().needs_archive(from);
     let mut found = FoundBatches {
         batches: Vec::new(),
         end: from,

@@ -35,7 +35,7 @@ pub(super) async fn end_of_plan_from(
 ) -> Result<Offset, TableError> {
     let bytes_max = plan_bytes(archiver, partition);
     let committed = partition.driver().decided_offset();
-    if from >= partition.driver().log_start_offset() {
+    if !partition.driver().needs_archive(from) {
         return Ok(end_in_log(archiver, partition, from..committed, bytes_max).await?);
     }
     let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
@@ -109,7 +109,7 @@ pub(super) async fn read(
     // The first records may have been deleted since the plan was made.
     let mut next = range.start.max(partition.driver().earliest_offset());
     while next < range.end {
-        if next >= partition.driver().log_start_offset() {
+        if !partition.driver().needs_archive(next) {
             let logged = archive.export(partition, next..range.end).await?;
             records.aborted.extend_from_slice(logged.aborted());
             records.logged = Some(logged);

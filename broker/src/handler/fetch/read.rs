@@ -281,7 +281,7 @@ fn read_from(
         return Ok(found.into());
     }
     let from = driver.after_gap(from);
-    if from < driver.log_start_offset() && !driver.may_be_archived(from)
+    if driver.needs_archive(from) && !driver.may_be_archived(from)
         // A consumer that comes from the source may be ahead of the mirror.
         || from > driver.log_end_offset() && driver.intake() != Intake::Mirror
     {

@@ -73,7 +73,7 @@ pub(super) fn read(
     }
     let mut from = offsets.start;
     loop {
-        let is_archived = from < driver.log_start_offset();
+        let is_archived = driver.needs_archive(from);
         let read = if from >= offsets.end || limits.bytes == 0 && !limits.at_least_one {
             nothing(from)
         } else if is_archived {
@@ -118,7 +118,7 @@ fn read_recent(
 ) -> Option<Batches> {
     let from = offsets.start;
     if offsets.is_empty()
-        || from < driver.log_start_offset()
+        || driver.needs_archive(from)
         || may_have_empty_batches(planned, driver, from)
     {
         return None;
@@ -138,7 +138,7 @@ fn read_recent(
 
 /// The place of batches in their file, if they are large enough to be sent from there.
 fn locate(driver: &mut PartitionDriver, from: Offset, batches: &Bytes) -> Option<Box<FileSlice>> {
-    if batches.len() < Piece::FILE_BYTES_MIN || from < driver.log_start_offset() {
+    if batches.len() < Piece::FILE_BYTES_MIN || driver.needs_archive(from) {
         return None;
     }
     let range = driver.log_mut().file_range_of(from, batches)?;

@@ -115,6 +115,13 @@ impl PartitionDriver {
         archive.map_or(local, |archive| archive.start().min(local))
     }
 
+    /// Whether a read at `offset` has to go to the archive. The log serves all records that it still has, even
+    /// if they are archived.
+    #[inline]
+    pub fn needs_archive(&self, offset: Offset) -> bool {
+        offset < self.log.log_start_offset()
+    }
+
     /// Where a consumer continues that requests `offset`. Records that were deleted before they were
     /// archived leave a gap between the archive and the log.
     pub fn after_gap(&self, offset: Offset) -> Offset {

@@ -20,12 +20,11 @@ mod record;
 
 pub use error::{ClientError, UnreachableBroker, code_of};
 pub use linger::Linger;
-pub use offsets::Landmark;
 pub use pool::{Connector, Pool};
 pub use producer::{Producer, ProducerConfig, Recipient};
 pub use record::{Position, ProduceError, Record, Stamp};
 pub use user_client::{
-    Bounds, FetchedPartition, GATHER_TIMEOUT, Isolation, OPERATION_TIMEOUT_MS, OffsetSpec,
-    Partition, PartitionId, REQUEST_TIMEOUT, SeekPosition, Topic, UserClient, group_id, topic_name,
+    Bounds, FetchedPartition, GATHER_TIMEOUT, Isolation, OPERATION_TIMEOUT_MS, Partition,
+    PartitionId, REQUEST_TIMEOUT, SeekPosition, Topic, UserClient, group_id, topic_name,
     with_timeout,
 };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::try_join_all;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_model::{BrokerId, TopicName};
+use klamm_protocol::OffsetSpec;
 use klamm_protocol::messages;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
@@ -13,31 +14,15 @@ use klamm_protocol::messages::list_offsets_request::{
 use crate::producer::metadata_request;
 use crate::{Isolation, Pool, code_of, topic_name};
 
-// The special timestamps of a ListOffsets request.
-pub(crate) const LATEST_TIMESTAMP: i64 = -1;
-pub(crate) const EARLIEST_TIMESTAMP: i64 = -2;
-pub(crate) const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
-
-/// A place in each partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Landmark {
-    /// The first record.
-    Beginning,
-    /// The end for readers of committed records.
-    End,
-    /// The first record with at least this timestamp, which is not negative; the end if there is none.
-    Time(i64),
-}
-
 impl Pool {
-    /// Looks up a landmark's offset in each partition, in partition order. The leaders come from the metadata of
-    /// broker `own`. Fails if any partition has no answer.
+    /// Looks up an offset in each partition, in partition order. The leaders come from the metadata of
+    /// broker `own`. Sees only committed records, and fails if any partition has no answer.
     pub async fn offsets(
         &self,
         client: &ForwardedClient,
         own: BrokerId,
         topic: &TopicName,
-        landmark: Landmark,
+        spec: OffsetSpec,
     ) -> Result<Vec<i64>, String> {
         let metadata = self
             .call(client, own, &metadata_request(topic, false))
@@ -54,18 +39,17 @@ impl Pool {
         }
         // For a time, the end is the fallback if no record is that new. Look it up first, or a record that arrives
         // between the two lookups would be skipped.
-        let timestamps = match landmark {
-            Landmark::Beginning => vec![EARLIEST_TIMESTAMP],
-            Landmark::End => vec![LATEST_TIMESTAMP],
-            Landmark::Time(millis) => vec![LATEST_TIMESTAMP, millis],
+        let lookups = match spec {
+            OffsetSpec::Time(_) => vec![OffsetSpec::LastStable, spec],
+            _ => vec![spec],
         };
         let mut offsets = BTreeMap::new();
-        for timestamp in timestamps {
+        for lookup in lookups {
             let calls = by_leader.iter().map(async |(leader, partitions)| {
                 self.call(
                     client,
                     BrokerId(*leader),
-                    &request(topic, partitions, timestamp),
+                    &request(topic, partitions, lookup.timestamp()),
                 )
                 .await
             });

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use klamm_client::{GATHER_TIMEOUT, Isolation, OffsetSpec, Partition, PartitionId, topic_name};
+use klamm_client::{GATHER_TIMEOUT, Isolation, Partition, PartitionId, topic_name};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_protocol::messages::ProducerId;
 use klamm_protocol::messages::describe_producers_request::{
@@ -25,11 +25,7 @@ pub(crate) type UnstableOffsets = BTreeMap<PartitionId, Range<i64>>;
 
 /// The unstable offsets of those partitions whose leaders respond.
 pub(crate) async fn unstable(caller: &Caller, partitions: &[&Partition]) -> UnstableOffsets {
-    let ends = |isolation| {
-        caller
-            .kafka
-            .look_up_offsets(partitions, OffsetSpec::Latest(isolation))
-    };
+    let ends = |isolation: Isolation| caller.kafka.look_up_offsets(partitions, isolation.end());
     // Read the high watermarks first. Otherwise records that arrive between the two requests would look like an
     // open transaction.
     let high_watermarks = ends(Isolation::Uncommitted).await;

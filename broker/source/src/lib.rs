@@ -38,7 +38,7 @@ pub use self::fetch::{FetchPosition, FetchReply, FetchSession, FetchSpec, Fetche
 pub use self::groups::{GroupList, ListedGroup};
 pub use self::login::{TokenIssuer, TokenRequest};
 pub use self::metadata::{PartitionKey, Route, SourceMetadata, SourceTopic};
-pub use self::records::{AppendedBatch, Landmark, SLOW_READ_MS};
+pub use self::records::{AppendedBatch, SLOW_READ_MS};
 pub use self::socket::Address;
 pub use self::survey::check;
 pub use self::unfencing::unfence;

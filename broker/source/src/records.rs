@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_mirror::following::{OFFSET_MAX, SourceBatches};
 use klamm_model::{Offset, Timestamp};
+use klamm_protocol::OffsetSpec;
 use klamm_protocol::client::produce_request::{
     PartitionProduceData, ProduceRequest, TopicProduceData,
 };
@@ -29,21 +30,6 @@ pub const SLOW_READ_MS: i32 = 20_000;
 /// How long to retry a read whose responses a quota leaves empty. Each attempt asks for half as many bytes. Kafka
 /// remembers earlier traffic for 11 s.
 const THROTTLED_READ_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A place in a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Landmark {
-    /// The log start.
-    Start,
-    /// The first record with at least this timestamp; none if all are older.
-    Time(Timestamp),
-    /// The end for readers of committed records.
-    StableEnd,
-    /// The high watermark.
-    End,
-    /// The end of the leader's log, which includes records that only it has. Klamm tells its high watermark.
-    LogEnd,
-}
 
 /// A batch that the source has acknowledged.
 #[derive(Clone, Copy, Debug)]
@@ -111,16 +97,16 @@ impl Source {
         Ok(self.read(key, offset, bytes, is_committed).await?.parsed)
     }
 
-    /// The offset of a landmark in each partition; `None` only for a time after the last record.
+    /// The offset of a spec in each partition; `None` only for a time after the last record.
     pub async fn offsets(
         &self,
         partitions: &[PartitionKey],
-        landmark: Landmark,
+        spec: OffsetSpec,
     ) -> Vec<Result<Option<Offset>, SourceError>> {
         self.call_leaders(partitions, async |address, routed| {
-            let request = |version| list_offsets_request(partitions, routed, landmark, version);
+            let request = |version| list_offsets_request(partitions, routed, spec, version);
             let response = self.call(address, request).await?;
-            Ok(listed_offsets(&response, landmark))
+            Ok(listed_offsets(&response, spec))
         })
         .await
     }
@@ -129,10 +115,10 @@ impl Source {
     pub async fn offset(
         &self,
         key: &PartitionKey,
-        landmark: Landmark,
+        spec: OffsetSpec,
     ) -> Result<Offset, SourceError> {
         let found = self
-            .offsets(std::slice::from_ref(key), landmark)
+            .offsets(std::slice::from_ref(key), spec)
             .await
             .remove(0);
         found?.ok_or_else(SourceError::incomplete)
@@ -189,21 +175,9 @@ impl Source {
 fn list_offsets_request(
     partitions: &[PartitionKey],
     routed: &[RoutedPartition],
-    landmark: Landmark,
+    spec: OffsetSpec,
     version: i16,
 ) -> ListOffsetsRequest {
-    const EARLIEST_TIMESTAMP: i64 = -2;
-    const LATEST_TIMESTAMP: i64 = -1;
-    const CONSUMER_REPLICA_ID: i32 = -1;
-    /// With this id, Kafka answers with the log end offset instead of the high watermark.
-    const DEBUGGING_REPLICA_ID: i32 = -2;
-
-    let (timestamp, replica) = match landmark {
-        Landmark::Start => (EARLIEST_TIMESTAMP, CONSUMER_REPLICA_ID),
-        Landmark::Time(time) => (time.millis().max(0), CONSUMER_REPLICA_ID),
-        Landmark::StableEnd | Landmark::End => (LATEST_TIMESTAMP, CONSUMER_REPLICA_ID),
-        Landmark::LogEnd => (LATEST_TIMESTAMP, DEBUGGING_REPLICA_ID),
-    };
     let wanted = routed.iter().map(|partition| {
         let (topic, index) = &partitions[partition.list_index];
         let epoch = if version >= 4 {
@@ -213,7 +187,7 @@ fn list_offsets_request(
         };
         let lookup = ListOffsetsPartition::default()
             .with_partition_index(*index)
-            .with_timestamp(timestamp)
+            .with_timestamp(spec.timestamp())
             .with_current_leader_epoch(epoch);
         (topic.as_str(), lookup)
     });
@@ -222,19 +196,16 @@ fn list_offsets_request(
             .with_name(name)
             .with_partitions(partitions)
     });
-    let is_committed = landmark == Landmark::StableEnd && version >= 2;
+    let is_committed = spec == OffsetSpec::LastStable && version >= 2;
     ListOffsetsRequest::default()
-        .with_replica_id(BrokerId(replica))
+        .with_replica_id(BrokerId(spec.replica_id()))
         .with_isolation_level(is_committed.into())
         .with_topics(topics.collect())
 }
 
-fn listed_offsets(
-    response: &ListOffsetsResponse,
-    landmark: Landmark,
-) -> ByPartition<Option<Offset>> {
+fn listed_offsets(response: &ListOffsetsResponse, spec: OffsetSpec) -> ByPartition<Option<Offset>> {
     let parse = |number: i64| match offset_of(number) {
-        None if !matches!(landmark, Landmark::Time(_)) => Err(SourceError::Malformed(format!(
+        None if !matches!(spec, OffsetSpec::Time(_)) => Err(SourceError::Malformed(format!(
             "a partition has the offset {number}"
         ))),
         offset => Ok(offset),

@@ -10,7 +10,6 @@ use klamm_data_plane::clock::Clock;
 use klamm_mirror::Definition;
 use klamm_mirror::check::{self, Answer, Content, GroupSurvey, Login, Survey, TopicSurvey};
 use klamm_model::Offset;
-use klamm_protocol::ErrorCode;
 use klamm_protocol::config_codes::BROKER_RESOURCE;
 use klamm_protocol::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -23,14 +22,13 @@ use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeU
 use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use klamm_protocol::messages::text_of;
+use klamm_protocol::{ErrorCode, OffsetSpec};
 use tokio::time::Instant;
 
 use crate::connection::CLIENT_ID;
 use crate::error::printable;
 use crate::metadata::{Operations, by_topic};
-use crate::{
-    Address, Environment, Landmark, PartitionKey, Source, SourceError, SourceMetadata, TokenIssuer,
-};
+use crate::{Address, Environment, PartitionKey, Source, SourceError, SourceMetadata, TokenIssuer};
 
 /// The requests that run at the same time.
 const CONCURRENT_REQUESTS_MAX: usize = 8;
@@ -259,7 +257,7 @@ impl Source {
         keys: &[PartitionKey],
         ends: &[Result<Option<Offset>, SourceError>],
     ) -> BTreeMap<String, Answer<Vec<PartitionSample>>> {
-        let starts = self.offsets(keys, Landmark::Start).await;
+        let starts = self.offsets(keys, OffsetSpec::LogStart).await;
         let bounds = starts.into_iter().zip(ends.iter().cloned());
         let reads = keys.iter().zip(bounds).map(async |(key, (start, end))| {
             self.sample(key, start?.unwrap_or_default(), end?.unwrap_or_default())
@@ -287,7 +285,7 @@ impl Source {
         });
         let keys = Vec::from_iter(keys);
         let started_at = Instant::now();
-        let ends_before = self.offsets(&keys, Landmark::End).await;
+        let ends_before = self.offsets(&keys, OffsetSpec::HighWatermark).await;
         let samples = self.sample_partitions(&keys, &ends_before).await;
         let ends_before = per_topic(&keys, ends_before);
         let hanging = per_topic(&keys, self.have_hanging_transactions(&keys).await);
@@ -297,7 +295,7 @@ impl Source {
         let sizes = to_answer(self.sizes(metadata).await);
         tokio::time::sleep_until(started_at + RATE_INTERVAL_MIN).await;
         let seconds = started_at.elapsed().as_secs_f64();
-        let ends = per_topic(&keys, self.offsets(&keys, Landmark::End).await);
+        let ends = per_topic(&keys, self.offsets(&keys, OffsetSpec::HighWatermark).await);
         let surveyed = topics.into_iter().map(|(name, topic)| TopicSurvey {
             name: name.clone(),
             replicas: topic.replicas,

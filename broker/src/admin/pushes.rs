@@ -6,12 +6,13 @@ use std::time::Duration;
 use hyper::StatusCode;
 use klamm_admin_api::push::{Push, PushProgress, PushState, Pushes};
 use klamm_admin_api::to_json;
-use klamm_client::{Landmark, Pool};
+use klamm_client::Pool;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_delivery::{GROUP_PREFIX, Options, check_name, masked};
 use klamm_metadata::PushImage;
 use klamm_metadata::acl::Operation;
 use klamm_model::TopicName;
+use klamm_protocol::OffsetSpec;
 use serde_json::{Map, Value};
 
 use super::access_check::Client;
@@ -74,7 +75,7 @@ pub(super) async fn create(mut call: Call<'_>) -> Outcome {
             .into_iter()
             .try_for_each(|permission| check(&broker, &client, permission))?;
         // It would mean the end, and skip everything before.
-        if matches!(from, Landmark::Time(time) if time > broker.shard.clock.wall().millis() + CLOCK_SKEW_MS) {
+        if matches!(from, OffsetSpec::Time(time) if time > broker.shard.clock.wall().millis() + CLOCK_SKEW_MS) {
             return Err(malformed("from is in the future; times without a zone are UTC"));
         }
         changes::check(&broker.controller, &options).map_err(failure)
@@ -91,7 +92,7 @@ pub(super) async fn create(mut call: Call<'_>) -> Outcome {
     .await
 }
 
-fn parse(body: &[u8], client: &Client) -> Result<(NewPush, Landmark), String> {
+fn parse(body: &[u8], client: &Client) -> Result<(NewPush, OffsetSpec), String> {
     let mut fields: Map<String, Value> = serde_json::from_slice(body)
         .map_err(|error| format!("the body is not a JSON object: {error}"))?;
     fields.retain(|_, value| !value.is_null());
@@ -101,14 +102,14 @@ fn parse(body: &[u8], client: &Client) -> Result<(NewPush, Landmark), String> {
         .unwrap_or_default();
     check_name(&name)?;
     let from = fields.remove("from");
-    let landmark = match &from {
-        None => Some(Landmark::End),
-        Some(word) if word == "end" => Some(Landmark::End),
-        Some(word) if word == "beginning" => Some(Landmark::Beginning),
+    let spec = match &from {
+        None => Some(OffsetSpec::LastStable),
+        Some(word) if word == "end" => Some(OffsetSpec::LastStable),
+        Some(word) if word == "beginning" => Some(OffsetSpec::LogStart),
         Some(time) => time
             .as_i64()
             .filter(|millis| *millis >= 0)
-            .map(Landmark::Time),
+            .map(OffsetSpec::Time),
     };
     let replaces = fields
         .remove("replace")
@@ -131,7 +132,7 @@ fn parse(body: &[u8], client: &Client) -> Result<(NewPush, Landmark), String> {
     };
     Ok((
         new,
-        landmark.ok_or("from must be beginning, end, or milliseconds since 1970")?,
+        spec.ok_or("from must be beginning, end, or milliseconds since 1970")?,
     ))
 }
 
@@ -189,10 +190,10 @@ async fn dead_letter_ends(call: &Call<'_>, name: &str) -> Result<Vec<i64>, Failu
         )?;
         Ok(topic)
     });
-    offsets(call, &topic.await??, Landmark::End).await
+    offsets(call, &topic.await??, OffsetSpec::LastStable).await
 }
 
-async fn offsets(call: &Call<'_>, topic: &str, landmark: Landmark) -> Result<Vec<i64>, Failure> {
+async fn offsets(call: &Call<'_>, topic: &str, spec: OffsetSpec) -> Result<Vec<i64>, Failure> {
     let (topic, own) = (
         TopicName::new(topic).map_err(malformed)?,
         call.ask(async |broker| broker.shard.node_id).await?,
@@ -203,7 +204,7 @@ async fn offsets(call: &Call<'_>, topic: &str, landmark: Landmark) -> Result<Vec
     // A topic that was just created has its leaders in a moment.
     let found = tokio::time::timeout(LOOKUP_TIME, async {
         loop {
-            match pool.offsets(&client, own, &topic, landmark).await {
+            match pool.offsets(&client, own, &topic, spec).await {
                 Ok(offsets) => break offsets,
                 Err(error) => problem = error,
             }

@@ -20,8 +20,7 @@ use klamm_mirror::report::{BrokerReport, PartitionReport, Question, ReportKind, 
 use klamm_mirror::status::StatusInputs;
 use klamm_model::{BrokerId, Offset};
 use klamm_partition::AppendOrigin;
-use klamm_protocol::ErrorCode;
-use klamm_source::Landmark;
+use klamm_protocol::{ErrorCode, OffsetSpec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -349,7 +348,7 @@ async fn source_log_ends(mirror: &Mirror, partitions: &[Rc<LedPartition>]) -> Ve
         return Vec::new();
     }
     let keys: Vec<_> = partitions.iter().map(|led| led.key.clone()).collect();
-    let lookup = tokio::time::timeout(LOOKUP_TIMEOUT, source.offsets(&keys, Landmark::LogEnd));
+    let lookup = tokio::time::timeout(LOOKUP_TIMEOUT, source.offsets(&keys, OffsetSpec::LogEnd));
     let ends = lookup.await.unwrap_or_default();
     ends.into_iter().map(|end| end.ok().flatten()).collect()
 }

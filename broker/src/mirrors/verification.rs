@@ -9,7 +9,8 @@ use klamm_admin_api::to_json;
 use klamm_archive::job::{self, JobStartError};
 use klamm_mirror::comparison::Comparison;
 use klamm_model::Offset;
-use klamm_source::{Landmark, Source};
+use klamm_protocol::OffsetSpec;
+use klamm_source::Source;
 use serde_json::Value;
 
 use super::leading::LedPartition;
@@ -128,17 +129,17 @@ async fn source_offsets(
     isolation: Isolation,
     promoted: Option<Offset>,
 ) -> Result<Range<Offset>, String> {
-    let look_up = async |landmark| {
+    let look_up = async |spec| {
         source
-            .offset(&led.key, landmark)
+            .offset(&led.key, spec)
             .await
             .map_err(|error| format!("not compared: {error}"))
     };
-    let start = look_up(Landmark::Start).await?;
-    let stable_end = look_up(Landmark::StableEnd).await?;
+    let start = look_up(OffsetSpec::LogStart).await?;
+    let stable_end = look_up(OffsetSpec::LastStable).await?;
     let end = match isolation {
         Isolation::ReadCommitted => stable_end,
-        Isolation::ReadUncommitted => look_up(Landmark::End).await?,
+        Isolation::ReadUncommitted => look_up(OffsetSpec::HighWatermark).await?,
     };
     if let Some(promoted) = promoted
         && (start..end).contains(&promoted)

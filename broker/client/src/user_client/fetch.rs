@@ -10,9 +10,9 @@ use bytes::Bytes;
 use klamm_data_plane::tasks::AbortOnDrop;
 use klamm_model::record_batch::{CommittedFilter, Record, RecordBatch};
 use klamm_model::{BrokerId, ProducerId};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::client::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::client::fetch_response::PartitionData;
+use klamm_protocol::{ErrorCode, OffsetSpec};
 
 use super::{Partition, UserClient, topic_name};
 use crate::{ClientError, UnreachableBroker, code_of};
@@ -34,6 +34,16 @@ pub enum Isolation {
     Uncommitted = 0,
     /// Reads up to the last stable offset, and skips aborted transactions.
     Committed = 1,
+}
+
+impl Isolation {
+    /// Where a partition ends for a reader with this isolation.
+    pub fn end(self) -> OffsetSpec {
+        match self {
+            Self::Uncommitted => OffsetSpec::HighWatermark,
+            Self::Committed => OffsetSpec::LastStable,
+        }
+    }
 }
 
 /// The part of a response for one partition.

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_model::BrokerId;
+use klamm_protocol::OffsetSpec;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
@@ -13,7 +14,6 @@ use super::{
     GATHER_TIMEOUT, Isolation, Partition, PartitionId, REQUEST_TIMEOUT, UserClient, topic_name,
 };
 use crate::ClientError;
-use crate::offsets::{EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIMESTAMP};
 
 /// A place in a partition as a user names it. [`UserClient::resolve`] finds its offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,19 +27,6 @@ pub enum SeekPosition {
     /// This many offsets before the end.
     BeforeEnd(i64),
     /// The first record with at least this timestamp.
-    Time(i64),
-}
-
-/// An offset that leaders can look up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OffsetSpec {
-    /// The log start offset.
-    Earliest,
-    /// The first offset on the leader's disk. Earlier records are only in the archive.
-    EarliestLocal,
-    /// The last stable offset for committed reads, and otherwise the high watermark.
-    Latest(Isolation),
-    /// The first record with at least this timestamp. The result is -1 if all records are older.
     Time(i64),
 }
 
@@ -70,10 +57,8 @@ impl UserClient {
         isolation: Isolation,
     ) -> BTreeMap<PartitionId, Bounds> {
         // Both offsets grow. Read the start first, so that it cannot overtake the end between the two requests.
-        let begins = self.look_up_offsets(partitions, OffsetSpec::Earliest).await;
-        let ends = self
-            .look_up_offsets(partitions, OffsetSpec::Latest(isolation))
-            .await;
+        let begins = self.look_up_offsets(partitions, OffsetSpec::LogStart).await;
+        let ends = self.look_up_offsets(partitions, isolation.end()).await;
         let bounds = begins.into_iter().filter_map(|(id, begin)| {
             let end = begin.max(*ends.get(&id)?);
             Some((id, Bounds { begin, end }))
@@ -163,20 +148,13 @@ impl UserClient {
 }
 
 fn add_to_request(request: &mut ListOffsetsRequest, partition: &Partition, lookup: OffsetSpec) {
-    const CONSUMER: i32 = -1;
-    request.replica_id = CONSUMER.into();
-    let timestamp = match lookup {
-        OffsetSpec::Earliest => EARLIEST_TIMESTAMP,
-        OffsetSpec::EarliestLocal => EARLIEST_LOCAL_TIMESTAMP,
-        OffsetSpec::Latest(isolation) => {
-            request.isolation_level = isolation as i8;
-            LATEST_TIMESTAMP
-        }
-        OffsetSpec::Time(time) => time,
-    };
+    request.replica_id = lookup.replica_id().into();
+    if lookup == OffsetSpec::LastStable {
+        request.isolation_level = Isolation::Committed as i8;
+    }
     let wanted = ListOffsetsPartition::default()
         .with_partition_index(partition.number())
-        .with_timestamp(timestamp);
+        .with_timestamp(lookup.timestamp());
     match request.topics.last_mut() {
         Some(topic) if topic.name.as_str() == &*partition.id.topic => topic.partitions.push(wanted),
         _ => request.topics.push(

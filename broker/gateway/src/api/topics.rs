@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use klamm_client::{
-    Bounds, GATHER_TIMEOUT, Isolation, OffsetSpec, Partition, PartitionId, Topic,
-    UnreachableBroker, topic_name,
+    Bounds, GATHER_TIMEOUT, Isolation, Partition, PartitionId, Topic, UnreachableBroker, topic_name,
 };
 use klamm_metadata::acl::{Operation, Resource};
+use klamm_protocol::OffsetSpec;
 use klamm_protocol::config_codes::TOPIC_RESOURCE;
 use klamm_protocol::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -52,7 +52,7 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
     let contents = Contents::read(caller, &partitions).await;
     let local_begins = caller
         .kafka
-        .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
+        .look_up_offsets(&partitions, OffsetSpec::LocalLogStart)
         .await;
     let rows = partitions.iter().map(|partition| {
         let bounds = contents.bounds.get(&partition.id);

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use klamm_client::{
-    Bounds, Isolation, OffsetSpec, Partition, PartitionId, SeekPosition, Topic, UserClient,
-};
+use klamm_client::{Bounds, Isolation, Partition, PartitionId, SeekPosition, Topic, UserClient};
 use klamm_model::record_batch::BatchHeader;
+use klamm_protocol::OffsetSpec;
 use klamm_view::partitioner;
 use klamm_view::search::{Estimate, Event};
 use klamm_view::time::Window;
@@ -80,12 +79,12 @@ impl Plan {
         // Read the high watermarks before the bounds. Otherwise records that arrive between the two requests would
         // look like an open transaction.
         let high_watermarks = kafka
-            .look_up_offsets(&partitions, OffsetSpec::Latest(Isolation::Uncommitted))
+            .look_up_offsets(&partitions, OffsetSpec::HighWatermark)
             .await;
         let bounds = kafka.bounds(&partitions, isolation).await;
         let held = held_offsets(kafka, &spans, &bounds, &high_watermarks).await;
         let local_begins = kafka
-            .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
+            .look_up_offsets(&partitions, OffsetSpec::LocalLogStart)
             .await;
         let resolve = async |position: fn(&Span) -> SeekPosition| {
             let positions: Vec<_> = spans

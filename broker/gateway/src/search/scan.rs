@@ -6,9 +6,9 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_client::{FetchedPartition, Isolation, OffsetSpec};
+use klamm_client::{FetchedPartition, Isolation};
 use klamm_model::BrokerId;
-use klamm_protocol::ErrorCode;
+use klamm_protocol::{ErrorCode, OffsetSpec};
 use klamm_search::Matcher;
 use klamm_view::search::{Event, Problem, Progress};
 use klamm_view::time::Window;
@@ -438,7 +438,7 @@ impl Scan {
         let begins = self
             .caller
             .kafka
-            .look_up_offsets(&partitions, OffsetSpec::Earliest)
+            .look_up_offsets(&partitions, OffsetSpec::LogStart)
             .await;
         begins.into_values().next()
     }

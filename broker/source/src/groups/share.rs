@@ -2,6 +2,7 @@
 
 use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets};
 use klamm_model::TopicName;
+use klamm_protocol::OffsetSpec;
 use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic,
@@ -13,7 +14,7 @@ use klamm_protocol::messages::{GroupId, text_of};
 
 use super::ListedGroup;
 use crate::metadata::name_of;
-use crate::{Landmark, PartitionKey, Source, SourceError};
+use crate::{PartitionKey, Source, SourceError};
 
 impl Source {
     pub(super) async fn share_group(&self, listed: &ListedGroup) -> Result<GroupSide, SourceError> {
@@ -70,21 +71,18 @@ impl Source {
             .await?
             .remove(id)
             .and_then(Result::ok);
-        let landmark = match settings
+        let spec = match settings
             .as_ref()
             .and_then(|settings| settings.get("share.auto.offset.reset"))
         {
-            Some("latest") => Landmark::StableEnd,
+            Some("latest") => OffsetSpec::LastStable,
             // The setting is copied, and has the same effect here.
             Some(_) => return Ok(Offsets::new()),
             // Repeating records is better than skipping them.
-            None => Landmark::Start,
+            None => OffsetSpec::LogStart,
         };
         let mut positions = Offsets::new();
-        for ((topic, index), found) in partitions
-            .iter()
-            .zip(self.offsets(partitions, landmark).await)
-        {
+        for ((topic, index), found) in partitions.iter().zip(self.offsets(partitions, spec).await) {
             if let Ok(Some(offset)) = found {
                 positions
                     .entry(topic.clone())

@@ -11,7 +11,8 @@ use klamm_mirror::forcing::ForcedTopic;
 use klamm_mirror::promotion::unread_before_start;
 use klamm_mirror::report::ReportKind;
 use klamm_mirror::some_of;
-use klamm_source::{Landmark, PartitionKey};
+use klamm_protocol::OffsetSpec;
+use klamm_source::PartitionKey;
 
 use super::{CommandHandler, LINES_MAX, SOURCE_TIMEOUT, busy_error};
 use crate::mirrors::{LinkedTopic, MirrorError, reports, rules, topic_names, with_timeout};
@@ -175,7 +176,7 @@ impl CommandHandler<'_> {
             // Each leader is asked separately, so that an unresponsive one does not hide the answers of the others.
             let lookups = by_leader
                 .values()
-                .map(async |keys| (keys, source.offsets(keys, Landmark::End).await));
+                .map(async |keys| (keys, source.offsets(keys, OffsetSpec::HighWatermark).await));
             let mut lookups = FuturesUnordered::from_iter(lookups);
             while let Some((keys, found)) = lookups.next().await {
                 ends.extend(

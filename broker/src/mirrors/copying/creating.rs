@@ -7,7 +7,8 @@ use klamm_data_plane::shard::Shard;
 use klamm_metadata::{LinkedPartition, MirrorLink, NewTopic, TopicConfig};
 use klamm_mirror::following::first_term;
 use klamm_model::{Offset, Timestamp};
-use klamm_source::{Landmark, PartitionKey, SourceError, SourceTopic};
+use klamm_protocol::OffsetSpec;
+use klamm_source::{PartitionKey, SourceError, SourceTopic};
 
 use super::{DescribedTopic, Round};
 use crate::mirrors::MirrorError;
@@ -172,7 +173,7 @@ impl Round<'_> {
             .collect();
         // A partition without recent records starts at its end. That end is read first, so that a record that
         // arrives between the lookups is not skipped.
-        let ends = self.source.offsets(&keys, Landmark::End).await;
+        let ends = self.source.offsets(&keys, OffsetSpec::HighWatermark).await;
         let starts = self.start_offsets(&keys, &ends, copy_start).await?;
         let lookups = keys
             .iter()
@@ -209,11 +210,11 @@ impl Round<'_> {
         ends: &[OffsetLookup],
         copy_start: Option<&CopyStart>,
     ) -> Result<Vec<OffsetLookup>, SourceError> {
-        let mut starts = self.source.offsets(keys, Landmark::Start).await;
+        let mut starts = self.source.offsets(keys, OffsetSpec::LogStart).await;
         if let Some(copy_start) = copy_start {
             let by_time = self
                 .source
-                .offsets(keys, Landmark::Time(copy_start.time))
+                .offsets(keys, OffsetSpec::Time(copy_start.time.millis()))
                 .await;
             for (position, by_time) in by_time.into_iter().enumerate() {
                 let by_time = by_time?.or(ends[position].clone()?).unwrap_or_default();

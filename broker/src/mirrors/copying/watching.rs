@@ -7,7 +7,8 @@ use klamm_metadata::{Fence, MirrorPhase};
 use klamm_mirror::promotion::leader_reports;
 use klamm_mirror::report::ReportKind;
 use klamm_model::{Offset, PartitionIndex, Timestamp};
-use klamm_source::{Landmark, PartitionKey, Source};
+use klamm_protocol::OffsetSpec;
+use klamm_source::{PartitionKey, Source};
 
 use super::{Round, SourceTopics};
 use crate::mirrors::notes::has_failed_revert;
@@ -50,7 +51,7 @@ impl Round<'_> {
         let (keys, ends): (Vec<_>, Vec<_>) =
             promotion_offsets(topics, at_source).into_iter().unzip();
         let mut late = BTreeMap::<_, i64>::new();
-        let stable_ends = self.source.offsets(&keys, Landmark::StableEnd).await;
+        let stable_ends = self.source.offsets(&keys, OffsetSpec::LastStable).await;
         let known = self.mirror.copier.source_tails.take();
         let mut tails = BTreeMap::new();
         for ((key, promoted), stable_end) in keys.into_iter().zip(ends).zip(stable_ends) {

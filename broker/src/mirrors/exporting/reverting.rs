@@ -14,8 +14,7 @@ use klamm_mirror::following::is_same_batch;
 use klamm_mirror::translation::{Anchor, Translation};
 use klamm_model::record_batch::TimestampType;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch};
-use klamm_protocol::ErrorCode;
-use klamm_source::Landmark;
+use klamm_protocol::{ErrorCode, OffsetSpec};
 
 use super::{Export, committed_reader};
 use crate::mirrors::Mirror;
@@ -73,9 +72,9 @@ impl Export<'_> {
     async fn settled_end(&self) -> Result<Offset, CopyError> {
         let key = &self.led.key;
         for _ in 0..SETTLING_ATTEMPTS {
-            let before = self.source.offset(key, Landmark::LogEnd).await?;
+            let before = self.source.offset(key, OffsetSpec::LogEnd).await?;
             tokio::time::sleep(SETTLING_TIME).await;
-            if self.source.offset(key, Landmark::End).await? == before {
+            if self.source.offset(key, OffsetSpec::HighWatermark).await? == before {
                 return Ok(before);
             }
         }
@@ -137,10 +136,10 @@ impl Export<'_> {
         let partition = &self.led.partition;
         // Kafka Streams deletes the records of its repartition topics as soon as it has read them.
         let mut from = added.start.max(partition.driver().earliest_offset());
-        let source_start = self.source.offset(key, Landmark::Start).await?;
+        let source_start = self.source.offset(key, OffsetSpec::LogStart).await?;
         let may_lack_records =
             from.max(source_start) > added.start || partition.config().cleanup_policy.compact;
-        if self.source.offset(key, Landmark::StableEnd).await? < added.end {
+        if self.source.offset(key, OffsetSpec::LastStable).await? < added.end {
             return Err(CopyError::ForeignWrites);
         }
         let own_end = partition.driver().last_stable_offset();

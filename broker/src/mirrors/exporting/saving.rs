@@ -6,7 +6,7 @@ use klamm_metadata::NewTopic;
 use klamm_mirror::comparison::OffsetHeader;
 use klamm_mirror::following::is_same_batch;
 use klamm_model::{Offset, PartitionIndex};
-use klamm_source::Landmark;
+use klamm_protocol::OffsetSpec;
 
 use super::Export;
 use crate::appending::append;
@@ -46,8 +46,8 @@ impl Export<'_> {
             return Ok(partition.driver().earliest_offset());
         }
         let (start, end) = (
-            self.source.offset(key, Landmark::Start).await?,
-            self.source.offset(key, Landmark::End).await?,
+            self.source.offset(key, OffsetSpec::LogStart).await?,
+            self.source.offset(key, OffsetSpec::HighWatermark).await?,
         );
         if partition.driver().is_high_watermark_behind() {
             return Err(CopyError::local(

@@ -14,8 +14,8 @@ use klamm_mirror::following::{Continuation, StopReason, Tail};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Instant, Offset, RecordBatch};
 use klamm_partition::AppendOrigin;
-use klamm_protocol::ErrorCode;
-use klamm_source::{FetchedPartition, Landmark, Route, Source, SourceError};
+use klamm_protocol::{ErrorCode, OffsetSpec};
+use klamm_source::{FetchedPartition, Route, Source, SourceError};
 
 use super::FetchMode;
 use crate::mirrors::leading::{CopyError, LedPartition};
@@ -187,7 +187,7 @@ impl FollowedPartition {
         source: &Source,
         tail: &Tail,
     ) -> Result<(), CopyError> {
-        let start = source.offset(&self.led.key, Landmark::Start).await?;
+        let start = source.offset(&self.led.key, OffsetSpec::LogStart).await?;
         if start > tail.fetch_offset() {
             // The source may have no records left, and a backlog request would wait long for some.
             self.mode = FetchMode::Live;
@@ -201,7 +201,7 @@ impl FollowedPartition {
     }
 
     async fn check_not_truncated(&self, source: &Source, tail: &Tail) -> Result<(), CopyError> {
-        match source.offset(&self.led.key, Landmark::LogEnd).await? < tail.end {
+        match source.offset(&self.led.key, OffsetSpec::LogEnd).await? < tail.end {
             true => Err(StopReason::Diverged(tail.end).into()),
             false => Ok(()),
         }

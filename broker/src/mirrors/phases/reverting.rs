@@ -16,7 +16,8 @@ use klamm_mirror::promotion::{
 };
 use klamm_mirror::report::{ReportKind, Reports};
 use klamm_mirror::some_of;
-use klamm_source::{Landmark, Source};
+use klamm_protocol::OffsetSpec;
+use klamm_source::Source;
 
 use super::Step;
 use super::group_offsets::RefusedGroup;
@@ -173,7 +174,10 @@ impl Step<'_> {
             .flat_map(LinkedTopic::partition_keys)
             .collect();
         let read_ends = async |source: &Source| {
-            let found = source.offsets(&keys, Landmark::End).await.into_iter();
+            let found = source
+                .offsets(&keys, OffsetSpec::HighWatermark)
+                .await
+                .into_iter();
             found
                 .collect::<Result<Vec<_>, _>>()
                 .map_err(|error| fences::step_error(&error))

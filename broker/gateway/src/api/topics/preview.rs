@@ -1,7 +1,8 @@
 //! Finds out which records a change of a topic's settings would delete.
 
-use klamm_client::{OffsetSpec, SeekPosition};
+use klamm_client::SeekPosition;
 use klamm_metadata::{ResourceKind, TopicConfig};
+use klamm_protocol::OffsetSpec;
 use serde_json::{Value, json};
 
 use super::Contents;
@@ -56,7 +57,7 @@ pub(super) async fn deletions(
     let Contents { bounds, bytes } = Contents::read(caller, &partitions).await;
     let local_begins = caller
         .kafka
-        .look_up_offsets(&partitions, OffsetSpec::EarliestLocal)
+        .look_up_offsets(&partitions, OffsetSpec::LocalLogStart)
         .await;
     let ids = || partitions.iter().map(|partition| &partition.id);
     let mut deletions = Vec::new();

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
+use klamm_model::SeekPosition;
 use klamm_view::time::Window;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::error::KafkaError;
@@ -19,7 +20,7 @@ use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::isolation::{self, Isolation};
 use crate::output::Printer;
-use crate::position::Position;
+use crate::position;
 use crate::record;
 
 /// `klamm consume`.
@@ -43,9 +44,8 @@ pub struct Consume {
         alias = "offset",
         value_name = "POSITION",
         default_value = "beginning",
-        allow_hyphen_values = true
-    )]
-    from: Position,
+        allow_hyphen_values = true, value_parser = position::parse)]
+    from: SeekPosition,
     /// The default; Kafka's tool needs this option for it
     #[arg(long = "from-beginning", hide = true, conflicts_with = "from")]
     _from_beginning: bool,
@@ -158,9 +158,9 @@ impl Consume {
         group: &str,
     ) -> Result<BaseConsumer<ErrorRecorder>, CliError> {
         let offset_reset = match self.from {
-            Position::Beginning => "earliest",
-            Position::End => "latest",
-            Position::Offset(_) | Position::BeforeEnd(_) | Position::Time(_) => {
+            SeekPosition::Beginning => "earliest",
+            SeekPosition::End => "latest",
+            SeekPosition::Offset(_) | SeekPosition::BeforeEnd(_) | SeekPosition::Time(_) => {
                 return Err(CliError::Usage(format!(
                     "a group starts at its committed offsets: change them with `klamm group reset {group}`"
                 )));
@@ -186,7 +186,7 @@ impl Consume {
     fn read(&self, reading: &mut ReadProgress<'_>, interrupt: &Interrupt) -> Result<(), CliError> {
         let mut printer = Printer::new(self.connection.output);
         let from = match self.from {
-            Position::Time(millis) => Some(millis),
+            SeekPosition::Time(millis) => Some(millis),
             _ => None,
         };
         let window = Window { from, until: None };
@@ -235,11 +235,14 @@ pub(crate) fn reader(
     cluster: &Cluster,
     topic: &str,
     chosen: &[i32],
-    from: &Position,
+    from: &SeekPosition,
 ) -> Result<BaseConsumer<ErrorRecorder>, CliError> {
     let chosen: Vec<Partition> = chosen.iter().map(|id| (topic.to_owned(), *id)).collect();
     let mut begin_at = TopicPartitionList::new();
-    for ((topic, id), offset) in chosen.iter().zip(from.offsets(cluster, &chosen)?) {
+    for ((topic, id), offset) in chosen
+        .iter()
+        .zip(position::offsets(from, cluster, &chosen)?)
+    {
         begin_at
             .add_partition_offset(topic, *id, Offset::Offset(offset))
             .map_err(|error| cluster.failed("offsets", &error))?;

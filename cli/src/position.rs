@@ -1,8 +1,6 @@
 //! Positions in partitions, and times: one syntax for all commands.
 
-use std::fmt;
-use std::str::FromStr;
-
+use klamm_model::SeekPosition;
 use klamm_model::wording::counted;
 use klamm_view::time;
 
@@ -10,18 +8,6 @@ use crate::clock;
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::error::CliError;
 use crate::output::{agreeing, note};
-
-/// A place in a partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Position {
-    Beginning,
-    End,
-    Offset(i64),
-    /// This many offsets before the end.
-    BeforeEnd(i64),
-    /// Milliseconds since 1970: the first record with this timestamp or a later one.
-    Time(i64),
-}
 
 /// Parses a time as milliseconds since 1970: a date, a duration before now, or milliseconds.
 pub(crate) fn time(text: &str) -> Result<i64, String> {
@@ -48,60 +34,51 @@ fn time_at(text: &str, now: i64) -> Result<i64, String> {
     }
 }
 
-impl FromStr for Position {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        Ok(match (text, text.parse::<i64>()) {
-            ("beginning" | "earliest", _) => Self::Beginning,
-            ("end" | "latest", _) => Self::End,
-            (_, Ok(number)) if text.starts_with('-') => Self::BeforeEnd(number.saturating_neg()),
-            (_, Ok(offset)) => Self::Offset(offset),
-            _ => Self::Time(time(text).map_err(|problem| {
-                format!("{problem}; or beginning, end, an offset, -N for the last N offsets")
-            })?),
-        })
+/// Parses a position. Unlike the HTTP API, commands also take relative times and the words of Kafka's tools.
+pub(crate) fn parse(text: &str) -> Result<SeekPosition, String> {
+    match text {
+        "earliest" => Ok(SeekPosition::Beginning),
+        "latest" => Ok(SeekPosition::End),
+        _ if text.starts_with('-') && text.parse() == Ok(0) => Ok(SeekPosition::BeforeEnd(0)),
+        _ => SeekPosition::parse(text, time).map_err(|problem| {
+            format!("{problem}; or beginning, end, an offset, -N for the last N offsets")
+        }),
     }
 }
 
 /// The position as the HTTP API takes it.
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Beginning => f.write_str("beginning"),
-            Self::End | Self::BeforeEnd(0) => f.write_str("end"),
-            Self::Offset(offset) => write!(f, "{offset}"),
-            Self::BeforeEnd(count) => write!(f, "-{count}"),
-            Self::Time(millis) => f.write_str(&time::format(*millis)),
-        }
+pub(crate) fn format(position: SeekPosition) -> String {
+    match position {
+        SeekPosition::Beginning => "beginning".to_owned(),
+        SeekPosition::End | SeekPosition::BeforeEnd(0) => "end".to_owned(),
+        SeekPosition::Offset(offset) => offset.to_string(),
+        SeekPosition::BeforeEnd(count) => format!("-{count}"),
+        SeekPosition::Time(millis) => time::format(millis),
     }
 }
 
-impl Position {
-    /// The offset of this position in each partition, between the first and the last offset of the
-    /// partition.
-    pub(crate) fn offsets(
-        &self,
-        cluster: &Cluster,
-        partitions: &[Partition],
-    ) -> Result<Vec<i64>, CliError> {
-        match self {
-            Self::Beginning => cluster.offsets(partitions, BEGIN),
-            Self::End => cluster.offsets(partitions, END),
-            Self::Time(ms) => cluster.offsets(partitions, *ms),
-            Self::BeforeEnd(count) => {
-                let begins = cluster.offsets(partitions, BEGIN)?;
-                let bounds = begins.into_iter().zip(cluster.offsets(partitions, END)?);
-                Ok(bounds.map(|(begin, end)| begin.max(end - count)).collect())
-            }
-            Self::Offset(offset) => {
-                let begins = cluster.offsets(partitions, BEGIN)?;
-                let ends = cluster.offsets(partitions, END)?;
-                check_end(*offset, partitions, &ends)?;
-                let bounds = begins.into_iter().zip(ends);
-                let clamped = bounds.map(|(begin, end)| (*offset).clamp(begin, end));
-                Ok(clamped.collect())
-            }
+/// The offset of a position in each partition, between the first and the last offset of the partition.
+pub(crate) fn offsets(
+    position: &SeekPosition,
+    cluster: &Cluster,
+    partitions: &[Partition],
+) -> Result<Vec<i64>, CliError> {
+    match position {
+        SeekPosition::Beginning => cluster.offsets(partitions, BEGIN),
+        SeekPosition::End => cluster.offsets(partitions, END),
+        SeekPosition::Time(ms) => cluster.offsets(partitions, *ms),
+        SeekPosition::BeforeEnd(count) => {
+            let begins = cluster.offsets(partitions, BEGIN)?;
+            let bounds = begins.into_iter().zip(cluster.offsets(partitions, END)?);
+            Ok(bounds.map(|(begin, end)| begin.max(end - count)).collect())
+        }
+        SeekPosition::Offset(offset) => {
+            let begins = cluster.offsets(partitions, BEGIN)?;
+            let ends = cluster.offsets(partitions, END)?;
+            check_end(*offset, partitions, &ends)?;
+            let bounds = begins.into_iter().zip(ends);
+            let clamped = bounds.map(|(begin, end)| (*offset).clamp(begin, end));
+            Ok(clamped.collect())
         }
     }
 }
@@ -145,21 +122,22 @@ mod tests {
 
     #[test]
     fn a_position_is_a_word_an_offset_or_a_time() {
-        let check = |text: &str, expected: Option<Position>| {
-            assert_eq!(text.parse().ok(), expected, "{text}");
-            let again = expected
-                .as_ref()
-                .and_then(|position| position.to_string().parse().ok());
+        let check = |text: &str, expected: Option<SeekPosition>| {
+            assert_eq!(parse(text).ok(), expected, "{text}");
+            let again = expected.and_then(|position| parse(&format(position)).ok());
             assert_eq!(again, expected, "{text}");
         };
-        check("beginning", Some(Position::Beginning));
-        check("earliest", Some(Position::Beginning));
-        check("latest", Some(Position::End));
-        check("42", Some(Position::Offset(42)));
-        check("-5", Some(Position::BeforeEnd(5)));
-        check("1970-01-01T00:00:01Z", Some(Position::Time(1000)));
-        check("1970-01-01 00:00:01.5", Some(Position::Time(1500)));
-        check("s@1700000000000", Some(Position::Time(1_700_000_000_000)));
+        check("beginning", Some(SeekPosition::Beginning));
+        check("earliest", Some(SeekPosition::Beginning));
+        check("latest", Some(SeekPosition::End));
+        check("42", Some(SeekPosition::Offset(42)));
+        check("-5", Some(SeekPosition::BeforeEnd(5)));
+        check("1970-01-01T00:00:01Z", Some(SeekPosition::Time(1000)));
+        check("1970-01-01 00:00:01.5", Some(SeekPosition::Time(1500)));
+        check(
+            "s@1700000000000",
+            Some(SeekPosition::Time(1_700_000_000_000)),
+        );
         check("yesterday", None);
     }
 

@@ -7,6 +7,7 @@ mod session;
 mod stream;
 
 use clap::Args;
+use klamm_model::SeekPosition;
 
 use self::session::Session;
 use self::stream::Stream;
@@ -16,7 +17,7 @@ use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::isolation::Isolation;
 use crate::output::Printer;
-use crate::position::Position;
+use crate::position;
 
 /// `klamm search`.
 #[derive(Debug, Args)]
@@ -37,17 +38,16 @@ pub struct Search {
     filter: Option<String>,
     /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition, a time
     /// such as 2026-11-25T10:00:00Z, or 10m for ten minutes ago [default: beginning]
-    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
-    from: Option<Position>,
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = position::parse)]
+    from: Option<SeekPosition>,
     /// Only records before this offset, or with a timestamp before this time [default: the current
     /// end]
     #[arg(
         long,
         value_name = "POSITION",
         conflicts_with = "follow",
-        allow_hyphen_values = true
-    )]
-    until: Option<Position>,
+        allow_hyphen_values = true, value_parser = position::parse)]
+    until: Option<SeekPosition>,
     /// How long after its timestamp a record may have been written, such as 10m. With this limit,
     /// the search does not have to read all records after the time in --until
     #[arg(long, value_name = "DURATION", requires = "until")]
@@ -121,8 +121,7 @@ impl Search {
         let partitions: Vec<_> = self.partition.iter().map(u32::to_string).collect();
         let partitions = Some(partitions.join(",")).filter(|list| !list.is_empty());
         let limit = self.limit.map(|limit| limit.to_string());
-        let [from, until] =
-            [&self.from, &self.until].map(|position| position.as_ref().map(Position::to_string));
+        let [from, until] = [&self.from, &self.until].map(|bound| bound.map(position::format));
         let has_no_cursor = |_: &&str| self.cursor.is_none();
         let reads_uncommitted = self.isolation == Isolation::ReadUncommitted;
         let parameters = [

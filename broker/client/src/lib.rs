@@ -25,6 +25,5 @@ pub use producer::{Producer, ProducerConfig, Recipient};
 pub use record::{Position, ProduceError, Record, Stamp};
 pub use user_client::{
     Bounds, FetchedPartition, GATHER_TIMEOUT, Isolation, OPERATION_TIMEOUT_MS, Partition,
-    PartitionId, REQUEST_TIMEOUT, SeekPosition, Topic, UserClient, group_id, topic_name,
-    with_timeout,
+    PartitionId, REQUEST_TIMEOUT, Topic, UserClient, group_id, topic_name, with_timeout,
 };

@@ -17,7 +17,7 @@ use klamm_protocol::client::ClientRequest;
 use klamm_protocol::messages::{self, text_of};
 
 pub use self::fetch::{FetchedPartition, Isolation};
-pub use self::offsets::{Bounds, SeekPosition};
+pub use self::offsets::Bounds;
 pub use self::topics::{Partition, PartitionId, Topic};
 use crate::{Pool, UnreachableBroker};
 

@@ -17,10 +17,11 @@ mod slice;
 
 use std::rc::Rc;
 
-use klamm_client::{Isolation, SeekPosition, Topic};
+use klamm_client::{Isolation, Topic};
 use klamm_http::Parameters;
 use klamm_http::response::{self, Response};
 use klamm_metadata::acl::{Operation, Resource};
+use klamm_model::SeekPosition;
 use klamm_search::{Matcher, Presentation, Query};
 use klamm_view::time::{self, Window};
 

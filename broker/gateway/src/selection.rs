@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use klamm_client::{Bounds, Partition, PartitionId, SeekPosition, Topic};
+use klamm_client::{Bounds, Partition, PartitionId, Topic};
 use klamm_http::number;
+use klamm_model::SeekPosition;
 use klamm_view::time;
 
 use crate::error::ApiError;
@@ -34,16 +35,10 @@ pub(crate) fn select_partitions<'a>(
 
 /// Parses the value of the parameter or field `name`.
 pub(crate) fn parse_position(name: &str, text: &str) -> Result<SeekPosition, ApiError> {
-    Ok(match (text, text.parse::<i64>()) {
-        ("beginning", _) => SeekPosition::Beginning,
-        ("end", _) => SeekPosition::End,
-        (_, Ok(offset @ 0..)) => SeekPosition::Offset(offset),
-        (_, Ok(negative)) => SeekPosition::BeforeEnd(negative.saturating_neg()),
-        (_, Err(_)) => SeekPosition::Time(time::parse(text).map_err(|error| {
-            malformed(format!(
-                "{name} is not beginning, end, an offset or a time: {error}"
-            ))
-        })?),
+    SeekPosition::parse(text, time::parse).map_err(|error| {
+        malformed(format!(
+            "{name} is not beginning, end, an offset or a time: {error}"
+        ))
     })
 }
 

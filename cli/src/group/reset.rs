@@ -4,6 +4,7 @@
 //! consumer that joins meanwhile is safe.
 
 use clap::Args;
+use klamm_model::SeekPosition;
 use klamm_model::wording::counted;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::{Offset, TopicPartitionList};
@@ -14,7 +15,7 @@ use crate::cluster::{Cluster, ErrorRecorder, Partition};
 use crate::error::CliError;
 use crate::native::offsets;
 use crate::output::{Column, Printer};
-use crate::position::Position;
+use crate::position;
 
 /// `klamm group reset`.
 #[derive(Debug, Args)]
@@ -33,9 +34,8 @@ pub(super) struct Reset {
         allow_hyphen_values = true,
         required_unless_present_any = ["to_earliest", "to_latest"],
         default_value = "end",
-        hide_default_value = true
-    )]
-    to: Position,
+        hide_default_value = true, value_parser = position::parse)]
+    to: SeekPosition,
     #[arg(long, hide = true, conflicts_with_all = ["to", "to_latest"])]
     to_earliest: bool,
     #[arg(long, hide = true, conflicts_with = "to")]
@@ -62,11 +62,11 @@ impl Reset {
         let consumer = consumer_of(cluster, &self.group)?;
         let before = offsets::committed(cluster, &self.group)?;
         let to = match (self.to_earliest, self.to_latest) {
-            (true, _) => &Position::Beginning,
-            (_, true) => &Position::End,
+            (true, _) => &SeekPosition::Beginning,
+            (_, true) => &SeekPosition::End,
             _ => &self.to,
         };
-        let targets = to.offsets(cluster, &partitions)?;
+        let targets = position::offsets(to, cluster, &partitions)?;
         if self.execute {
             let offsets = partitions.iter().cloned().zip(targets.iter().copied());
             commit(

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use klamm_admin_api::table::{ProposedColumn, Sample, SampledRecord, TableProposal};
+use klamm_model::SeekPosition;
 use klamm_model::wording::counted;
 use rdkafka::error::KafkaError;
 use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
@@ -21,7 +22,6 @@ use crate::consume::{self, is_permanent};
 use crate::error::CliError;
 use crate::native::settings::{Change, alter, validate};
 use crate::output::{Printer, TypedColumn, agreeing, cell, note};
-use crate::position::Position;
 
 /// `klamm table create`.
 #[derive(Debug, Args)]
@@ -180,7 +180,7 @@ fn read_sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
         cluster,
         topic,
         &partitions,
-        &Position::BeforeEnd(per_partition as i64),
+        &SeekPosition::BeforeEnd(per_partition as i64),
     )?;
     let (mut sample, mut bytes) = (Sample::default(), 0);
     let deadline = Deadline::after(cluster.timeout());

@@ -17,6 +17,7 @@ mod principal;
 pub mod raft;
 pub mod record_batch;
 mod scram;
+mod seek;
 pub mod time;
 pub mod wording;
 
@@ -30,4 +31,5 @@ pub use offset::{LeaderEpoch, LogIndex, Offset, Term};
 pub use principal::Principal;
 pub use record_batch::RecordBatch;
 pub use scram::{ScramCredential, ScramMechanism};
+pub use seek::SeekPosition;
 pub use time::{Instant, Timestamp};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_model::BrokerId;
+use klamm_model::{BrokerId, SeekPosition};
 use klamm_protocol::OffsetSpec;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
@@ -15,21 +15,6 @@ use super::{
 };
 use crate::ClientError;
 
-/// A place in a partition as a user names it. [`UserClient::resolve`] finds its offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SeekPosition {
-    /// [`Bounds::begin`].
-    Beginning,
-    /// [`Bounds::end`].
-    End,
-    /// This offset.
-    Offset(i64),
-    /// This many offsets before the end.
-    BeforeEnd(i64),
-    /// The first record with at least this timestamp.
-    Time(i64),
-}
-
 /// The offsets that can be read in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
@@ -37,16 +22,6 @@ pub struct Bounds {
     pub begin: i64,
     /// The offset after the last readable record. Never less than `begin`.
     pub end: i64,
-}
-
-impl SeekPosition {
-    /// The timestamp, if the position is a time.
-    pub fn time(self) -> Option<i64> {
-        match self {
-            Self::Time(millis) => Some(millis),
-            _ => None,
-        }
-    }
 }
 
 impl UserClient {

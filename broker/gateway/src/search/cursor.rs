@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use klamm_client::SeekPosition;
+use klamm_model::SeekPosition;
 use klamm_view::time::Window;
 
 use crate::error::ApiError;

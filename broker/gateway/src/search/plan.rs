@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klamm_client::{Bounds, Isolation, Partition, PartitionId, SeekPosition, Topic, UserClient};
+use klamm_client::{Bounds, Isolation, Partition, PartitionId, Topic, UserClient};
+use klamm_model::SeekPosition;
 use klamm_model::record_batch::BatchHeader;
 use klamm_protocol::OffsetSpec;
 use klamm_view::partitioner;

@@ -1,7 +1,7 @@
 //! Finds out which records a change of a topic's settings would delete.
 
-use klamm_client::SeekPosition;
 use klamm_metadata::{ResourceKind, TopicConfig};
+use klamm_model::SeekPosition;
 use klamm_protocol::OffsetSpec;
 use serde_json::{Value, json};
 

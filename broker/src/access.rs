@@ -97,7 +97,10 @@ impl Rights {
         if self.allow(operation, resource) {
             return Ok(());
         }
-        let awaiting = self.restrictions.as_ref().filter(|one| one.awaits_acls);
+        let awaiting = self
+            .restrictions
+            .as_ref()
+            .filter(|restrictions| restrictions.awaits_acls);
         let retriable = awaiting.and_then(|_| retriable_refusal(operation, resource.resource_type));
         Err(retriable.unwrap_or(refusal(resource.resource_type)))
     }

@@ -85,16 +85,16 @@ impl Host for BrokerHost {
 
     fn ask_admin(
         &self,
-        of: BrokerId,
+        broker_id: BrokerId,
         request: AdminRequest,
     ) -> HostFuture<'_, Result<AdminResponse, String>> {
-        if of == self.own {
+        if broker_id == self.own {
             let given_up = || "it has given up the request".to_owned();
             return Box::pin(async move { self.admin.ask(request).await.ok_or_else(given_up) });
         }
         self.ask(move |broker| async move {
             let request = Request::Admin(Box::new(request));
-            match broker.shard.peers.ask(of, &request).await {
+            match broker.shard.peers.ask(broker_id, &request).await {
                 Some(Answer::Admin(response)) => Ok(response),
                 Some(Answer::Refused { reason, .. }) => Err(reason),
                 Some(_) | None => Err(DISCONNECTED.to_owned()),
@@ -105,7 +105,10 @@ impl Host for BrokerHost {
 
 fn cluster(shard: &Shard) -> ClusterState {
     let (image, own) = (shard.image(), shard.node_id);
-    let others = image.brokers().map(|one| one.id).filter(|id| *id != own);
+    let others = image
+        .brokers()
+        .map(|registered| registered.id)
+        .filter(|id| *id != own);
     ClusterState {
         own,
         controller: if shard.is_controller() {

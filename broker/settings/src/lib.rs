@@ -208,7 +208,7 @@ impl BrokerConfig {
         let super_users = self
             .authorizer
             .iter()
-            .flat_map(|one| one.settings.super_users());
+            .flat_map(|authorizer| authorizer.settings.super_users());
         warnings.extend(
             super_users
                 .filter(|user| user.name().contains("User:"))

@@ -176,7 +176,7 @@ impl ListenerSettings<'_> {
             .split(',')
             .filter_map(|pair| pair.trim().split_once(':'));
         let mut protocols = pairs
-            .filter(|(of, _)| of.eq_ignore_ascii_case(name))
+            .filter(|(listener_name, _)| listener_name.eq_ignore_ascii_case(name))
             .map(|(_, p)| p);
         let protocol = protocols.next_back();
         let protocol = protocol.ok_or_else(|| SettingsConflict::NoProtocol(name.to_owned()))?;
@@ -192,9 +192,9 @@ fn is_ipv6(host: &str) -> Option<bool> {
     host.parse().ok().map(|address: IpAddr| address.is_ipv6())
 }
 
-fn are_ipv4_and_ipv6(one: &str, other: &str) -> bool {
-    match (is_ipv6(one), is_ipv6(other)) {
-        (Some(one), Some(other)) => one != other,
+fn are_ipv4_and_ipv6(host: &str, other: &str) -> bool {
+    match (is_ipv6(host), is_ipv6(other)) {
+        (Some(host_is_ipv6), Some(other_is_ipv6)) => host_is_ipv6 != other_is_ipv6,
         _ => false,
     }
 }

@@ -67,7 +67,7 @@ mod tests {
             let server = RegistryServer::parse(url, Some("other:one"));
             let found = server
                 .as_ref()
-                .map(|it| (&*it.url, it.user_info.as_deref().unwrap()));
+                .map(|server| (&*server.url, server.user_info.as_deref().unwrap()));
             assert_eq!(found, expected, "{url}");
         };
         check(

@@ -241,7 +241,8 @@ impl Resolver<'_> {
             (_, Some(secrets)) => Ok(PeerSecurity::Require(secrets)),
             (Some(mode), None) => Err(SettingsConflict::NoClusterSecret(mode.to_owned())),
             (None, None) => {
-                let is_secured = |one: &&super::Listener| one.security != SecurityConfig::default();
+                let is_secured =
+                    |listener: &&super::Listener| listener.security != SecurityConfig::default();
                 match of_clients.iter().find(is_secured) {
                     Some(clients) if !is_loopback(host) => {
                         Err(SettingsConflict::OpenPeerListener {

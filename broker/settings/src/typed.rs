@@ -210,7 +210,9 @@ pub const OWN_PORTS: [&str; 4] = [
 impl BrokerConfig {
     /// Whether a listener for Kafka clients has logins.
     pub fn has_sasl(&self) -> bool {
-        self.listeners.iter().any(|one| one.security.sasl.is_some())
+        self.listeners
+            .iter()
+            .any(|listener| listener.security.sasl.is_some())
     }
 
     /// The TLS settings of one of [`OWN_PORTS`]; `None` if it is closed or has no TLS.

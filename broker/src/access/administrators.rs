@@ -44,7 +44,7 @@ pub(crate) fn last_among(
     let has_subject = || {
         let super_users = restrictions
             .into_iter()
-            .flat_map(|one| one.settings.super_users());
+            .flat_map(|authorizer| authorizer.settings.super_users());
         let mut named = super_users.chain(image.acls().iter().map(|acl| &acl.principal));
         named.any(|principal| principal.name().contains('=') && is_administrator(principal))
     };
@@ -67,7 +67,9 @@ pub(crate) fn last_among(
         // PLAIN uses the password of either mechanism.
         usable.extend(ScramMechanism::ALL.into_iter().filter(|stored| {
             let mut enabled = sasl.mechanisms.iter();
-            enabled.any(|one| *one == Mechanism::Plain || one.name() == stored.name())
+            enabled.any(|mechanism| {
+                *mechanism == Mechanism::Plain || mechanism.name() == stored.name()
+            })
         }));
     }
     let users = image.users().describe([]);

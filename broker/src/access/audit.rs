@@ -191,7 +191,7 @@ impl Rights {
         }
         let access = self.access(operation, resource, rule.to_string());
         let restrictions = self.restrictions.as_ref();
-        let is_enforced = restrictions.is_some_and(|one| one.config.enforces);
+        let is_enforced = restrictions.is_some_and(|restrictions| restrictions.config.enforces);
         self.audit(Event::Denied {
             access,
             is_enforced,

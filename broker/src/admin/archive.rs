@@ -245,14 +245,14 @@ mod tests {
             Some(Order::ListDeleted { topic: Some(_) })
         ));
         let id = "q6urq6urq6urq6urq6urqw";
-        let Some(Order::Undelete(one)) = order(&format!("topic=a&id={id}")) else {
+        let Some(Order::Undelete(undeletion)) = order(&format!("topic=a&id={id}")) else {
             panic!("not an order to restore a topic");
         };
-        assert_eq!(one.id, TopicId::parse(id));
-        let Some(Order::Undelete(one)) = order("topic=a&at=1700000000000") else {
+        assert_eq!(undeletion.id, TopicId::parse(id));
+        let Some(Order::Undelete(undeletion)) = order("topic=a&at=1700000000000") else {
             panic!("not an order to restore a topic");
         };
-        assert_eq!(one.at, Some(Timestamp(1_700_000_000_000)));
+        assert_eq!(undeletion.at, Some(Timestamp(1_700_000_000_000)));
         for query in [
             "topics=a",
             "trial",

@@ -15,7 +15,7 @@ use crate::broker::Broker;
 pub(super) async fn show(call: Call<'_>) -> Outcome {
     let (others, unreachable) = gathering::of_others::<DevicePorts>(&call, "/devices").await?;
     let mut ports = call.ask(async |broker| own_ports(&broker)).await?;
-    ports.extend(others.into_iter().flat_map(|one| one.ports));
+    ports.extend(others.into_iter().flat_map(|response| response.ports));
     ports.sort_by_key(|port| port.broker);
     Ok(json(&to_json(&DevicePorts { ports, unreachable })))
 }
@@ -32,12 +32,12 @@ fn own_ports(broker: &Rc<Broker>) -> Vec<DevicePort> {
         let urls = broker.device_ports.borrow();
         let protocols = Protocol::ALL
             .into_iter()
-            .filter(|one| (*one == Protocol::Mqtt) == (scheme == "mqtt"));
+            .filter(|protocol| (*protocol == Protocol::Mqtt) == (scheme == "mqtt"));
         let protocols = protocols.map(|protocol| counters.of(protocol));
         let refusals = Cause::ALL.into_iter().map(|cause| {
             let counts = protocols
                 .clone()
-                .map(|one| one.refusals[cause as usize].get());
+                .map(|counters| counters.refusals[cause as usize].get());
             (cause.label().to_owned(), counts.sum::<u64>())
         });
         DevicePort {
@@ -48,7 +48,10 @@ fn own_ports(broker: &Rc<Broker>) -> Vec<DevicePort> {
                 .cloned()
                 .collect(),
             connections: connections.load(Ordering::Relaxed),
-            records: protocols.clone().map(|one| one.records.get()).sum(),
+            records: protocols
+                .clone()
+                .map(|counters| counters.records.get())
+                .sum(),
             refusals: refusals
                 .filter(|(_, count)| *count > 0)
                 .collect::<BTreeMap<_, _>>(),

@@ -35,7 +35,7 @@ pub(super) async fn of_others<T: DeserializeOwned + Send + 'static>(
         let (shard, image) = (&broker.shard, broker.shard.image());
         let others = image
             .brokers()
-            .map(|one| one.id)
+            .map(|broker| broker.id)
             .filter(|id| *id != shard.node_id);
         let ask = async |id| {
             (

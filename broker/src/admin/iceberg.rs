@@ -28,10 +28,11 @@ pub(super) async fn config() -> Outcome {
 
 /// `GET /iceberg/v1/namespaces`, or with `?parent=` those within one.
 pub(super) async fn namespaces(call: Call<'_>) -> Outcome {
-    let has_parent = call
-        .query
-        .split('&')
-        .any(|it| it.strip_prefix("parent=").is_some_and(|it| !it.is_empty()));
+    let has_parent = call.query.split('&').any(|parameter| {
+        parameter
+            .strip_prefix("parent=")
+            .is_some_and(|parent| !parent.is_empty())
+    });
     let found: &[_] = if has_parent { &[] } else { &[[NAMESPACE]] };
     Ok(json(&json!({ "namespaces": found })))
 }
@@ -46,7 +47,7 @@ pub(super) async fn within_namespace(call: Call<'_>) -> Outcome {
         [NAMESPACE, "tables"] => {
             let names = tables
                 .iter()
-                .map(|it| json!({"namespace": [NAMESPACE], "name": it.name}));
+                .map(|table| json!({"namespace": [NAMESPACE], "name": table.name}));
             Ok(json(&json!({"identifiers": names.collect::<Vec<_>>()})))
         }
         [NAMESPACE, "tables", name] => {
@@ -99,7 +100,7 @@ pub(super) async fn register(call: Call<'_>) -> Outcome {
         let mut lines = String::new();
         for table in served_tables(&broker.archiver)
             .iter()
-            .filter(|it| it.topic.as_str() == topic)
+            .filter(|table| table.topic.as_str() == topic)
         {
             let Registration { version, ignored } =
                 iceberg::register(&broker.archiver, table).await?;

@@ -173,7 +173,7 @@ fn notify_features(
         || changes
             .records()
             .iter()
-            .any(|one| concerns_groups(one, before))
+            .any(|record| concerns_groups(record, before))
     {
         broker.coordinators.catalog_changed();
     }

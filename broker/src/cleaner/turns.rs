@@ -29,7 +29,7 @@ impl Turns {
         }
         let ready = due.iter().enumerate();
         let ready = ready.filter(|(_, (id, _))| !self.waiting.contains(*id));
-        let dirtiest = ready.max_by(|(_, (_, one)), (_, (_, other))| one.total_cmp(other));
+        let dirtiest = ready.max_by(|(_, (_, ratio)), (_, (_, other))| ratio.total_cmp(other));
         dirtiest.map(|(position, _)| position)
     }
 }

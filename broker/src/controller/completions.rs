@@ -47,7 +47,7 @@ pub(super) async fn complete(
             decider.complete_reassignment(group.topic_id, group.partition, members)
         });
         Decision {
-            records: decisions.flat_map(|one| one.records).collect(),
+            records: decisions.flat_map(|decision| decision.records).collect(),
             reply: Answer::Done,
         }
     })

@@ -162,18 +162,18 @@ fn wanted_members(
     registered: &[VoterState<'_>],
     voters_max: usize,
 ) -> Option<Members> {
-    let is_voter = |one: &VoterState<'_>| current.voters.contains(&one.replica);
+    let is_voter = |member: &VoterState<'_>| current.voters.contains(&member.replica);
     let among = |is_eligible: &dyn Fn(&VoterState<'_>) -> bool| {
         let eligible: Vec<_> = registered.iter().copied().filter(is_eligible).collect();
         wanted_voters(current, &eligible, voters_max)
     };
     let is_handover = registered
         .iter()
-        .any(|one| one.is_draining && is_voter(one));
-    let voters = among(&|one| !one.is_draining)
+        .any(|member| member.is_draining && is_voter(member));
+    let voters = among(&|member| !member.is_draining)
         .filter(|voters| !is_handover || can_take_over(voters, registered, voters_max))
-        .or_else(|| among(&|one| !one.is_draining || is_voter(one)))?;
-    let learners = registered.iter().map(|one| one.replica);
+        .or_else(|| among(&|member| !member.is_draining || is_voter(member)))?;
+    let learners = registered.iter().map(|member| member.replica);
     let learners: Vec<_> = learners
         .filter(|replica| !voters.contains(replica))
         .collect();
@@ -185,9 +185,9 @@ fn wanted_members(
 /// Whether these voters can do without those that are draining: a majority of them is healthy, and
 /// no broker that is about to catch up would complete their number.
 fn can_take_over(voters: &[ReplicaId], registered: &[VoterState<'_>], voters_max: usize) -> bool {
-    let staying = || registered.iter().filter(|one| !one.is_draining);
-    let healthy = staying().filter(|one| one.may_vote && voters.contains(&one.replica));
-    let possible = odd(voters_max.min(staying().filter(|one| one.is_alive).count()));
+    let staying = || registered.iter().filter(|member| !member.is_draining);
+    let healthy = staying().filter(|member| member.may_vote && voters.contains(&member.replica));
+    let possible = odd(voters_max.min(staying().filter(|member| member.is_alive).count()));
     healthy.count() > voters.len() / 2 && voters.len() >= possible
 }
 
@@ -197,25 +197,27 @@ fn wanted_voters(
     registered: &[VoterState<'_>],
     voters_max: usize,
 ) -> Option<Vec<ReplicaId>> {
-    let is_registered = |replica: &ReplicaId| registered.iter().any(|one| one.replica == *replica);
+    let is_registered =
+        |replica: &ReplicaId| registered.iter().any(|member| member.replica == *replica);
     let size = odd(voters_max.min(registered.len()));
     let mut voters: Vec<ReplicaId> = current.voters.clone();
     voters.retain(is_registered);
     if voters.is_empty() {
         // No voter is removed until another replica can replace it.
-        let replacement = registered.iter().find(|one| one.may_vote)?;
+        let replacement = registered.iter().find(|member| member.may_vote)?;
         voters.push(replacement.replica);
     }
     let is_alive = |replica: &ReplicaId| {
-        let one = registered.iter().find(|one| one.replica == *replica);
-        one.is_some_and(|one| one.is_alive)
+        let member = registered.iter().find(|member| member.replica == *replica);
+        member.is_some_and(|member| member.is_alive)
     };
     if voters.len() > size {
         voters.sort_by_key(|replica| (!is_alive(replica), *replica));
         voters.truncate(size);
     }
     let candidates = registered.iter();
-    let candidates = candidates.filter(|one| one.may_vote && !voters.contains(&one.replica));
+    let candidates =
+        candidates.filter(|member| member.may_vote && !voters.contains(&member.replica));
     // The number of voters stays odd: four can lose no more members than three.
     let grown = odd(size.min(voters.len() + candidates.count()));
     while voters.len() < grown {
@@ -240,10 +242,11 @@ fn crowding(
 ) -> CrowdingScore {
     let vacant = vacant.map(|seat| voters[seat]);
     let others = registered.iter();
-    let others = others.filter(|one| voters.contains(&one.replica) && Some(one.replica) != vacant);
-    let mut crowding = broker.site.crowding(others.map(|one| one.site));
+    let others =
+        others.filter(|member| voters.contains(&member.replica) && Some(member.replica) != vacant);
+    let mut crowding = broker.site.crowding(others.map(|member| member.site));
     // While racks are being configured, one broker at a time, the others only seem to share one.
-    if registered.iter().any(|one| one.site.rack.is_none()) {
+    if registered.iter().any(|member| member.site.rack.is_none()) {
         crowding.rack = 0;
     }
     crowding
@@ -256,8 +259,10 @@ fn best_candidate(
     registered: &[VoterState<'_>],
 ) -> Option<(ReplicaId, CrowdingScore)> {
     let candidates = registered.iter();
-    let candidates = candidates.filter(|one| one.may_vote && !voters.contains(&one.replica));
-    let ranked = candidates.map(|one| (one.replica, crowding(one, voters, vacant, registered)));
+    let candidates =
+        candidates.filter(|member| member.may_vote && !voters.contains(&member.replica));
+    let ranked =
+        candidates.map(|member| (member.replica, crowding(member, voters, vacant, registered)));
     ranked.min_by_key(|(_, crowding)| *crowding)
 }
 
@@ -266,7 +271,7 @@ fn best_candidate(
 fn spread_one(voters: &mut [ReplicaId], registered: &[VoterState<'_>]) {
     let healthy = |replica: &ReplicaId| {
         let mut all = registered.iter();
-        all.find(|one| one.replica == *replica && one.may_vote)
+        all.find(|member| member.replica == *replica && member.may_vote)
     };
     let Some(seated) = voters.iter().map(healthy).collect::<Option<Vec<_>>>() else {
         return;
@@ -285,11 +290,11 @@ fn spread_one(voters: &mut [ReplicaId], registered: &[VoterState<'_>]) {
 fn replace_one(voters: &mut [ReplicaId], registered: &[VoterState<'_>]) {
     let is_well = |replica: &ReplicaId| {
         let mut all = registered.iter();
-        all.any(|one| one.replica == *replica && one.may_vote)
+        all.any(|member| member.replica == *replica && member.may_vote)
     };
     let is_gone = |replica: &ReplicaId| {
         let mut all = registered.iter();
-        all.any(|one| one.replica == *replica && one.is_gone)
+        all.any(|member| member.replica == *replica && member.is_gone)
     };
     let well = voters.iter().filter(|voter| is_well(voter)).count();
     if let Some(seat) = voters.iter().position(is_gone)

@@ -109,7 +109,10 @@ impl Logins {
             return slot.send(encode(header, handshake(ErrorCode::IllegalSaslState, &[])));
         };
         let chosen = Mechanism::from_name(&request.mechanism);
-        let Some(mechanism) = chosen.ok().filter(|one| sasl.mechanisms.contains(one)) else {
+        let Some(mechanism) = chosen
+            .ok()
+            .filter(|mechanism| sasl.mechanisms.contains(mechanism))
+        else {
             let name = ClaimedName::new(&request.mechanism);
             self.report(
                 &slot,

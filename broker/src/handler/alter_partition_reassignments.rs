@@ -46,7 +46,12 @@ async fn reassign(
     });
     broker
         .operations
-        .reassigning(wanted.iter().map(|one| one.topic.as_str()), changed)
+        .reassigning(
+            wanted
+                .iter()
+                .map(|reassignment| reassignment.topic.as_str()),
+            changed,
+        )
         .await
 }
 

@@ -32,15 +32,19 @@ pub(crate) fn handle(call: Call, request: ConsumerGroupDescribeRequest) {
 }
 
 fn describe(call: &Call, group_id: &str) -> Result<DescribedGroup, Failure> {
-    let group = groups::described(call, (group_id, GroupType::Consumer), |one| {
-        one.describe_consumer_group(group_id)
+    let group = groups::described(call, (group_id, GroupType::Consumer), |coordinator| {
+        coordinator.describe_consumer_group(group_id)
     })?;
     let image = call.broker.shard.image();
-    let members = group.members.into_iter().map(|one| member(&image, one));
+    let members = group
+        .members
+        .into_iter()
+        .map(|described| member(&image, described));
     let members: Vec<_> = members.collect();
-    let assignments = (members.iter()).flat_map(|one| [&one.assignment, &one.target_assignment]);
-    let topics = assignments.flat_map(|one| &one.topic_partitions);
-    groups::check_shown(call, topics.map(|one| one.topic_name.as_str()))?;
+    let assignments =
+        (members.iter()).flat_map(|member| [&member.assignment, &member.target_assignment]);
+    let topics = assignments.flat_map(|assignment| &assignment.topic_partitions);
+    groups::check_shown(call, topics.map(|topic| topic.topic_name.as_str()))?;
     Ok(DescribedGroup::default()
         .with_group_state(text_of(group.state.as_str()))
         .with_group_epoch(group.epoch.0)

@@ -22,7 +22,10 @@ pub(crate) fn handle(call: Call, request: CreateAclsRequest) {
         let decided = change(&controller, |decider| decider.create_acls(&acls));
         match decided.await {
             Ok(outcomes) => {
-                let created = acls.iter().zip(&outcomes).filter(|(_, one)| one.is_ok());
+                let created = acls
+                    .iter()
+                    .zip(&outcomes)
+                    .filter(|(_, outcome)| outcome.is_ok());
                 for acl in created.filter_map(|(acl, _)| acl.parse().ok()) {
                     let change = format!("created ACL: {acl}");
                     rights.report_change(Operation::Alter, Resource::CLUSTER, change);

@@ -76,7 +76,8 @@ pub(crate) fn create(call: Call, request: CreateDelegationTokenRequest) {
             response.token_requester_principal_name = text_of(requester.name());
         }
         let renewers = request.renewers.iter();
-        let renewers = renewers.map(|one| principal(&one.principal_type, &one.principal_name));
+        let renewers =
+            renewers.map(|renewer| principal(&renewer.principal_type, &renewer.principal_name));
         let new = NewDelegationToken {
             owner,
             requester,
@@ -189,7 +190,7 @@ fn described(
     let key = client.broker.accounts.token_key().ok_or_else(disabled)?;
     let owners = request.owners.as_ref().map(|owners| {
         let owners = owners.iter();
-        let owners = owners.map(|one| principal(&one.principal_type, &one.principal_name));
+        let owners = owners.map(|owner| principal(&owner.principal_type, &owner.principal_name));
         owners.collect::<Vec<_>>()
     });
     let is_wanted = |token: &DelegationToken| {
@@ -241,7 +242,9 @@ fn described(
 fn check_client(client: &Client) -> Result<(), i16> {
     let config = client.broker.shard.config();
     let listener = config.listeners.get(client.listener);
-    match listener.is_some_and(|one| is_trusted(&one.security, &client.rights.client.session)) {
+    match listener
+        .is_some_and(|listener| is_trusted(&listener.security, &client.rights.client.session))
+    {
         true => Ok(()),
         false => Err(ErrorCode::DelegationTokenRequestNotAllowed.code()),
     }

@@ -75,19 +75,19 @@ fn result(topic: &DeletedTopic, version: i16) -> DeletableTopicResult {
         }
         outcome => refusal::of_outcome(outcome),
     };
-    of(topic.name.as_deref(), topic.id)
+    result_for(topic.name.as_deref(), topic.id)
         .with_error_code(code)
         .with_error_message(text)
 }
 
 fn failed(topic: &TopicRef, error: ErrorCode) -> DeletableTopicResult {
     let (code, text) = refusal::undecided(error);
-    of(topic.name.as_deref(), topic.id)
+    result_for(topic.name.as_deref(), topic.id)
         .with_error_code(code)
         .with_error_message(text)
 }
 
-fn of(name: Option<&str>, id: TopicId) -> DeletableTopicResult {
+fn result_for(name: Option<&str>, id: TopicId) -> DeletableTopicResult {
     DeletableTopicResult::default()
         .with_name(name.map(|name| TopicName(text_of(name))))
         .with_topic_id(uuid_of(id))

@@ -38,7 +38,7 @@ fn resources(image: &MetadataImage, request: &DescribeAclsRequest) -> Vec<Descri
         permission: request.permission_type,
     };
     let found: Vec<&Acl> = image.acls().find(&filter).map(|acl| &**acl).collect();
-    let by_pattern = found.chunk_by(|one, next| pattern(one) == pattern(next));
+    let by_pattern = found.chunk_by(|acl, next| pattern(acl) == pattern(next));
     let resources = by_pattern.map(|acls| {
         let (resource_type, pattern_type, name) = pattern(acls[0]);
         DescribeAclsResource::default()

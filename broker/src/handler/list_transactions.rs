@@ -22,22 +22,22 @@ pub(crate) fn handle(call: Call, request: &ListTransactionsRequest) {
     let read = transactions.read_all(|coordinator| {
         let listings = coordinator.list();
         listings
-            .filter(|one| filter.matches(one))
+            .filter(|listing| filter.matches(listing))
             .collect::<Vec<_>>()
     });
     let found = match read {
         Ok(found) => found.into_iter().flatten(),
         Err(error) => return call.reply(response.with_error_code(error.code())),
     };
-    let shown = found.filter(|one| {
-        let id = Resource::transactional_id(&one.transactional_id);
+    let shown = found.filter(|listing| {
+        let id = Resource::transactional_id(&listing.transactional_id);
         call.rights.shows(Operation::Describe, id)
     });
-    let states = shown.map(|one| {
+    let states = shown.map(|listing| {
         TransactionState::default()
-            .with_transactional_id(TransactionalId(text_of(&one.transactional_id)))
-            .with_producer_id(ProducerId(one.producer_id.0))
-            .with_transaction_state(text_of(one.state.as_str()))
+            .with_transactional_id(TransactionalId(text_of(&listing.transactional_id)))
+            .with_producer_id(ProducerId(listing.producer_id.0))
+            .with_transaction_state(text_of(listing.state.as_str()))
     });
     let states = states.collect();
     let response = response.with_unknown_state_filters(filter.unknown_states);
@@ -79,21 +79,24 @@ impl<'a> Filter<'a> {
         })
     }
 
-    fn matches(&self, one: &Listing) -> bool {
+    fn matches(&self, listing: &Listing) -> bool {
         let producers = &self.request.producer_id_filters;
-        let has_state = self.request.state_filters.is_empty() || self.states.contains(&one.state);
+        let has_state =
+            self.request.state_filters.is_empty() || self.states.contains(&listing.state);
         let has_producer =
-            producers.is_empty() || producers.contains(&ProducerId(one.producer_id.0));
+            producers.is_empty() || producers.contains(&ProducerId(listing.producer_id.0));
         let has_name = self
             .pattern
             .as_ref()
-            .is_none_or(|pattern| pattern.is_match(&one.transactional_id));
-        has_state && has_producer && has_name && self.is_long_enough(one)
+            .is_none_or(|pattern| pattern.is_match(&listing.transactional_id));
+        has_state && has_producer && has_name && self.is_long_enough(listing)
     }
 
     /// An id without a transaction counts as one that takes forever, as in Kafka.
-    fn is_long_enough(&self, one: &Listing) -> bool {
-        let duration_ms = one.started.map(|started| self.now_ms - started.millis());
+    fn is_long_enough(&self, listing: &Listing) -> bool {
+        let duration_ms = listing
+            .started
+            .map(|started| self.now_ms - started.millis());
         duration_ms.is_none_or(|duration_ms| duration_ms > self.request.duration_filter)
     }
 }

@@ -124,7 +124,7 @@ pub(super) fn offsets(
         fetch
             .topics
             .as_ref()
-            .is_none_or(|all| all.iter().any(|one| one.name == name))
+            .is_none_or(|all| all.iter().any(|requested| requested.name == name))
     };
     let begun = states.iter().filter(|(_, state)| state.start.is_some());
     let topics =

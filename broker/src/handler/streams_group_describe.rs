@@ -46,14 +46,14 @@ pub(crate) fn handle(call: Call, request: StreamsGroupDescribeRequest) {
 }
 
 fn describe(call: &Call, group_id: &str) -> Result<DescribedGroup, Failure> {
-    let group = groups::described(call, (group_id, GroupType::Streams), |one| {
-        one.describe_streams_group(group_id)
+    let group = groups::described(call, (group_id, GroupType::Streams), |coordinator| {
+        coordinator.describe_streams_group(group_id)
     })?;
     let mut details = group.details;
     groups::check_shown(call, details.topology.required_topics().into_iter())?;
-    let members = group.members.into_iter().map(|one| {
-        let offsets = details.offsets.remove(&one.member_id);
-        member(one, &offsets.unwrap_or_default())
+    let members = group.members.into_iter().map(|described| {
+        let offsets = details.offsets.remove(&described.member_id);
+        member(described, &offsets.unwrap_or_default())
     });
     Ok(DescribedGroup {
         group_state: text_of(group.state.as_str()),
@@ -74,16 +74,21 @@ fn topology(topology: Topology) -> wire::DescribedTopology {
         replication_factor: topic.replication_factor,
         topic_configs: pairs(topic.configs),
     };
-    let subtopologies = topology
-        .subtopologies
-        .into_iter()
-        .map(|one| wire::DescribedSubtopology {
-            subtopology_id: text_of(&one.id),
-            source_topics: names(one.sources),
-            repartition_sink_topics: names(one.repartition_sinks),
-            state_changelog_topics: one.changelogs.into_iter().map(internal).collect(),
-            repartition_source_topics: one.repartition_sources.into_iter().map(internal).collect(),
-        });
+    let subtopologies =
+        topology
+            .subtopologies
+            .into_iter()
+            .map(|subtopology| wire::DescribedSubtopology {
+                subtopology_id: text_of(&subtopology.id),
+                source_topics: names(subtopology.sources),
+                repartition_sink_topics: names(subtopology.repartition_sinks),
+                state_changelog_topics: subtopology.changelogs.into_iter().map(internal).collect(),
+                repartition_source_topics: subtopology
+                    .repartition_sources
+                    .into_iter()
+                    .map(internal)
+                    .collect(),
+            });
     wire::DescribedTopology {
         epoch: topology.epoch,
         subtopologies: Some(subtopologies.collect()),

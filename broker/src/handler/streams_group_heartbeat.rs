@@ -59,8 +59,11 @@ fn heartbeat_of(
         &request.group_id,
         topology.iter().flat_map(Topology::required_topics),
     )?;
-    let mut subtopologies = request.topology.iter().flat_map(|one| &one.subtopologies);
-    if subtopologies.any(|one| !one.source_topic_regex.is_empty()) {
+    let mut subtopologies = request
+        .topology
+        .iter()
+        .flat_map(|subtopology| &subtopology.subtopologies);
+    if subtopologies.any(|subtopology| !subtopology.source_topic_regex.is_empty()) {
         return invalid(
             "a streams group cannot read a pattern: name the topics, or use group.protocol=classic",
         );
@@ -87,9 +90,9 @@ fn heartbeat_of(
         member,
         topology,
         process_id: groups::owned(request.process_id.as_ref()),
-        endpoint: request.user_endpoint.map(|one| Endpoint {
-            host: one.host.to_string(),
-            port: one.port,
+        endpoint: request.user_endpoint.map(|endpoint| Endpoint {
+            host: endpoint.host.to_string(),
+            port: endpoint.port,
         }),
         endpoint_epoch: request.endpoint_information_epoch,
         tags: request.client_tags.as_deref().map(pairs_of),
@@ -111,14 +114,25 @@ fn topology_of(topology: &wire::Topology) -> Topology {
         sources: group.source_topics.clone(),
         repartition_sources: group.repartition_source_topics.clone(),
     };
-    let subtopologies = topology.subtopologies.iter().map(|one| Subtopology {
-        id: one.subtopology_id.as_str().into(),
-        sources: names(&one.source_topics),
-        changelogs: one.state_changelog_topics.iter().map(internal).collect(),
-        repartition_sinks: names(&one.repartition_sink_topics),
-        repartition_sources: one.repartition_source_topics.iter().map(internal).collect(),
-        copartition_groups: one.copartition_groups.iter().map(joined).collect(),
-    });
+    let subtopologies = topology
+        .subtopologies
+        .iter()
+        .map(|subtopology| Subtopology {
+            id: subtopology.subtopology_id.as_str().into(),
+            sources: names(&subtopology.source_topics),
+            changelogs: subtopology
+                .state_changelog_topics
+                .iter()
+                .map(internal)
+                .collect(),
+            repartition_sinks: names(&subtopology.repartition_sink_topics),
+            repartition_sources: subtopology
+                .repartition_source_topics
+                .iter()
+                .map(internal)
+                .collect(),
+            copartition_groups: subtopology.copartition_groups.iter().map(joined).collect(),
+        });
     Topology {
         epoch: topology.epoch,
         subtopologies: subtopologies.collect(),
@@ -145,17 +159,17 @@ fn tasks_of(lists: [Vec<wire::TaskIds>; 3]) -> Tasks {
 fn pairs_of(pairs: &[wire::KeyValue]) -> BTreeMap<String, String> {
     pairs
         .iter()
-        .map(|one| (one.key.to_string(), one.value.to_string()))
+        .map(|pair| (pair.key.to_string(), pair.value.to_string()))
         .collect()
 }
 
 fn offsets_of(offsets: Vec<wire::TaskOffset>) -> BTreeMap<TaskId, i64> {
     offsets
         .iter()
-        .map(|one| {
+        .map(|task| {
             (
-                (one.subtopology_id.as_str().into(), one.partition),
-                one.offset,
+                (task.subtopology_id.as_str().into(), task.partition),
+                task.offset,
             )
         })
         .collect()
@@ -167,7 +181,7 @@ async fn create_and_reply(call: Call, mut reply: StreamsMembership) {
     if let Ok(Err(reason)) = tokio::time::timeout(CREATION_TIME, create(&call, topics)).await {
         let mut statuses = reply.status.iter_mut();
         if let Some(status) =
-            statuses.find(|one| one.code == StreamsStatusCode::MissingInternalTopics)
+            statuses.find(|status| status.code == StreamsStatusCode::MissingInternalTopics)
         {
             status.detail += &format!("; {reason}");
         }
@@ -222,9 +236,9 @@ fn accepted(reply: StreamsMembership) -> StreamsGroupHeartbeatResponse {
             .as_ref()
             .map(|tasks| task_ids(tasks, role))
     });
-    let status = reply.status.into_iter().map(|one| wire::Status {
-        status_code: one.code as i8,
-        status_detail: one.detail.into(),
+    let status = reply.status.into_iter().map(|status| wire::Status {
+        status_code: status.code as i8,
+        status_detail: status.detail.into(),
     });
     let lists = |topics: BTreeMap<String, Vec<i32>>| {
         topics
@@ -236,10 +250,10 @@ fn accepted(reply: StreamsMembership) -> StreamsGroupHeartbeatResponse {
             .collect()
     };
     let endpoints = reply.endpoints.map(|all| {
-        let all = all.into_iter().map(|one| wire::EndpointToPartitions {
-            user_endpoint: endpoint(one.endpoint),
-            active_partitions: lists(one.active),
-            standby_partitions: lists(one.standby),
+        let all = all.into_iter().map(|entry| wire::EndpointToPartitions {
+            user_endpoint: endpoint(entry.endpoint),
+            active_partitions: lists(entry.active),
+            standby_partitions: lists(entry.standby),
         });
         all.collect()
     });

@@ -91,7 +91,7 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
     let certificates = broker.operations.certificates.borrow().clone();
     let alarms = certificates
         .iter()
-        .filter_map(|one| one.alarm(shard.clock.wall()));
+        .filter_map(|status| status.alarm(shard.clock.wall()));
     let mut survey = Survey {
         connections: net.quota.total() as u64,
         connections_max: net.quota.total_max() as u64,

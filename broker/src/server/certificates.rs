@@ -238,7 +238,10 @@ impl WatchedListener {
             return Err(CertificateError::Host(host));
         }
         // A certificate that has expired while in use must not keep out a new truststore.
-        for new in own.iter().filter(|one| !self.own.contains(one)) {
+        for new in own
+            .iter()
+            .filter(|certificate| !self.own.contains(certificate))
+        {
             self.retry_at = Some(new.not_before).filter(|at| now < *at);
             new.check_dates(now)?;
         }
@@ -251,7 +254,7 @@ impl WatchedListener {
 
 /// The state of a listener, by the first of its certificates that expires.
 fn state_of(listener: &str, own: &[Certificate]) -> CertificateState {
-    let first = own.iter().min_by_key(|one| one.not_after);
+    let first = own.iter().min_by_key(|certificate| certificate.not_after);
     let first = first.expect("a listener has a certificate, which was parsed before");
     CertificateState::new(listener, first)
 }
@@ -308,8 +311,8 @@ fn build(
     let mut first = server.keys.iter().filter_map(|entry| entry.chain.first());
     Ok(LoadedTls {
         tls,
-        own: own.filter_map(|one| Certificate::parse(one).ok()).collect(),
-        is_for_host: host.is_some_and(|host| first.any(|one| certificate::is_for_host(one, host))),
+        own: own.filter_map(|der| Certificate::parse(der).ok()).collect(),
+        is_for_host: host.is_some_and(|host| first.any(|der| certificate::is_for_host(der, host))),
     })
 }
 

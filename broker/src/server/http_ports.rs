@@ -45,7 +45,7 @@ pub(super) fn serve(
     let (settings, clock) = (broker.shard.config(), broker.shard.clock);
     let addresses = listeners.iter().map(TcpListener::local_addr);
     let addresses = addresses.collect::<io::Result<Vec<_>>>()?;
-    let is_exposed = addresses.iter().any(|one| !one.ip().is_loopback());
+    let is_exposed = addresses.iter().any(|address| !address.ip().is_loopback());
     let anonymous = anonymous(&settings.listeners);
     let has_logins = settings.authorizer.is_some() || anonymous != Anonymous::Everywhere;
     if is_exposed && has_logins && tls.is_none() && settings.http.trusted_proxies.is_empty() {
@@ -78,7 +78,10 @@ pub(super) fn serve(
 /// The names of this broker in its settings.
 fn host_names(config: &BrokerConfig) -> Vec<String> {
     let bound = config.http.addresses.iter().map(|(host, _)| host);
-    let advertised = config.listeners.iter().map(|one| &one.advertised_host);
+    let advertised = config
+        .listeners
+        .iter()
+        .map(|listener| &listener.advertised_host);
     let all = bound.chain(advertised).chain(&config.http.host_names);
     all.cloned().collect()
 }

@@ -60,8 +60,12 @@ pub(super) async fn refusing_broker(shard: &Rc<Shard>, known: &[Address]) -> Opt
     let cluster = config.cluster.as_ref()?;
     let greeting = shard.peers.greeting(Purpose::Requests, None);
     let greet = |addresses| greet_seeds(addresses, &greeting, shard.peers.encryption());
-    let known = known.iter().map(|one| (one.host.clone(), one.port));
-    let known: Vec<_> = known.filter(|one| !cluster.seeds.contains(one)).collect();
+    let known = known
+        .iter()
+        .map(|address| (address.host.clone(), address.port));
+    let known: Vec<_> = known
+        .filter(|address| !cluster.seeds.contains(address))
+        .collect();
     let (mut answers, others) = tokio::join!(biased; greet(&cluster.seeds), greet(&known));
     // Another cluster may have taken over an old address.
     answers.extend(others.into_iter().filter(

@@ -247,7 +247,8 @@ impl StartedBroker {
 /// The address for the brokers' own processes. Nobody uses it if there is no such port.
 fn internal_listener(address: Option<Address>) -> ListenerAddress {
     let name = "klamm.peer.listener".to_owned();
-    let (host, port) = address.map_or_else(Default::default, |one| (one.host, one.port));
+    let (host, port) =
+        address.map_or_else(Default::default, |address| (address.host, address.port));
     ListenerAddress { name, host, port }
 }
 

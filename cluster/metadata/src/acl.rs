@@ -131,7 +131,7 @@ impl ResourceType {
 
     /// The type with this number, if there is one.
     pub fn from_wire(code: i8) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| *one as i8 == code)
+        Self::ALL.into_iter().find(|variant| *variant as i8 == code)
     }
 
     /// The position of the type in [`ALL`](Self::ALL).
@@ -188,7 +188,7 @@ impl PatternType {
 
     /// The type with this number, if there is one.
     pub fn from_wire(code: i8) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| *one as i8 == code)
+        Self::ALL.into_iter().find(|variant| *variant as i8 == code)
     }
 }
 
@@ -213,7 +213,7 @@ impl Operation {
 
     /// The operation with this number, if there is one.
     pub fn from_wire(code: i8) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| *one as i8 == code)
+        Self::ALL.into_iter().find(|variant| *variant as i8 == code)
     }
 
     /// The operation's bit in a field of operations (KIP-430).
@@ -240,7 +240,7 @@ impl Permission {
 
     /// The permission with this number, if there is one.
     pub fn from_wire(code: i8) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| *one as i8 == code)
+        Self::ALL.into_iter().find(|variant| *variant as i8 == code)
     }
 }
 

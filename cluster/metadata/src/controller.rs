@@ -208,7 +208,10 @@ impl Controller<'_> {
     }
 
     fn placement_without(&self, full: &[BrokerId]) -> Placement<'_> {
-        let brokers = self.image.brokers().filter(|one| !full.contains(&one.id));
+        let brokers = self
+            .image
+            .brokers()
+            .filter(|broker| !full.contains(&broker.id));
         let brokers = brokers.filter(|broker| self.image.duty(broker.id).takes_replicas());
         let brokers = brokers.map(|broker| (broker.id, broker.site()));
         Placement::on(brokers, |id| self.alive.contains(&id))

@@ -58,8 +58,9 @@ impl<'a> Placement<'a> {
     pub(crate) fn spreads_like(&self, all: &Self, factor: usize) -> bool {
         let places: [FailureDomain; 2] = [|site| site.rack, |site| site.machine];
         places.into_iter().all(|place| {
-            let count = |of: &Self| {
-                let used: BTreeSet<_> = of.ring.iter().map(|seat| place(seat.site)).collect();
+            let count = |placement: &Self| {
+                let used: BTreeSet<_> =
+                    placement.ring.iter().map(|seat| place(seat.site)).collect();
                 used.len()
             };
             count(self) >= count(all).min(factor)
@@ -207,8 +208,12 @@ mod tests {
 
     #[test]
     fn a_single_broker_has_all_replicas() {
-        let one = Placement::on([(BrokerId(7), in_rack(Some("a")))].into_iter(), |_| true);
-        assert_eq!(one.place(9, 2, 2, 1), [[BrokerId(7)], [BrokerId(7)]]);
+        let single_broker =
+            Placement::on([(BrokerId(7), in_rack(Some("a")))].into_iter(), |_| true);
+        assert_eq!(
+            single_broker.place(9, 2, 2, 1),
+            [[BrokerId(7)], [BrokerId(7)]]
+        );
     }
 
     #[test]

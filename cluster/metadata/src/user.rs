@@ -146,11 +146,13 @@ mod tests {
         let bob = vec![(ScramMechanism::Sha512, 8_192)];
         let all = users.describe([]);
         assert_eq!(all, [("alice", Ok(alice.clone())), ("bob", Ok(bob))]);
-        let some = users.describe(["nobody", "bob", "alice", "bob"]);
-        let told = some.into_iter().map(|(name, described)| match described {
-            Ok(mechanisms) => (name, 0, format!("{mechanisms:?}")),
-            Err(refusal) => (name, refusal.code(), refusal.to_string()),
-        });
+        let descriptions = users.describe(["nobody", "bob", "alice", "bob"]);
+        let told = descriptions
+            .into_iter()
+            .map(|(name, described)| match described {
+                Ok(mechanisms) => (name, 0, format!("{mechanisms:?}")),
+                Err(refusal) => (name, refusal.code(), refusal.to_string()),
+            });
         let twice =
             "Cannot describe SCRAM credentials for the same user twice in a single request: bob";
         let missing = "Attempt to describe a user credential that does not exist: nobody";

@@ -87,7 +87,8 @@ impl Resolver<'_> {
 
     fn catalog_url(&self, setting: &'static str) -> Result<Option<String>, SettingsConflict> {
         let parse = |url: String| {
-            let server = RegistryServer::parse(&url, None).filter(|it| it.user_info.is_none());
+            let server =
+                RegistryServer::parse(&url, None).filter(|server| server.user_info.is_none());
             server
                 .map(|server| server.url)
                 .ok_or(SettingsConflict::Catalog {

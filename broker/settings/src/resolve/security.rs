@@ -418,7 +418,9 @@ impl ListenerLookup<'_> {
             .filter(|text| !text.trim().is_empty())
         {
             Some(text) => jaas::parse_setting(&text).map_err(|error| {
-                let mechanism = self.mechanism.map(|one| one.name().to_lowercase());
+                let mechanism = self
+                    .mechanism
+                    .map(|mechanism| mechanism.name().to_lowercase());
                 self.invalid(
                     &format!("{}.{SETTING}", mechanism.unwrap_or_default()),
                     error,

@@ -301,13 +301,17 @@ fn the_longest_prefix_wins() {
     let mut base = pairs(BASE);
     base.insert(format!("{OWN}{AUDIENCE}"), "listener".to_owned());
     let config = load(base, &format!("{OWN}oauthbearer.{AUDIENCE}"), "mechanism").expect("valid");
-    let of = |at: usize| format!("{:?}", config.listeners[at].security.sasl);
+    let sasl_of = |at: usize| format!("{:?}", config.listeners[at].security.sasl);
     assert!(
-        of(0).contains(r#"audience: OneOf(["mechanism"])"#),
+        sasl_of(0).contains(r#"audience: OneOf(["mechanism"])"#),
         "{}",
-        of(0)
+        sasl_of(0)
     );
-    assert!(of(1).contains(r#"audience: OneOf(["base"])"#), "{}", of(1));
+    assert!(
+        sasl_of(1).contains(r#"audience: OneOf(["base"])"#),
+        "{}",
+        sasl_of(1)
+    );
 }
 
 #[test]

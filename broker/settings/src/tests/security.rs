@@ -29,7 +29,7 @@ fn a_setting_with_the_prefix_of_a_listener_overrides_the_common_one() {
         match tls.keystore {
             KeySource::File(path, password) => (
                 path.display().to_string(),
-                password.map(|one| one.expose().to_owned()),
+                password.map(|secret| secret.expose().to_owned()),
             ),
             other => panic!("it is one file: {other:?}"),
         }

@@ -27,7 +27,8 @@ pub(super) fn replica(
     let image = shard.image();
     let stands_there = |broker: BrokerId| {
         let registered = image.broker(broker);
-        let same_rack = registered.is_some_and(|one| one.rack.as_deref() == Some(rack));
+        let same_rack =
+            registered.is_some_and(|registration| registration.rack.as_deref() == Some(rack));
         same_rack && shard.peers.is_alive(broker)
     };
     let caught_up: Vec<_> = driver.caught_up().collect();

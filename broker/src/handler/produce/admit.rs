@@ -234,9 +234,9 @@ impl Admission {
         partition: &Partition,
         then: impl FnOnce(Result<(), PartitionReply>) + 'static,
     ) {
-        let (of, hold) = (transaction.clone(), self.connection.hold());
+        let (owned_transaction, hold) = (transaction.clone(), self.connection.hold());
         let resume = move |enlisted: Result<(), TransactionError>| {
-            then(enlisted.map_err(|error| PartitionReply::error(of.refusal(error))));
+            then(enlisted.map_err(|error| PartitionReply::error(owned_transaction.refusal(error))));
             drop(hold);
         };
         let (coordinators, client) = (&self.broker.coordinators, transaction.client());

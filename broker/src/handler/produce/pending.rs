@@ -227,7 +227,8 @@ impl PendingProduce {
             partitions: parts.map(Part::into_response).collect(),
             ..ProduceResponse::default()
         };
-        let is_misled = |one: &ProducedPartition| one.error == ErrorCode::NotLeaderOrFollower;
+        let is_misled =
+            |partition: &ProducedPartition| partition.error == ErrorCode::NotLeaderOrFollower;
         if call.version() >= ProduceResponse::LEADER_HINTS_FROM
             && response.partitions.iter().any(is_misled)
         {

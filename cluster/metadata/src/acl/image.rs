@@ -58,7 +58,7 @@ impl AclImage {
             PatternType::Prefixed => acls.prefixed.get(&acl.name.len()),
         };
         let acls = names.and_then(|names| names.get(&acl.name));
-        acls.is_some_and(|acls| acls.binary_search_by(|one| (**one).cmp(acl)).is_ok())
+        acls.is_some_and(|acls| acls.binary_search_by(|stored| (**stored).cmp(acl)).is_ok())
     }
 
     /// The ACLs for one type of resource.
@@ -69,7 +69,7 @@ impl AclImage {
     /// Adds an ACL, unless it exists.
     pub(crate) fn insert(&mut self, acl: &Acl) {
         self.change(acl, |acls| {
-            if let Err(position) = acls.binary_search_by(|one| (**one).cmp(acl)) {
+            if let Err(position) = acls.binary_search_by(|stored| (**stored).cmp(acl)) {
                 acls.insert(position, Arc::new(acl.clone()));
             }
         });
@@ -77,7 +77,7 @@ impl AclImage {
 
     /// Removes an ACL, if it exists.
     pub(crate) fn remove(&mut self, acl: &Acl) {
-        self.change(acl, |acls| acls.retain(|one| **one != *acl));
+        self.change(acl, |acls| acls.retain(|stored| **stored != *acl));
     }
 
     /// Changes the ACLs that have the same pattern as `acl`.

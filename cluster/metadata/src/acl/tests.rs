@@ -22,7 +22,8 @@ fn principal(text: &str) -> Principal {
 /// The variant that is called `name`.
 fn named<T: Copy + std::fmt::Debug>(all: &[T], name: &str) -> T {
     let mut all = all.iter();
-    *all.find(|one| format!("{one:?}") == name).expect(name)
+    *all.find(|variant| format!("{variant:?}") == name)
+        .expect(name)
 }
 
 /// An ACL written as "permission principal host operation resource-type pattern-type name".
@@ -429,12 +430,12 @@ fn filters_find_acls_by_every_part() {
 #[test]
 fn a_removed_acl_leaves_nothing_behind() {
     let mut acls = AclImage::default();
-    let one = acl("Allow User:alice * Read Topic Prefixed ord");
+    let entry = acl("Allow User:alice * Read Topic Prefixed ord");
     let before = acls.clone();
-    acls.insert(&one);
-    assert!(acls.contains(&one) && !before.contains(&one));
-    acls.remove(&one);
-    assert_eq!((acls.contains(&one), acls.iter().count()), (false, 0));
+    acls.insert(&entry);
+    assert!(acls.contains(&entry) && !before.contains(&entry));
+    acls.remove(&entry);
+    assert_eq!((acls.contains(&entry), acls.iter().count()), (false, 0));
     let topics = [&acls, &before].map(|acls| acls.of_type(ResourceType::Topic));
     assert_eq!(topics[0], topics[1], "no empty lists are left");
 }

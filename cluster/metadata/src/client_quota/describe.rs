@@ -47,7 +47,7 @@ pub fn describe(
     let found = quotas.described().filter(|quotas| {
         let has = |(entity_type, condition): &(&str, Condition)| {
             let mut parts = quotas.entity.iter();
-            let part = parts.find(|(one, _)| one == entity_type);
+            let part = parts.find(|(part_type, _)| part_type == entity_type);
             part.is_some_and(|(_, name)| match condition {
                 Condition::Exactly(wanted) => wanted == name,
                 Condition::Any => true,

@@ -58,7 +58,12 @@ impl Room {
 
     /// A broker that has no room for its replicas of these partitions.
     fn overflowing(&self, partitions: &[Vec<BrokerId>]) -> Option<BrokerId> {
-        let added = |id| partitions.iter().filter(|one| one.contains(id)).count();
+        let added = |id| {
+            partitions
+                .iter()
+                .filter(|replicas| replicas.contains(id))
+                .count()
+        };
         let mut brokers = self.replicas.iter();
         let (id, _) = brokers.find(|(id, usage)| usage.is_exceeded_by(added(*id)))?;
         Some(*id)

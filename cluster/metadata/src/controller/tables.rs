@@ -71,14 +71,16 @@ impl Controller<'_> {
             return Some("tables without this setting".to_owned());
         }
         let mut own = PREFIXES.iter().filter(|other| **other != name);
-        if let Some(other) = own.find(|other| wanted.get(**other).is_some_and(|it| is_shared(it))) {
+        if let Some(other) =
+            own.find(|other| wanted.get(**other).is_some_and(|value| is_shared(value)))
+        {
             return Some((*other).to_owned());
         }
         let mut topics = self.image.topics().map(|topic| topic.name.as_str());
         let there = topics.find(|other| {
             let configs = self.image.configs(ResourceKind::Topic, other);
             let mut prefixes = PREFIXES.iter().filter_map(|name| configs.get(*name));
-            *other != topic && prefixes.any(|prefix| is_shared(prefix))
+            *other != topic && prefixes.any(|value| is_shared(value))
         });
         let is_new = |record: &MetadataRecord| match record {
             MetadataRecord::Config {

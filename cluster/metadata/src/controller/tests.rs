@@ -170,9 +170,10 @@ impl World {
                     "invalid" => Err("klamm.table.value.schema is invalid".to_owned()),
                     _ => Ok(()),
                 },
-                share_folders: |one, other| {
-                    let [one, other] = [one, other].map(|prefix| prefix.trim_start_matches('/'));
-                    one.starts_with(other) || other.starts_with(one)
+                share_folders: |first, other| {
+                    let [first, other] =
+                        [first, other].map(|prefix| prefix.trim_start_matches('/'));
+                    first.starts_with(other) || other.starts_with(first)
                 },
             },
             rules: self.rules,

@@ -104,19 +104,21 @@ impl Controller<'_> {
         let partition = found.and_then(|topic| topic.partition(index));
         let partition = partition.ok_or(Refusal::UnknownTopicId)?;
         let contenders = present(partition, contenders);
-        if contenders.iter().any(|one| one.leads) {
+        if contenders.iter().any(|contender| contender.leads) {
             return Err(Refusal::ElectionNotNeeded);
         }
         if Contender::can_elect(&contenders) || goes_on_already(partition, &contenders) {
             return Err(Refusal::CleanElectionPossible);
         }
-        let best = contenders.iter().max_by_key(|one| one.rank());
+        let best = contenders.iter().max_by_key(|contender| contender.rank());
         let best = best.ok_or(Refusal::NoReplicaReached)?;
         let survivor = partition.broker_of(best.replica);
         let survivor = survivor.ok_or(Refusal::NoReplicaReached)?;
         self.image
             .require_level(UNCLEAN_ELECTIONS_LEVEL, "An unclean election")?;
-        let known = contenders.iter().map(|one| one.term.leader_epoch());
+        let known = contenders
+            .iter()
+            .map(|contender| contender.term.leader_epoch());
         let latest = known.chain(heard).max().map_or(0, |epoch| epoch.0);
         let leader_epoch = LeaderEpoch(latest.saturating_add(EPOCHS_AHEAD));
         let after = partition.after_unclean_election(best.replica, best.log_end, leader_epoch);
@@ -134,8 +136,9 @@ impl Controller<'_> {
 /// The contenders that are current replicas of the partition, and whose logs may continue.
 fn present<'a>(partition: &PartitionImage, contenders: &'a [Contender]) -> Vec<&'a Contender> {
     let needed = partition.unclean_elections();
-    let is_present = |one: &&Contender| {
-        partition.broker_of(one.replica).is_some() && one.unclean_elections + 1 >= needed
+    let is_present = |contender: &&Contender| {
+        partition.broker_of(contender.replica).is_some()
+            && contender.unclean_elections + 1 >= needed
     };
     contenders.iter().filter(is_present).collect()
 }
@@ -143,9 +146,9 @@ fn present<'a>(partition: &PartitionImage, contenders: &'a [Contender]) -> Vec<&
 /// Whether the previous unclean election has a survivor that has not yet started to lead.
 fn goes_on_already(partition: &PartitionImage, contenders: &[&Contender]) -> bool {
     let is_about_to = |election: UncleanElection| {
-        let survivor = |one: &&&Contender| one.replica == election.survivor;
+        let survivor = |contender: &&&Contender| contender.replica == election.survivor;
         let survivor = contenders.iter().find(survivor);
-        survivor.is_some_and(|one| one.unclean_elections < election.number)
+        survivor.is_some_and(|contender| contender.unclean_elections < election.number)
     };
     partition.unclean_election.is_some_and(is_about_to)
 }

@@ -41,7 +41,7 @@ fn sum(mut text: &str, units: &[(char, f64)]) -> Option<f64> {
         if let Some((number, rest)) = text.split_once(unit) {
             let is_plain = number
                 .chars()
-                .all(|one| one.is_ascii_digit() || one == '.' && unit == 'S');
+                .all(|character| character.is_ascii_digit() || character == '.' && unit == 'S');
             seconds += factor * number.parse::<f64>().ok().filter(|_| is_plain)?;
             text = rest;
         }

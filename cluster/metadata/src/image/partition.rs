@@ -101,8 +101,11 @@ impl PartitionImage {
 
     /// The broker that holds this replica.
     pub fn broker_of(&self, replica: u64) -> Option<BrokerId> {
-        let of_id = |one: &&ReplicaImage| one.id == replica;
-        self.replicas.iter().find(of_id).map(|one| one.broker)
+        let of_id = |candidate: &&ReplicaImage| candidate.id == replica;
+        self.replicas
+            .iter()
+            .find(of_id)
+            .map(|candidate| candidate.broker)
     }
 
     /// The broker that should lead when all replicas are alive.
@@ -160,8 +163,8 @@ impl PartitionImage {
     #[must_use]
     pub fn reassigned_to(&self, brokers: &[BrokerId]) -> Self {
         let original: Vec<_> = self.original().map(|replica| replica.broker).collect();
-        let without = |all: &[BrokerId], some: &[BrokerId]| -> Vec<BrokerId> {
-            let rest = all.iter().filter(|broker| !some.contains(broker));
+        let without = |all: &[BrokerId], excluded: &[BrokerId]| -> Vec<BrokerId> {
+            let rest = all.iter().filter(|broker| !excluded.contains(broker));
             rest.copied().collect()
         };
         let given_up = without(&self.adding, brokers);

@@ -128,16 +128,16 @@ impl MetadataImage {
     /// that has missed the changes and has to act on them. The records are not meant to be applied.
     pub fn changes_until(&self, later: &Self) -> Vec<MetadataRecord> {
         let mut all = Vec::new();
-        let removed = self.brokers().filter(|one| later.is_removed(one.id));
-        all.extend(removed.map(|one| MetadataRecord::UnregisterBroker { id: one.id }));
+        let removed = self.brokers().filter(|broker| later.is_removed(broker.id));
+        all.extend(removed.map(|broker| MetadataRecord::UnregisterBroker { id: broker.id }));
         let started = later
             .brokers()
-            .filter(|one| self.broker(one.id) != Some(one));
+            .filter(|broker| self.broker(broker.id) != Some(broker));
         all.extend(started.map(registration));
         let deleted = self
             .topics()
-            .filter(|one| later.topic_by_id(one.id).is_none());
-        all.extend(deleted.map(|one| MetadataRecord::RemoveTopic { id: one.id }));
+            .filter(|topic| later.topic_by_id(topic.id).is_none());
+        all.extend(deleted.map(|topic| MetadataRecord::RemoveTopic { id: topic.id }));
         for topic in later.topics() {
             all.extend(partitions(
                 topic,
@@ -148,8 +148,8 @@ impl MetadataImage {
             .topics()
             .filter(|topic| self.link(topic.id) != later.link(topic.id));
         all.extend(relinked.map(|topic| MetadataRecord::link(topic.id, later.link(topic.id))));
-        for (one, other) in [(self, later), (later, self)] {
-            for (resource, configs) in &one.configs {
+        for (image, other) in [(self, later), (later, self)] {
+            for (resource, configs) in &image.configs {
                 let other = other.configs(resource.kind, &resource.name);
                 let changed = configs
                     .keys()
@@ -178,8 +178,10 @@ fn partitions(
     before: Option<&TopicImage>,
 ) -> impl Iterator<Item = MetadataRecord> {
     let all = topic.partition_indexes().zip(&topic.partitions);
-    all.filter(move |(index, now)| before.and_then(|one| one.partition(*index)) != Some(now))
-        .map(|(index, now)| MetadataRecord::partition(topic.id, index, now.clone()))
+    all.filter(move |(index, now)| {
+        before.and_then(|old_topic| old_topic.partition(*index)) != Some(now)
+    })
+    .map(|(index, now)| MetadataRecord::partition(topic.id, index, now.clone()))
 }
 
 fn registration(broker: &BrokerImage) -> MetadataRecord {

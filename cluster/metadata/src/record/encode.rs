@@ -266,7 +266,7 @@ impl Output {
 
     fn list<T>(&mut self, elements: &[T], element: impl Fn(&mut Self, &T)) {
         self.count(elements.len());
-        elements.iter().for_each(|one| element(self, one));
+        elements.iter().for_each(|value| element(self, value));
     }
 
     fn uuid(&mut self, id: &TopicId) {

@@ -49,15 +49,15 @@ mod tests {
 
     #[test]
     fn replicas_are_throttled_if_listed_or_by_a_star() {
-        let of = |texts: &[&str]| {
+        let parse = |texts: &[&str]| {
             let list = texts.iter().map(|&text| text.to_owned());
             ThrottledReplicas::of(&Value::List(list.collect()))
         };
         let covers = |replicas: &ThrottledReplicas| replicas.covers(PartitionIndex(3), BrokerId(1));
-        assert!(covers(&of(&["*"])));
-        assert!(covers(&of(&["2:1", "3:1"])));
-        assert!(!covers(&of(&["1:3"])));
-        assert!(!covers(&of(&["none"])));
-        assert_eq!(of(&[]), ThrottledReplicas::NONE);
+        assert!(covers(&parse(&["*"])));
+        assert!(covers(&parse(&["2:1", "3:1"])));
+        assert!(!covers(&parse(&["1:3"])));
+        assert!(!covers(&parse(&["none"])));
+        assert_eq!(parse(&[]), ThrottledReplicas::NONE);
     }
 }

@@ -149,7 +149,7 @@ fn an_unchanged_limit_creates_no_record() {
 
 #[test]
 fn refusals_have_kafkas_texts_and_change_nothing() {
-    let one = [("producer_byte_rate", Some(1.0))];
+    let quota = [("producer_byte_rate", Some(1.0))];
     let check = |parts: Parts<'_>, ops: Ops<'_>, expected: &str| {
         let mut world = World::new();
         let refusal = alter(&mut world, parts, ops).expect_err(expected);
@@ -159,18 +159,18 @@ fn refusals_have_kafkas_texts_and_change_nothing() {
         );
         assert_eq!(limits(&world), [""; 0]);
     };
-    check(&[], &one, "Invalid empty client quota entity");
+    check(&[], &quota, "Invalid empty client quota entity");
     let unhandled = "Unhandled client quota entity type: group";
-    check(&[("group", Some("g"))], &one, unhandled);
-    check(&[("user", Some(""))], &one, "Empty user not supported");
+    check(&[("group", Some("g"))], &quota, unhandled);
+    check(&[("user", Some(""))], &quota, "Empty user not supported");
     check(
         &[("client-id", Some(""))],
-        &one,
+        &quota,
         "Empty client-id not supported",
     );
     let both =
         "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId";
-    check(&[("ip", None), ("user", None)], &one, both);
+    check(&[("ip", None), ("user", None)], &quota, both);
     let rate = "connection_creation_rate";
     let invalid = "localhost is not a valid IP. Klamm does not resolve host names.";
     check(&[("ip", Some("localhost"))], &[(rate, Some(1.0))], invalid);
@@ -180,7 +180,7 @@ fn refusals_have_kafkas_texts_and_change_nothing() {
         "Empty ip not supported",
     );
     let key = "Invalid configuration key producer_byte_rate";
-    check(&[("ip", None)], &one, key);
+    check(&[("ip", None)], &quota, key);
     let large = "Proposed value for connection_creation_rate is too large for an INT.";
     check(&[("ip", None)], &[(rate, Some(3e9))], large);
     let fraction = "connection_creation_rate cannot be a fractional value.";
@@ -188,7 +188,7 @@ fn refusals_have_kafkas_texts_and_change_nothing() {
     let zero = "Quota connection_creation_rate must be greater than 0";
     check(&[("ip", None)], &[(rate, Some(0.0))], zero);
 
-    let check = |key, value, expected| check(ALICE, &[one[0], (key, Some(value))], expected);
+    let check = |key, value, expected| check(ALICE, &[quota[0], (key, Some(value))], expected);
     let rate = "consumer_byte_rate";
     check("burst", 1.0, "Invalid configuration key burst");
     check(rate, 0.0, "Quota consumer_byte_rate must be greater than 0");

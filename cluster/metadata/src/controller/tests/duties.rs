@@ -29,7 +29,7 @@ fn only_brokers_with_their_full_duty_get_new_replicas() {
         order(&mut world, 2, *duty);
         world.create(topic("two", 2)).expect("two are left");
         let mut partitions = world.image.topic("two").expect("created").partitions.iter();
-        assert!(partitions.all(|one| one.replica_on(BrokerId(2)).is_none()));
+        assert!(partitions.all(|partition| partition.replica_on(BrokerId(2)).is_none()));
         let refusal = world.create(topic("three", 3)).expect_err("one is missing");
         assert_eq!(refusal, Refusal::TooFewOpen { asked: 3, open: 2 });
         order(&mut world, 2, Duty::Full);

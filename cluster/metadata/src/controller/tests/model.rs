@@ -336,14 +336,14 @@ fn check_majorities_without(c: &Controller<'_>, gone: BrokerId) {
     let is_left =
         |id: &BrokerId| *id != gone && c.alive.contains(id) && c.image.broker(*id).is_some();
     let partitions = c.image.topics().flat_map(|topic| &topic.partitions);
-    for partition in partitions.filter(|it| it.replica_on(gone).is_some()) {
-        let of = |replicas: Vec<crate::image::ReplicaImage>| {
+    for partition in partitions.filter(|partition| partition.replica_on(gone).is_some()) {
+        let brokers_of = |replicas: Vec<crate::image::ReplicaImage>| {
             let brokers = replicas.iter().map(|replica| replica.broker);
             (brokers.filter(is_left).count(), replicas.len())
         };
         for (left, all) in [
-            of(partition.original().collect()),
-            of(partition.target().collect()),
+            brokers_of(partition.original().collect()),
+            brokers_of(partition.target().collect()),
         ] {
             assert!(2 * left > all, "{gone:?} {partition:?}");
         }

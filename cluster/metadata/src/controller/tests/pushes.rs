@@ -31,7 +31,13 @@ fn of_two_concurrent_changes_only_the_first_applies() {
             replace(&mut world, "x", old, Some("c")),
             Err(Refusal::PushChanged)
         );
-        assert_eq!(world.image.push("x").map(|one| &*one.definition), new);
+        assert_eq!(
+            world
+                .image
+                .push("x")
+                .map(|subscription| &*subscription.definition),
+            new
+        );
     }
 }
 

@@ -608,7 +608,11 @@ fn each_broker_has_its_own_limit_of_replicas() {
     world.replicas_max = limits.map(|(id, max)| (BrokerId(id), max)).into();
     let held = |world: &World| {
         let all = || world.image.topics().flat_map(|topic| &topic.partitions);
-        [1, 2, 3, 4].map(|id| all().filter_map(|one| one.replica_on(BrokerId(id))).count())
+        [1, 2, 3, 4].map(|id| {
+            all()
+                .filter_map(|partition| partition.replica_on(BrokerId(id)))
+                .count()
+        })
     };
     assert_eq!(told(world.create(topic("a", 8, 1))).0, 0);
     assert_eq!(told(world.create(topic("b", 9, 2))).0, 0);

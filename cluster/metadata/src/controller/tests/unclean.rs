@@ -64,7 +64,11 @@ fn the_last_replica_survives_and_the_others_start_from_scratch() {
     assert_eq!(outcome.survivor, BrokerId(3));
     assert_eq!(outcome.given_up, [1, 2].map(BrokerId));
     let partition = world.partition(topic);
-    let replicas: Vec<_> = partition.replicas.iter().map(|one| one.id).collect();
+    let replicas: Vec<_> = partition
+        .replicas
+        .iter()
+        .map(|replica| replica.id)
+        .collect();
     assert_eq!(replicas, [4, 5, 3]);
     let election = partition.unclean_election.expect("there was one");
     assert_eq!((election.number, election.survivor), (1, 3));

@@ -6,9 +6,8 @@
 //! clients need permissions (`access_check`). The thread also answers the requests that the gateways of
 //! all brokers pass on (`relay`).
 //!
-//! Invariants: a bug here ends a connection, never the broker. The number of connections, their
-//! duration and the size of requests are bounded, and a new connection pushes out the oldest one if
-//! there are too many.
+//! Invariants: a bug here ends a connection, never the broker. The number of connections, their duration and the
+//! size of requests are bounded. At the limit, a new connection closes the oldest one.
 
 mod access_check;
 mod acls;
@@ -54,7 +53,7 @@ use self::routes::Routes;
 use crate::broker::data_plane_handle::DataPlaneHandle;
 use crate::relay::RelayedRequest;
 
-/// Concurrent connections; one more pushes out the oldest.
+/// The limit of concurrent connections. A further connection closes the oldest one.
 const CONNECTIONS_MAX: usize = 16;
 /// How long a connection may last, including its one request and response.
 const CONNECTION_LIMIT: Duration = Duration::from_secs(10);
@@ -160,8 +159,8 @@ async fn serve(listener: TcpListener, port: Rc<Port>) {
     }
 }
 
-/// Serves one request and closes the connection: scrapers connect again anyway, and no client can
-/// occupy a place.
+/// Serves one request and closes the connection, so that no client can hold a connection slot. Scrapers reconnect
+/// anyway.
 async fn connection(stream: TcpStream, port: Rc<Port>) {
     match tokio::time::timeout(CONNECTION_LIMIT, port.serve(stream)).await {
         Ok(Ok(())) => {}

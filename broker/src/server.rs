@@ -230,7 +230,7 @@ impl ServeError {
     /// What to do if files are damaged that the broker cannot start without, and cannot repair.
     fn remedy_for_damage(&self) -> Option<&'static str> {
         let may_be_damage = match self {
-            // A directory without its `meta.properties` misses itself.
+            // A directory that has lost its `meta.properties` is itself reported as missing.
             Self::LogDir(LogDirError::Missing { path, missing }) => path == missing,
             Self::LogDir(error) => matches!(
                 error,
@@ -347,7 +347,7 @@ struct Threads {
     archive: (Handle, BinaryHooks),
     /// The thread for TLS handshakes with clients.
     handshakes: Handle,
-    /// The thread for those with other brokers.
+    /// The thread for TLS handshakes with other brokers.
     peer_handshakes: Handle,
 }
 

@@ -160,7 +160,7 @@ impl Client {
         })
     }
 
-    /// The client, as another broker gets to know it.
+    /// The client's identity, in the form that is sent to another broker.
     pub(super) fn forwarded(&self) -> ForwardedClient {
         ForwardedClient {
             principal: self.principal.clone(),

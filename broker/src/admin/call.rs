@@ -13,7 +13,7 @@ use super::Subject;
 use super::access_check::Client;
 use crate::broker::Broker;
 
-/// A request that its client may send.
+/// An authorized request.
 pub(super) struct Call<'a> {
     pub(super) subject: &'a Subject,
     pub(super) client: Client,

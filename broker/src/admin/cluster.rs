@@ -36,7 +36,7 @@ pub(super) enum ClusterRoute {
     CheckLogs,
 }
 
-/// Responds to a request that its client may send.
+/// Responds to an authorized request.
 pub(super) async fn serve(call: Call<'_>, route: ClusterRoute) -> response::Response {
     answer_with(respond(call, route).await.unwrap_or_else(Response::from))
 }
@@ -71,7 +71,7 @@ async fn respond(mut call: Call<'_>, route: ClusterRoute) -> Result<Response, Re
     let body = call.read_body(BODY_BYTES_MAX).await;
     let body = body.map_err(|_| malformed("the body is incomplete, or longer than 4 MiB"))?;
     let (subject, client) = (call.subject, call.client);
-    // The data plane takes no questions before it serves, or while it hangs. It does while it stops.
+    // The data plane cannot be queried during startup or while it hangs. It can be queried during a shutdown.
     let (health, now) = (&subject.health, subject.clock.now());
     let unknown =
         |why: HealthProblem| Rejection::new(Code::NotReported, format!("{why}; ask another"));

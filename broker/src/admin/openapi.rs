@@ -10,16 +10,16 @@ use serde_json::{Map, Value, json};
 const CLUSTER: &str = include_str!("openapi.json");
 /// The other routes of the admin port.
 const BROKER: &str = include_str!("openapi/broker.json");
-/// Those for devices and push delivery.
+/// The routes for devices and push delivery.
 const PUSH: &str = include_str!("openapi/push.json");
-/// Those for Iceberg tables and erasure.
+/// The routes for Iceberg tables and erasure.
 const LAKE: &str = include_str!("openapi/lake.json");
-/// Those for mirrors.
+/// The routes for mirrors.
 const MIRRORS: &str = include_str!("openapi/mirrors.json");
 /// The console's own routes.
 const CONSOLE: &str = include_str!("openapi/console.json");
 
-/// The beginnings of the paths that are also served under `/v1`.
+/// The prefixes of the paths that are also served under `/v1`.
 const RELAYED: [&str; 8] = [
     "/table-proposals",
     "/cluster",

@@ -114,7 +114,7 @@ fn parse(body: &[u8], client: &Client) -> Result<(NewPush, OffsetSpec), String> 
     let replaces = fields
         .remove("replace")
         .map_or(Some(false), |flag| flag.as_bool());
-    // The parser's own error would quote them.
+    // The parser's own error message would quote the credentials.
     let credentials = fields
         .remove("credentials")
         .map(serde_json::from_value)
@@ -201,7 +201,7 @@ async fn offsets(call: &Call<'_>, topic: &str, spec: OffsetSpec) -> Result<Vec<i
     let pool = Pool::new(Rc::new(call.subject.data_plane.clone()), "klamm-push", 1);
     let client = ForwardedClient::broker();
     let mut problem = "the leaders do not respond".to_owned();
-    // A topic that was just created has its leaders in a moment.
+    // A topic that was just created may need a moment to elect its leaders.
     let found = tokio::time::timeout(LOOKUP_TIME, async {
         loop {
             match pool.offsets(&client, own, &topic, spec).await {

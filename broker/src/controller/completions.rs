@@ -1,7 +1,7 @@
 //! Records completed reassignments, many in one change.
 //!
-//! Each change waits for an fsync, and for all brokers to apply it. With one for each partition, a
-//! few dozen could move in a second.
+//! Each change waits for an fsync, and for all brokers to apply it. With one change per partition, only a few dozen
+//! partitions could move per second.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Asks the other voters whether this broker is still the controller.
 //!
-//! A controller that was paused or cut off may have a successor without knowing it. What it writes
-//! then is not committed. But a decision without records is only an answer, for example that no
-//! such ACL exists, and must not come from an outdated image.
+//! A controller that was paused or cut off may have a successor without knowing it. Its writes are then never
+//! committed. But some decisions write no records, such as the reply that an ACL does not exist. This check keeps
+//! such replies from being based on an outdated image.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -233,7 +233,7 @@ fn wanted_voters(
     Some(voters)
 }
 
-/// The crowding of a broker among the voters, without the one in the seat `vacant`.
+/// How many voters share a broker's rack and machine. The voter `vacant` is being replaced, and does not count.
 fn crowding(
     broker: &VoterState<'_>,
     voters: &[ReplicaId],
@@ -245,14 +245,15 @@ fn crowding(
     let others =
         others.filter(|member| voters.contains(&member.replica) && Some(member.replica) != vacant);
     let mut crowding = broker.site.crowding(others.map(|member| member.site));
-    // While racks are being configured, one broker at a time, the others only seem to share one.
+    // Racks are configured one broker at a time. Meanwhile, brokers without a rack only appear to share one.
     if registered.iter().any(|member| member.site.rack.is_none()) {
         crowding.rack = 0;
     }
     crowding
 }
 
-/// The learner that may vote and would be least crowded, in the seat `vacant` or in a new one.
+/// The eligible learner that shares its rack and machine with the fewest voters. The learner would replace the
+/// voter `vacant`, or be an additional voter.
 fn best_candidate(
     voters: &[ReplicaId],
     vacant: Option<usize>,

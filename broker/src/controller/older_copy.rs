@@ -1,9 +1,9 @@
-//! Notices that this broker's disks are an older copy of themselves, such as a backup.
+//! Detects that this broker's disks were restored from an older copy, such as a backup.
 //!
-//! Such a copy is consistent, but has forgotten entries and votes. With a broker that was behind, it could
-//! elect leaders that lack acknowledged records. The evidence is elsewhere: the others know a start of this
-//! broker that its disks do not. So until it has registered, a broker takes part in elections only with
-//! brokers that it has asked for its starts.
+//! Such a copy is consistent, but lacks recent entries and votes. Together with a lagging broker, this broker could
+//! elect leaders that lack acknowledged records. Only the other brokers have the evidence: they know of a start of
+//! this broker that is not recorded on its disks. So until it has registered, a broker takes part in elections only
+//! with brokers that it has asked to list its starts.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +66,8 @@ impl OlderCopy {
                 starts.incarnations.push(registered);
             }
         }
-        // Before the registration: the process may end after that is committed, and before its log has it.
+        // Save the start before registering. The process may end after the registration is committed, but before
+        // the local log contains it.
         starts.incarnations.push(shard.peers.own().incarnation);
         self.starts.replace(starts);
         match self.age() {
@@ -221,7 +222,7 @@ async fn voters_with_longest_log(shard: &Shard) -> BTreeSet<BrokerId> {
 /// The answer to [`Request::ListStarts`]: the committed incarnations, in 16 bytes each.
 pub(crate) fn answer(shard: &Shard, broker: BrokerId, from: Offset) -> Answer {
     let end = shard.metadata().driver().known_committed_offset();
-    // Damage here is no evidence against the other broker.
+    // Damage to the local log does not show that the other broker's disks are an older copy.
     let starts = starts_between(shard, broker, from..end).unwrap_or_default();
     Answer::Document(starts.iter().flat_map(|start| *start.as_bytes()).collect())
 }

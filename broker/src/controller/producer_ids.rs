@@ -19,7 +19,7 @@ use super::requests;
 pub(crate) struct ProducerIds {
     rest: RefCell<Range<i64>>,
     refilling: Mutex<()>,
-    /// The number of blocks that were requested in vain.
+    /// The number of failed requests for a block.
     failures: Cell<u64>,
 }
 
@@ -63,7 +63,7 @@ impl ProducerIds {
     }
 }
 
-/// The ids that are skipped if changes of the metadata are lost. These cannot have assigned more.
+/// How many ids to skip after metadata changes were lost. The lost changes cannot have assigned more ids than this.
 pub(crate) const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
 
 /// One of the 2^52 blocks in the upper half of all ids, which no controller reaches. Among ten thousand

@@ -26,7 +26,7 @@ const PART_BYTES_MAX: u64 = 256 << 10;
 /// of what is written are snapshots.
 const GROWTH: u64 = 3;
 
-/// What this broker knows about snapshots.
+/// This broker's state of the metadata snapshots.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
     /// The offsets of the last complete snapshot, one for each part.

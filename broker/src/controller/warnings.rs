@@ -11,9 +11,9 @@ use klamm_model::Instant;
 
 /// The rate limits of warnings about requests for topics.
 pub(crate) struct Warnings {
-    /// By topic.
+    /// The rate limit for each topic.
     refusals: LogLimits,
-    /// By setting.
+    /// The rate limit for each setting.
     settings: LogLimits,
 }
 

@@ -35,9 +35,9 @@ pub(crate) struct BrokerAddress {
 /// another leader, librdkafka may lose track of them for a second. So leaders have to change first.
 const NAMED_TIME: Duration = Duration::from_secs(9);
 
-/// Whether clients should know a broker: it is reached, was until recently, or may be running behind a
-/// broken network. A client replaces its list of brokers with each response, so an isolated broker that
-/// named only itself would never be left again.
+/// Whether responses should list a broker: it is reachable, was until recently, or may be running behind a broken
+/// network. A client replaces its list of brokers with each response. If an isolated broker listed only itself, its
+/// clients could never switch to another broker.
 fn is_named(shard: &Shard, broker: BrokerId) -> bool {
     let now = shard.clock.now();
     shard.peers.was_reached(broker, NAMED_TIME, now) || shard.is_presumed_running(broker)
@@ -65,9 +65,8 @@ pub(crate) fn fenced_brokers(
         .collect()
 }
 
-/// The broker to which clients send what only the controller can answer. Without a controller it is
-/// this one, as in Kafka: admin tools would otherwise wait for a controller, even for what every
-/// broker can answer.
+/// The broker to which clients should send requests for the controller. Without a controller it is this broker, as
+/// in Kafka. Admin tools would otherwise wait for a controller, even with requests that any broker can answer.
 pub(crate) fn controller(shard: &Shard) -> BrokerId {
     shard.peers.controller().unwrap_or(shard.node_id)
 }
@@ -90,7 +89,7 @@ fn address_of(shard: &Shard, broker: &BrokerImage, origin: Origin) -> Option<Bro
     let (host, port) = match &broker.peer {
         _ if origin.listener != shard.internal_listener() => listener_of(broker, used)?,
         Some(port) => (&port.host, port.port),
-        // A broker that is a cluster of its own.
+        // This broker is the only one in its cluster.
         None => (&used.host, used.port),
     };
     Some(BrokerAddress {

@@ -286,7 +286,7 @@ impl PartitionElection {
             }) => hand_over(&broker.shard, group, leader, heir),
             Ok(Order::Unclean { group, .. }) => {
                 let asking = elect_uncleanly(&broker.controller, group);
-                // If the controller does not respond in time, neither does the election succeed.
+                // The election counts as failed if the controller does not respond in time.
                 if let Ok(Err(refused)) = timeout_at(deadline, asking).await {
                     self.decided = Err(refused);
                 }

@@ -79,7 +79,7 @@ fn check_permission(call: &Call, key: &str, key_type: i8) -> Result<(), ErrorCod
 struct RequestedKeys {
     /// The topic of the coordinators; `None` if there are none for this type.
     topic: Option<&'static str>,
-    /// Each with whether the client may find its coordinator.
+    /// Each key, and whether the client may look up its coordinator.
     keys: Vec<(StrBytes, Result<(), ErrorCode>)>,
 }
 

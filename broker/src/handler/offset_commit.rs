@@ -188,8 +188,8 @@ impl RequestedTopic {
     }
 }
 
-/// Finds a topic whose offsets the client may commit. A client that may not learns whether an id
-/// exists, but not whether a name does, as in Kafka.
+/// Finds a topic whose offsets the client may commit. As in Kafka, an unauthorized client can learn whether a topic
+/// id exists, but not whether a topic name exists.
 fn find<'a>(
     image: &'a MetadataImage,
     call: &Call,

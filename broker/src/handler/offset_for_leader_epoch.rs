@@ -55,7 +55,7 @@ fn find(
     leader_epoch::check(wanted.current_leader_epoch, driver.leader_epoch())?;
     let asked = LeaderEpoch(wanted.leader_epoch);
     let ended = partition.epoch_end_offset(&driver, asked);
-    // The epoch may be a successor's. If it were denied, the consumer would reset its position.
+    // The epoch may belong to a newer leader. Reporting it as unknown would reset the consumer's position.
     if ended.is_none() && driver.may_be_replaced(shard.clock.now()) {
         return Err(ErrorCode::NotLeaderOrFollower);
     }

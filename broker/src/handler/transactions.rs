@@ -27,8 +27,7 @@ impl FencedFrom {
     }
 }
 
-/// What a client knows of the errors for batches and offsets that do not become part of a
-/// transaction.
+/// The error codes that a client supports for batches and offsets that cannot be added to a transaction.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EnlistErrors {
     /// Whether it knows TRANSACTION_ABORTABLE.

@@ -1,7 +1,7 @@
 //! The keys and certificates of TLS listeners: loaded at start, and again when a file changes.
 //!
-//! A new file takes effect for new connections, and only if everything in it is valid, including the
-//! dates of new certificates. Otherwise the listener keeps the old certificate, and the status tells.
+//! A new file takes effect for new connections, and only if everything in it is valid, including the dates of new
+//! certificates. Otherwise the listener keeps the old certificate, and its status reports the problem.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -134,7 +134,7 @@ impl Certificates {
         ))
     }
 
-    /// Checks the files again and again.
+    /// Checks the files for changes periodically.
     pub(super) async fn watch(mut self, broker: Rc<Broker>) {
         for watched in &self.0 {
             let now = broker.shard.clock.wall();
@@ -158,7 +158,7 @@ impl Certificates {
 }
 
 impl Certificates {
-    /// Takes over what `AlterConfigs` has changed, such as the path of a keystore.
+    /// Applies the changes made by `AlterConfigs`, such as a new path of a keystore.
     fn follow(&mut self, config: &BrokerConfig) {
         for watched in &mut self.0 {
             let mut listeners = config.listeners.iter();
@@ -214,7 +214,7 @@ impl WatchedListener {
         if stamps == self.stamps && self.retry_at.is_none_or(|at| now < at) {
             return;
         }
-        // Not tried again before the next change, which also limits the log.
+        // A failed load is not retried until a file changes again, so the error is not logged repeatedly.
         self.stamps = stamps;
         self.retry_at = None;
         let result = self.replace(now);
@@ -237,7 +237,7 @@ impl WatchedListener {
         if let Some(host) = self.host.clone().filter(|_| !is_for_host) {
             return Err(CertificateError::Host(host));
         }
-        // A certificate that has expired while in use must not keep out a new truststore.
+        // A certificate that has expired while in use must not prevent loading a new truststore.
         for new in own
             .iter()
             .filter(|certificate| !self.own.contains(certificate))

@@ -1,4 +1,4 @@
-//! Returns the memory of past work to the system.
+//! Returns freed memory to the operating system.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn release_regularly(shard: Rc<Shard>, archive: Handle, release: fn()) {
     loop {
         tokio::time::sleep(INTERVAL).await;
-        // The first call makes the system calls for all threads, so it is not the data plane's.
+        // The first call makes the system calls for all threads, so it must not run on the data plane.
         shard.background.run(release).await;
         release();
         archive.spawn(async move { release() });

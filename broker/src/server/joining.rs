@@ -196,7 +196,7 @@ impl Candidate {
                     discovered.mistrust = Some((address, reason));
                     continue;
                 }
-                // It may not have started yet.
+                // The seed broker may not have started yet.
                 Err(_) => continue,
             };
             if !welcome.cluster_id.is_empty() {

@@ -1,4 +1,4 @@
-//! The way out of a lockout: the file `reset-users` in a log directory sets passwords, and is then deleted.
+//! Recovers from a lockout: the file `reset-users` in a log directory sets passwords, and is then deleted.
 //!
 //! The file grants no new rights: anyone who can write to a log directory can change all data. A setting
 //! would need a restart, and would set the passwords again at each start.

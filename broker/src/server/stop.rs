@@ -51,7 +51,7 @@ const HANDING_OVER_ROUND: u32 = 15;
 /// waited for this get the new leader in their response, instead of a closed connection.
 const DRAIN_TIME: Duration = Duration::from_millis(30);
 
-/// How long to wait for the audit log. Its disk may hang, which must not cost the clean stop.
+/// How long to wait for the audit log. Its disk may hang, which must not prevent a clean shutdown.
 const AUDIT_TIME: Duration = Duration::from_secs(1);
 
 /// Hands all partitions over to other brokers, closes every log, writes the checkpoints, and marks

@@ -83,8 +83,8 @@ pub struct Controller<'a> {
 /// The checks of table settings. They parse schemas and prefixes, which this crate cannot.
 #[derive(Clone, Copy, Debug)]
 pub struct TableChecks {
-    /// Checks whether a table with the first settings is possible, which replace the second ones.
-    /// Returns the reason if not.
+    /// Checks whether the new settings (first argument) allow a table when they replace the old settings (second
+    /// argument). Returns the reason if not.
     pub settings: fn(&TableSettings, &TableSettings) -> Result<(), String>,
     /// Whether files under two prefixes can be in the same folder, or in folders within each other.
     pub share_folders: fn(&str, &str) -> bool,

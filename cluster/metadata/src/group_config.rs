@@ -34,7 +34,7 @@ const SESSIONS: [(&str, &str); 3] = [
     ),
 ];
 
-/// What a broker's settings say about the numbers among the settings of groups.
+/// The defaults and bounds of the numeric group settings, taken from the broker's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupDefaults(BTreeMap<&'static str, BoundedDefault>);
 
@@ -79,7 +79,7 @@ impl GroupDefaults {
         Self(rows.collect())
     }
 
-    /// The settings of a group that has these of its own.
+    /// The effective settings of a group with these overrides.
     pub fn with<'a>(&'a self, overrides: &'a Configs) -> GroupConfig<'a> {
         let defaults = self;
         GroupConfig {
@@ -127,7 +127,7 @@ impl GroupDefaults {
 }
 
 impl<'a> GroupConfig<'a> {
-    /// A number. The group's own is kept within the bounds, which may have changed since it was set.
+    /// A numeric setting. A group's override is clamped to the bounds, which may have changed since it was set.
     pub fn number(&self, name: &str) -> i64 {
         let BoundedDefault {
             value, min, max, ..

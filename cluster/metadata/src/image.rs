@@ -104,7 +104,7 @@ pub struct TopicImage {
 pub struct PushImage {
     /// A `klamm_delivery::Definition`, in JSON. It contains secrets.
     pub definition: String,
-    /// With whose permissions the records are read.
+    /// The principal whose permissions are used to read the records.
     pub user: Principal,
     /// Why it is paused; `None` if it runs.
     pub pause: Option<String>,

@@ -1,7 +1,7 @@
 //! Where brokers run, and so which of them can fail together.
 //!
-//! Brokers are on one machine if their addresses for other brokers have the same host. If all of them
-//! do, as on a laptop, they rank alike and machines decide nothing.
+//! Brokers are on one machine if their addresses for other brokers have the same host. If all brokers share a
+//! machine, as on a laptop, machines have no effect on placement.
 
 use crate::image::BrokerImage;
 

@@ -101,7 +101,8 @@ impl DelayedFetch {
         }
     }
 
-    /// Whether records were loaded so often in vain that this thread has to read them itself.
+    /// Whether loading in the background has failed to help so often that this thread has to read the records
+    /// itself.
     fn waits_for_disk(&self) -> bool {
         self.rounds.get() >= POPULATE_ROUNDS_MAX
     }

@@ -152,9 +152,9 @@ impl Plan {
         succession::is_open_for(&self.shard, topic_id, partition)
     }
 
-    /// How many bytes from the archive a response may have, unless its first records are larger.
-    /// They take memory until the client has received them, and a client that reads them must not be
-    /// taken for one that does not.
+    /// How many bytes from the archive a response may have, unless its first records are larger. These bytes use
+    /// memory until the client has received them. The limit keeps a client that is reading from being mistaken for
+    /// a stalled one.
     pub(super) fn archived_bytes_max(&self) -> usize {
         self.shard.config().network.queued_max_response_bytes / 8
     }

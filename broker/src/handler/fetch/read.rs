@@ -148,7 +148,7 @@ pub(super) fn read_more(plan: &Plan, result: &mut PlanReadResult, waits: bool) {
                 if result.archived_bytes > 0
                     && result.archived_bytes + wanted.bytes_max > plan.archived_bytes_max() =>
             {
-                // The next response has them.
+                // These records are left for the next response.
                 unread(planned).into()
             }
             Err(ReadObstacle::Archived(wanted)) => {
@@ -180,7 +180,8 @@ fn read_partition(
     }
     let mut driver = partition.driver_mut();
     match read_from(plan, planned, &mut driver, limits) {
-        // The offset may be a successor's. If it were denied, the consumer would reset its position.
+        // The offset may come from a newer leader. Reporting it as out of range would reset the consumer's
+        // position.
         Err(ReadObstacle::Refused(ErrorCode::OffsetOutOfRange))
             if driver.may_be_replaced(plan.shard.clock.now()) =>
         {
@@ -230,7 +231,7 @@ fn with_watermarks(index: i32, position: i64, driver: &PartitionDriver) -> Fetch
     let is_behind = if driver.is_leader() {
         driver.is_high_watermark_behind()
     } else {
-        // A power loss may have taken records that this replica has shown as the leader.
+        // A power loss may have destroyed records that this replica served while it was the leader.
         driver.is_recovering()
     };
     let high_watermark = driver.high_watermark();

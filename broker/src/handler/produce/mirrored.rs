@@ -13,7 +13,8 @@ use super::pending::PartitionReply;
 use crate::mirrors::Mirrors;
 use crate::mirrors::forwarding::ForwardError;
 
-/// Forwards or refuses the batch. While its topic changes sides, the batch and its connection wait first.
+/// Forwards or refuses the batch. While writes to the topic switch between the clusters, the batch and its
+/// connection wait first.
 pub(super) fn divert(
     mirrors: &Rc<Mirrors>,
     connection: &Rc<Connection>,

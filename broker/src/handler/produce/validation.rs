@@ -47,7 +47,7 @@ pub(super) fn is_bulk(request: &ProduceRequest) -> bool {
             false => records.len() * COMPRESSED_WEIGHT,
         }
     };
-    // Small requests need no look at their headers.
+    // The batch headers of small requests need not be inspected.
     batches.clone().map(<[u8]>::len).sum::<usize>() * COMPRESSED_WEIGHT >= BULK_BYTES_MIN
         && batches.map(weight).sum::<usize>() >= BULK_BYTES_MIN
 }

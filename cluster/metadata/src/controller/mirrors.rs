@@ -12,7 +12,7 @@ use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 use crate::topic_config::Configs;
 
-/// Each has connections to all brokers of its source, on every broker.
+/// The limit of mirrors. On every broker, each mirror has connections to all brokers of its source.
 const MIRRORS_MAX: usize = 32;
 
 /// A change of a topic's link. Either side is `None` if there is no link.
@@ -71,7 +71,8 @@ impl Controller<'_> {
         ProducerId(OWN_PRODUCER_IDS_FROM.0 + (i64::from_be_bytes(*random) & ((1 << 51) - 1)))
     }
 
-    /// The links of promoted topics stay: they tell foreign epochs and producers from this cluster's.
+    /// The links of promoted topics are kept. They distinguish the source's epochs and producers from this
+    /// cluster's.
     fn release_topics(&self, mirror: &str) -> Result<Vec<MetadataRecord>, Refusal> {
         let links = self.image.links().filter(|(_, link)| link.mirror == mirror);
         let released = links.map(|(id, link)| match self.image.topic_by_id(id) {

@@ -5,7 +5,7 @@ use crate::image::{PUSH_LEVEL, PushImage};
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 
-/// Each is a consumer with its threads and buffers, on every broker.
+/// The limit of subscriptions. On every broker, each subscription runs a consumer with its own threads and buffers.
 const PUSHES_MAX: usize = 100;
 
 impl Controller<'_> {

@@ -8,7 +8,7 @@ use super::Controller;
 use crate::placement::Placement;
 use crate::refusal::Refusal;
 
-/// What a request may still add.
+/// The number of partitions and replicas that a request may still add.
 pub(super) struct Room {
     partitions: Usage,
     /// Only brokers that have a limit.

@@ -14,7 +14,7 @@ use crate::topic_config::{Configs, RemoteRefusal, TopicConfig};
 /// The settings that determine where the files of a table are.
 const PREFIXES: [&str; 2] = ["klamm.table.prefix", "klamm.table.error.prefix"];
 
-/// The folders that have those of all tables without these settings.
+/// The parent folders of all tables that do not set their own prefixes.
 const DEFAULTS: [&str; 2] = ["tables/", "errors/"];
 
 impl Controller<'_> {

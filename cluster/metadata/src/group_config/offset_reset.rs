@@ -34,7 +34,7 @@ fn duration(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// The seconds in numbers that have some of these units, in this order.
+/// Parses a sequence of numbers with units into seconds. Each unit is optional, but their order is fixed.
 fn sum(mut text: &str, units: &[(char, f64)]) -> Option<f64> {
     let mut seconds = 0.0;
     for &(unit, factor) in units {

@@ -76,11 +76,11 @@ pub struct DutyOrder {
 /// removed brokers, move in every mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BalanceMode {
-    /// Those of `Repair`, and those that even out the brokers' shares.
+    /// The moves of `Repair`, and moves that even out the brokers' shares.
     On,
-    /// Those away from lost brokers, crowded racks and full disks.
+    /// Moves away from lost brokers, crowded racks and full disks.
     Repair,
-    /// None.
+    /// No moves.
     Off,
 }
 

@@ -52,7 +52,7 @@ pub struct MirrorLink {
     pub phase: MirrorPhase,
     /// Identifies the operator's last command. Topics that it has named change their phases together.
     pub operation: u64,
-    /// When the command is given up, in phases that hold producers back.
+    /// When the command times out, in phases that make producers wait.
     pub deadline: Timestamp,
     /// Why the topic is stopped, or why the last command has failed.
     pub note: String,
@@ -62,15 +62,15 @@ pub struct MirrorLink {
     pub fence_state: FenceState,
     /// The source topic's own `max.message.bytes` before [`Fence::Size`].
     pub size_before: Option<String>,
-    /// Whether the promotion has done without the source.
+    /// Whether the promotion was forced, without involving the source.
     pub is_forced: bool,
-    /// Whether records get other offsets on their way back.
+    /// Whether records get different offsets when they are copied back to the source.
     pub translates: bool,
     /// Whether the operator accepts missing records, until the topic has caught up.
     pub accepts_gap: bool,
     /// A time at which the topic had all records, or at which the first copy began.
     pub complete_at: Timestamp,
-    /// This cluster has assigned the producer ids below this one, and the source may have, too.
+    /// This cluster has assigned the producer ids below this value. The source may have assigned the same ids.
     pub shared_ids_end: ProducerId,
     /// The partitions, in order.
     pub partitions: Vec<LinkedPartition>,

@@ -242,7 +242,7 @@ impl Input<'_> {
         element: impl Fn(&mut Self) -> Result<T, CorruptRecord>,
     ) -> Result<Vec<T>, CorruptRecord> {
         let count = self.count()?;
-        // This ends with the bytes at the latest, since each element takes at least one.
+        // The loop ends at the end of the input at the latest, since each element takes at least one byte.
         (0..count).map(|_| element(self)).collect()
     }
 

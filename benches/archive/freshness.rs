@@ -63,7 +63,7 @@ pub(crate) fn measure() -> MeasurementResult {
             let partitions = world.partitions("t").ok()?;
             partitions
                 .iter()
-                .all(|one| one["table"]["end"].as_i64() > Some(0))
+                .all(|partition| partition["table"]["end"].as_i64() > Some(0))
                 .then_some(())
         })?;
         let secret = format!(

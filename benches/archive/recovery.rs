@@ -37,7 +37,8 @@ pub(crate) fn measure() -> MeasurementResult {
     for name in &names {
         world.eventually("all is archived", |world| {
             let partitions = world.partitions(name).ok()?;
-            let is_archived = |one: &serde_json::Value| one["log"]["end"] == one["log_end"];
+            let is_archived =
+                |partition: &serde_json::Value| partition["log"]["end"] == partition["log_end"];
             partitions.iter().all(is_archived).then_some(())
         })?;
     }

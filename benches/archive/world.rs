@@ -91,7 +91,10 @@ impl World {
     pub(crate) fn partitions(&self, topic: &str) -> Result<Vec<Value>, String> {
         let status = parse(&self.klamm(&["tier", "status", "--output", "json"])?)?;
         let all = status["partitions"].as_array().into_iter().flatten();
-        Ok(all.filter(|one| one["topic"] == topic).cloned().collect())
+        Ok(all
+            .filter(|partition| partition["topic"] == topic)
+            .cloned()
+            .collect())
     }
 
     /// Number of bytes of a topic that are not archived yet.
@@ -99,8 +102,9 @@ impl World {
         let partitions = self.partitions(topic)?;
         let behind = partitions
             .iter()
-            .filter(|one| one["log"]["end"] != one["log_end"]);
-        let backlogs = behind.map(|one| one["log"]["backlog_bytes"].as_u64().unwrap_or(0));
+            .filter(|partition| partition["log"]["end"] != partition["log_end"]);
+        let backlogs =
+            behind.map(|partition| partition["log"]["backlog_bytes"].as_u64().unwrap_or(0));
         Ok(backlogs.sum())
     }
 

@@ -304,7 +304,8 @@ impl Plan {
             Curve { name, points }
         };
         let of_brokers = self.contestants.iter();
-        let of_brokers = of_brokers.map(|one| curve(one.name(), *one, latency::P99));
+        let of_brokers =
+            of_brokers.map(|contestant| curve(contestant.name(), *contestant, latency::P99));
         let floor = curve(
             "floor program",
             self.contestants[0],
@@ -435,7 +436,7 @@ impl Plan {
         for rate in self.rates_or(&RATES) {
             let clients = rate.clients().iter();
             // The bare client cannot encrypt.
-            for &client in clients.filter(|one| !self.tls || **one == Client::Librdkafka) {
+            for &client in clients.filter(|client| !self.tls || **client == Client::Librdkafka) {
                 let load = Load {
                     client,
                     rate: rate.per_second,

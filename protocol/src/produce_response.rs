@@ -66,7 +66,9 @@ impl ProduceResponse {
             }
             let partitions;
             (partitions, rest) = rest.split_at(topic.partition_count);
-            writer.array(partitions, |writer, one| one.encode(writer, version));
+            writer.array(partitions, |writer, partition| {
+                partition.encode(writer, version)
+            });
             writer.no_tags();
         });
         writer.int32(self.throttle_time_ms);

@@ -249,7 +249,8 @@ impl Compaction {
     }
 
     fn fits(&self, group: &[Source], next: &Source) -> bool {
-        let total = |of: fn(&Source) -> u64| group.iter().map(of).sum::<u64>() + of(next);
+        let total =
+            |size_of: fn(&Source) -> u64| group.iter().map(size_of).sum::<u64>() + size_of(next);
         total(|source| source.length) <= self.plan.segment_bytes
             && total(|source| source.index_bytes) <= self.plan.segment_index_bytes
             && next.end_offset.since(group[0].base_offset) <= i64::from(i32::MAX)

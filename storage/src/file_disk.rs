@@ -278,7 +278,7 @@ mod tests {
     fn the_last_reference_to_a_file_and_to_a_mapping_is_handed_to_the_closer() {
         let directory = suite::temporary_directory("file-closing");
         let (sender, closing) = std::sync::mpsc::channel();
-        let disk = FileDisk::closing_with(move |one| sender.send(one).unwrap());
+        let disk = FileDisk::closing_with(move |handle| sender.send(handle).unwrap());
         let path = directory.path().join("f");
         let file = disk.open(&path, OpenMode::Create).unwrap();
         file.write_at(&mut [IoSlice::new(b"hello")], 0).unwrap();

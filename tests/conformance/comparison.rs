@@ -132,19 +132,28 @@ fn compare(args: &Args, sides: &Sides, report: &mut Report) {
     let outcomes = sides.outcomes(&sequences);
     for side in &sides.tested {
         for sequence in &sequences {
-            let is_of_case = |it: &&Outcome| (it.sequence, it.side) == (sequence.name, side.name);
+            let is_of_case =
+                |outcome: &&Outcome| (outcome.sequence, outcome.side) == (sequence.name, side.name);
             let outcomes: Vec<_> = outcomes.iter().filter(is_of_case).collect();
             let took = outcomes.iter().map(|outcome| outcome.took).sum();
             let name = format!("{NAME}/{}/{}", side.name, sequence.name);
             report.case(&name, took, summary(&outcomes));
         }
     }
-    let steps: usize = outcomes.iter().map(|it| it.verdict.compared).sum();
-    let repeated = outcomes.iter().filter(|it| it.attempts > 1).count();
+    let steps: usize = outcomes
+        .iter()
+        .map(|outcome| outcome.verdict.compared)
+        .sum();
+    let repeated = outcomes
+        .iter()
+        .filter(|outcome| outcome.attempts > 1)
+        .count();
     println!("    {steps} responses were compared, and {repeated} runs repeated");
     let has_all_seeds = !SEEDS.is_one() && SEEDS.asked().end >= SEEDS.ordinary;
     if args.target == Target::Klamm && filter.is_empty() && has_all_seeds {
-        let occurred = outcomes.iter().flat_map(|it| &it.verdict.intended);
+        let occurred = outcomes
+            .iter()
+            .flat_map(|outcome| &outcome.verdict.intended);
         let outcome = intended::check(&occurred.copied().collect());
         report.case(&format!("{NAME}/intended"), Duration::ZERO, outcome);
     }

@@ -103,7 +103,7 @@ fn compare(places: &RunnerPaths, dir: &Path, exchanges: &[Exchange]) -> Result<(
 /// Kafka's `simple` rounds with floating point numbers, and sometimes leaves a member one partition short.
 fn agree(question: &str, ours: &str, theirs: &str) -> bool {
     let loads =
-        |list: &str| Vec::from_iter(list.split(',').filter_map(|one| one.parse::<u32>().ok()));
+        |list: &str| Vec::from_iter(list.split(',').filter_map(|load| load.parse::<u32>().ok()));
     let gaps = loads(ours)
         .into_iter()
         .zip(loads(theirs))
@@ -167,7 +167,7 @@ fn assign(
         list(
             target
                 .iter()
-                .map(|(id, one)| format!("{}-{one}", number(id))),
+                .map(|(id, partition)| format!("{}-{partition}", number(id))),
         )
     };
     let mut question = format!(
@@ -236,7 +236,7 @@ fn tasks(random: &mut Random) -> Vec<Exchange> {
         }
         let mut question = format!(
             "sticky {standbys} {}",
-            list(counts.iter().map(|one| one.count))
+            list(counts.iter().map(|subtopology| subtopology.count))
         );
         for thread in &threads {
             let [active, standby] =

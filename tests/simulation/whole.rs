@@ -66,7 +66,7 @@ fn clients_see_no_anomaly_in_clusters_with_faults() {
         ordinary: 20,
     };
     let results = SEEDS.run(|seed, trace| run(seed, None, trace));
-    let sum = |of: fn(&RunResult) -> u64| results.iter().map(of).sum::<u64>();
+    let sum = |count_of: fn(&RunResult) -> u64| results.iter().map(count_of).sum::<u64>();
     let acknowledged = sum(|result| result.acknowledged);
     let corrections = sum(|result| result.corrections);
     let transactions = sum(|result| result.transactions);
@@ -148,7 +148,7 @@ fn brokers_join_drain_and_leave_without_an_anomaly() {
     println!("operated clusters: {tally}; {acknowledged} records acknowledged; {transitions}");
     let never = Transition::EXPECTED
         .into_iter()
-        .filter(|one| transitions.of(*one) == 0);
+        .filter(|transition| transitions.of(*transition) == 0);
     let never: Vec<_> = never.collect();
     if tally.runs() >= SEEDS.ordinary {
         assert!(acknowledged > 20 * tally.runs(), "little was acknowledged");

@@ -72,8 +72,8 @@ pub(crate) fn target(name: &str, arguments: &str) -> Command {
 /// Runs the test programs of plain `cargo test --workspace`, except these.
 pub(crate) fn run_all_except(job: &Job, names: &[&str]) -> Outcome {
     let mut outcome = Outcome::default();
-    for executable in
-        executables().filter(|one| one.is_default && !names.contains(&one.name.as_str()))
+    for executable in executables()
+        .filter(|executable| executable.is_default && !names.contains(&executable.name.as_str()))
     {
         outcome += Outcome::of(job.run(executable.command()));
     }

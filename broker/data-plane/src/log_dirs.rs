@@ -405,8 +405,8 @@ impl LogDirs {
         let affected = affected.filter(|(_, partitions)| !partitions.is_empty());
         let deleting: Vec<_> = affected.map(delete).collect();
         let mut deleted = Vec::new();
-        for one in deleting {
-            deleted.extend(one.await);
+        for deletion in deleting {
+            deleted.extend(deletion.await);
         }
         deleted
     }
@@ -471,8 +471,8 @@ impl LogDirs {
             })
             .collect();
         let mut written = Vec::with_capacity(writing.len());
-        for one in writing {
-            written.push(one.await);
+        for write in writing {
+            written.push(write.await);
         }
         written
     }

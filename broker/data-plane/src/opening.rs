@@ -378,7 +378,7 @@ fn unclean_election(decided: klamm_metadata::UncleanElection) -> Option<UncleanE
 /// The brokers that have the replicas of a partition.
 pub(crate) fn holders(partition: &PartitionImage) -> Holders {
     let listed = partition.replicas.iter();
-    let listed = listed.filter_map(|one| Some((ReplicaId::new(one.id)?, one.broker)));
+    let listed = listed.filter_map(|replica| Some((ReplicaId::new(replica.id)?, replica.broker)));
     Holders::Listed(listed.collect())
 }
 

@@ -14,8 +14,12 @@ use klamm_replication::{Members, ReplicaId};
 /// A replica that joins later gets an empty list and learns the members from its leader. Otherwise
 /// two new replicas with empty logs could elect each other.
 pub fn first_members(partition: &PartitionImage, own: ReplicaId) -> Members {
-    let founders: Vec<u64> = partition.original().map(|one| one.id).collect();
-    let mut ids: Vec<u64> = partition.replicas.iter().map(|one| one.id).collect();
+    let founders: Vec<u64> = partition.original().map(|replica| replica.id).collect();
+    let mut ids: Vec<u64> = partition
+        .replicas
+        .iter()
+        .map(|replica| replica.id)
+        .collect();
     ids.sort_unstable();
     let is_complete = ids.into_iter().eq(1..=partition.last_replica_id);
     let founded = 1..=founders.len() as u64;

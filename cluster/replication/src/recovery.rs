@@ -73,7 +73,7 @@ impl Recovery {
     /// `agreed`.
     pub(crate) fn is_over(&self, term: Term, agreed: LogIndex) -> bool {
         self.target
-            .is_some_and(|(of, through)| of == term && agreed >= through)
+            .is_some_and(|(target_term, through)| target_term == term && agreed >= through)
     }
 
     /// Records the last entry of another replica, and the configuration that it knows to be in

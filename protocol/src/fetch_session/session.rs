@@ -260,7 +260,9 @@ impl<'a> Walk<'a> {
     /// Advances to a partition and remembers the state that the client receives. Returns whether it
     /// is new to the client.
     fn note(&mut self, named: &Rc<TopicKey>, told: &FetchablePartition) -> bool {
-        let found = self.ahead.find(|(_, one)| one.is(named, told.index));
+        let found = self
+            .ahead
+            .find(|(_, cached_partition)| cached_partition.is(named, told.index));
         let Some((turn, cached)) = found else {
             return true; // the session does not hold it: nothing to compare with
         };

@@ -29,7 +29,7 @@ impl BatchCompaction {
     ) -> Self {
         let dirty = aborted
             .iter()
-            .filter(|it| it.last_offset >= first_dirty)
+            .filter(|transaction| transaction.last_offset >= first_dirty)
             .copied()
             .collect();
         Self {

@@ -173,9 +173,13 @@ fn the_newest_record_of_each_key_keeps_its_offset() {
     assert!(compact(&mut world.log, &RULE, NOW) > 0);
 
     let after = read_keyed(&mut world.log);
-    let closed: Vec<_> = before.iter().filter(|it| it.0 < 120).cloned().collect();
+    let closed: Vec<_> = before
+        .iter()
+        .filter(|record| record.0 < 120)
+        .cloned()
+        .collect();
     let mut expected: Vec<_> = newest(&closed).into_values().collect();
-    expected.extend(before.iter().filter(|it| it.0 >= 120).cloned());
+    expected.extend(before.iter().filter(|record| record.0 >= 120).cloned());
     expected.sort();
     assert_eq!(after, expected);
     assert_eq!(world.log.log_end_offset(), end);

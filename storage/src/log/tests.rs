@@ -25,9 +25,20 @@ fn offsets(log: &mut Log) -> Vec<i64> {
 }
 
 /// Base offsets of the batches that a read returns.
-fn read_bases(log: &mut Log, from: i64, upper: i64, max_bytes: usize, one: bool) -> Vec<i64> {
+fn read_bases(
+    log: &mut Log,
+    from: i64,
+    upper: i64,
+    max_bytes: usize,
+    at_least_one: bool,
+) -> Vec<i64> {
     let result = log
-        .read(Offset::new(from), Offset::new(upper), max_bytes, one)
+        .read(
+            Offset::new(from),
+            Offset::new(upper),
+            max_bytes,
+            at_least_one,
+        )
         .unwrap();
     let mut bytes = result.records;
     let mut bases = Vec::new();
@@ -72,9 +83,12 @@ fn reads_return_whole_batches_from_the_one_that_holds_the_offset() {
     )
     .unwrap();
     let size = batch(1, &["a", "b"]).size_bytes();
-    let mut check = |from, upper, max_bytes, one, expected: &[i64]| {
-        let found = read_bases(log, from, upper, max_bytes, one);
-        assert_eq!(found, expected, "{from}..{upper} {max_bytes} {one}");
+    let mut check = |from, upper, max_bytes, at_least_one, expected: &[i64]| {
+        let found = read_bases(log, from, upper, max_bytes, at_least_one);
+        assert_eq!(
+            found, expected,
+            "{from}..{upper} {max_bytes} {at_least_one}"
+        );
     };
     check(0, 5, 1 << 20, true, &[0, 2, 3]);
     check(1, 5, 1 << 20, true, &[0, 2, 3]);
@@ -292,7 +306,8 @@ fn the_newest_record_is_one_of_those_that_may_be_read() {
             let found = log.max_timestamp(Offset::new(upper as i64)).unwrap();
             let found = found.map(|found| (found.timestamp.0, found.offset.get()));
             let visible = (start..upper).map(|at| (times[at], at as i64));
-            let newest = visible.reduce(|best, one| if one.0 > best.0 { one } else { best });
+            let newest =
+                visible.reduce(|best, record| if record.0 > best.0 { record } else { best });
             assert_eq!(found, newest, "{start}..{upper}");
         };
         for upper in 0..=times.len() {

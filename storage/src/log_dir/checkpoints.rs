@@ -96,10 +96,16 @@ impl LogDir {
             let text = checkpoint::encode_offsets(&offsets);
             disk::replace_small(&*self.disk, &self.path.join(name), text.as_bytes())
         };
-        write(RECOVERY_POINTS_FILE, |it| Some(it.recovery_point))?;
-        write(HIGH_WATERMARKS_FILE, |it| Some(it.high_watermark))?;
-        write(LOG_STARTS_FILE, |it| Some(it.log_start_offset))?;
-        write(CLEANED_FILE, |it| it.cleaned_to)?;
+        write(RECOVERY_POINTS_FILE, |checkpoint| {
+            Some(checkpoint.recovery_point)
+        })?;
+        write(HIGH_WATERMARKS_FILE, |checkpoint| {
+            Some(checkpoint.high_watermark)
+        })?;
+        write(LOG_STARTS_FILE, |checkpoint| {
+            Some(checkpoint.log_start_offset)
+        })?;
+        write(CLEANED_FILE, |checkpoint| checkpoint.cleaned_to)?;
         self.checkpoints().files_replaced(checkpoints);
         Ok(())
     }

@@ -51,7 +51,10 @@ pub fn clear_marked(
     let Some(first) = paths.first() else {
         return Ok(false);
     };
-    if !list(disk, first)?.iter().any(|one| one.name == MARK_FILE) {
+    if !list(disk, first)?
+        .iter()
+        .any(|entry| entry.name == MARK_FILE)
+    {
         return Ok(false);
     }
     let locks = paths.iter().map(|path| disk.lock(&path.join(LOCK_FILE)));

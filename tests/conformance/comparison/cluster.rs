@@ -75,7 +75,8 @@ impl Session<'_> {
     pub(super) fn enter(&mut self) -> Result {
         let response = self.ask(&metadata(self.cluster.bootstrap, &INTERNAL_TOPICS))?;
         let brokers = elements(&response, "brokers").iter();
-        let brokers = brokers.map(|it| (number(it, "nodeId"), number(it, "port") as u16));
+        let brokers =
+            brokers.map(|broker| (number(broker, "nodeId"), number(broker, "port") as u16));
         let mut brokers: Vec<_> = brokers.collect();
         brokers.sort_unstable();
         let leader = self.seed as usize % brokers.len();
@@ -110,13 +111,19 @@ impl Session<'_> {
         if !self.cluster.topics.contains(&name) {
             self.cluster.topics.push(name.clone());
         }
-        let earlier = self.cluster.topics.iter().take_while(|it| **it != name);
+        let earlier = self
+            .cluster
+            .topics
+            .iter()
+            .take_while(|topic| **topic != name);
         let mut brokers = self.cluster.brokers.clone();
         brokers.rotate_left(earlier.count() % self.cluster.brokers.len());
         let (leader, port) = brokers[0];
         let replicas: Vec<_> = brokers.iter().map(|(id, _)| *id).collect();
         let assignments = PARTITIONS.map(|at| json!({"partitionIndex": at, "brokerIds": replicas}));
-        let configs = settings.iter().filter_map(|it| it.split_once('='));
+        let configs = settings
+            .iter()
+            .filter_map(|setting| setting.split_once('='));
         let configs = configs.map(|(name, value)| json!({"name": name, "value": value}));
         let body = json!({"timeoutMs": TIMEOUT_MS, "topics": [{
             "name": name, "numPartitions": -1, "replicationFactor": -1,
@@ -165,7 +172,7 @@ impl Session<'_> {
             "topics": [{"name": topic.name}], "topicNames": [topic.name], "timeoutMs": TIMEOUT_MS,
         });
         self.call(Request::new(ApiKey::DeleteTopics, topic.port, body))?;
-        let is_gone = |it: &Value| has_error(it, &[ErrorCode::UnknownTopicOrPartition]);
+        let is_gone = |response: &Value| has_error(response, &[ErrorCode::UnknownTopicOrPartition]);
         for (_, port) in self.cluster.brokers.clone() {
             self.poll(&metadata(port, &[&topic.name]), is_gone)?;
         }
@@ -192,7 +199,7 @@ impl Session<'_> {
     }
 
     fn await_coordinator(&mut self, request: Request) -> Result {
-        self.poll(&request, |it| !has_error(it, &TRANSIENT))?;
+        self.poll(&request, |response| !has_error(response, &TRANSIENT))?;
         Ok(())
     }
 
@@ -227,8 +234,10 @@ fn epochs(response: &Value) -> impl Iterator<Item = (String, Vec<i64>)> {
     let topics = elements(response, "topics").iter();
     topics.filter(|topic| topic["errorCode"] == 0).map(|topic| {
         let mut partitions = elements(topic, "partitions").to_vec();
-        partitions.sort_by_key(|it| number(it, "partitionIndex"));
-        let epochs = partitions.iter().map(|it| number(it, "leaderEpoch"));
+        partitions.sort_by_key(|partition| number(partition, "partitionIndex"));
+        let epochs = partitions
+            .iter()
+            .map(|partition| number(partition, "leaderEpoch"));
         let name = topic["name"].as_str().unwrap_or_default();
         (name.to_owned(), epochs.collect())
     })
@@ -251,7 +260,9 @@ impl Topic {
         let body = json!({"acks": -1, "timeoutMs": TIMEOUT_MS, "topicData": [{
             "name": self.name, "topicId": self.id, "partitionData": partitions.collect::<Value>(),
         }]});
-        let mut codecs = batches.iter().map(|(_, it)| it.header().compression());
+        let mut codecs = batches
+            .iter()
+            .map(|(_, batch)| batch.header().compression());
         match codecs.any(|codec| codec == Some(Compression::Zstd)) {
             true => self.request(ApiKey::Produce, body).since(ZSTD_FROM),
             false => self.request(ApiKey::Produce, body),

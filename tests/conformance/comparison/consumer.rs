@@ -50,8 +50,11 @@ impl Request {
 impl Topic {
     /// A fetch that does not wait.
     pub(super) fn fetch(&self, positions: &[Position]) -> Request {
-        let partitions = positions.iter().map(|it| {
-            json!({"partition": it.partition, "fetchOffset": it.offset, "partitionMaxBytes": it.bytes_max})
+        let partitions = positions.iter().map(|position| {
+            json!({
+                "partition": position.partition, "fetchOffset": position.offset,
+                "partitionMaxBytes": position.bytes_max,
+            })
         });
         let body = json!({"topics": [{
             "topic": self.name, "topicId": self.id, "partitions": partitions.collect::<Value>(),
@@ -138,7 +141,8 @@ impl Session<'_> {
                 break response;
             };
             let wanted = batches.whole.iter();
-            let wanted = wanted.filter(|it| !it.header().is_control() && !batches.is_aborted(it));
+            let wanted =
+                wanted.filter(|batch| !batch.header().is_control() && !batches.is_aborted(batch));
             for record in wanted.flat_map(records_of) {
                 if record.offset.get() >= position.offset {
                     let shown = show_record(&self.aliases, &record);
@@ -158,11 +162,12 @@ impl Session<'_> {
         });
         let result = json!({
             "consumed": records.join(" "), "position": position.offset,
-            "errorCode": elements(&last, "partitions").first().map(|it| &it["errorCode"]),
+            "errorCode": elements(&last, "partitions").first()
+                .map(|partition| &partition["errorCode"]),
             "responseEndsWithEmptyBatch": ends_with_empty_batch,
         });
         let fetch = topic.fetch(&[]);
-        let [question, result] = [question, result].map(|it| self.aliases.show(&fetch, &it));
+        let [question, result] = [question, result].map(|value| self.aliases.show(&fetch, &value));
         self.note("Consume", question, result);
         Ok(())
     }

@@ -43,9 +43,9 @@ const INTENDED: &[IntendedDifference] = &[
             let next = case
                 .kafka
                 .get(case.at + 1)
-                .filter(|it| it.write == case.klamm.write);
+                .filter(|step| step.write == case.klamm.write);
             let has_waited = case.theirs().response["waited"] == true;
-            has_waited && next.is_some_and(|it| it.name == "Produce") && case.is_without_error()
+            has_waited && next.is_some_and(|step| step.name == "Produce") && case.is_without_error()
         },
     },
     IntendedDifference {
@@ -68,7 +68,7 @@ const INTENDED: &[IntendedDifference] = &[
         applies: |case| {
             let time = first(&case.klamm.request, "timestamp").as_str();
             let (theirs, ours) = case.offsets();
-            time.is_some_and(|it| it.starts_with('t'))
+            time.is_some_and(|time| time.starts_with('t'))
                 && theirs == -1
                 && case.log_start().is_some_and(|start| ours >= start)
         },
@@ -97,7 +97,7 @@ const INTENDED: &[IntendedDifference] = &[
         applies: |case| {
             let time = case.difference.kafka.as_str();
             case.is("Produce", "logAppendTimeMs")
-                && time.is_some_and(|it| it.starts_with("t+"))
+                && time.is_some_and(|time| time.starts_with("t+"))
                 && case.difference.klamm == "-1"
         },
     },
@@ -139,7 +139,7 @@ const INTENDED: &[IntendedDifference] = &[
         diverges: false,
         applies: |case| {
             let [theirs, ours] = [&case.difference.kafka, &case.difference.klamm]
-                .map(|it| it.as_str().unwrap_or_default());
+                .map(|value| value.as_str().unwrap_or_default());
             case.is("ShareFetch", "records")
                 && !ours.is_empty()
                 && ours
@@ -227,7 +227,9 @@ impl Case<'_> {
     /// Whether neither response has an error.
     fn is_without_error(&self) -> bool {
         let responses = [&self.theirs().response, &self.klamm.response];
-        let mut codes = responses.into_iter().flat_map(|it| all(it, "errorCode"));
+        let mut codes = responses
+            .into_iter()
+            .flat_map(|response| all(response, "errorCode"));
         codes.all(|code| code == "NONE")
     }
 }

@@ -83,7 +83,7 @@ impl Producer {
     pub(super) fn send(&mut self, s: &mut Session, requests: Vec<Request>) -> Result<Vec<Value>> {
         let responses = s.send(requests.clone())?;
         self.learn(&requests, &responses);
-        if requests.iter().any(|it| it.api == ApiKey::EndTxn) {
+        if requests.iter().any(|request| request.api == ApiKey::EndTxn) {
             self.await_state(s, |state| !state.starts_with("Prepare"))?;
         }
         Ok(responses)
@@ -98,9 +98,9 @@ impl Producer {
 
     /// Waits until the state of the transaction, such as `CompleteAbort`, satisfies `is_reached`.
     pub(super) fn await_state(&self, s: &mut Session, is_reached: fn(&str) -> bool) -> Result {
-        let is_done = |it: &Value| {
-            is_ok(it)
-                && first(it, "transactionState")
+        let is_done = |response: &Value| {
+            is_ok(response)
+                && first(response, "transactionState")
                     .as_str()
                     .is_some_and(is_reached)
         };
@@ -131,7 +131,8 @@ impl Producer {
             let header = *Batches::of(sent).whole[0].header();
             let is_current =
                 (header.producer_id().0, header.producer_epoch().0.into()) == (self.id, self.epoch);
-            if is_current && results.any(|it| it["index"] == sent["index"] && is_ok(it)) {
+            if is_current && results.any(|result| result["index"] == sent["index"] && is_ok(result))
+            {
                 let partition = (topic.to_owned(), number(sent, "index"));
                 let accepted = self.accepted.entry(partition).or_default();
                 *accepted = (header.last_sequence() + 1).max(*accepted);
@@ -172,7 +173,10 @@ impl Producer {
 
     /// The Produce request with these batches.
     pub(super) fn produce(&self, topic: &Topic, batches: &[(i64, RecordBatch)]) -> Request {
-        let id = self.transactional_id.as_ref().map(|it| it.id.as_str());
+        let id = self
+            .transactional_id
+            .as_ref()
+            .map(|transactional_id| transactional_id.id.as_str());
         self.in_protocol(topic.produce(batches).with("transactionalId", id), 12)
     }
 

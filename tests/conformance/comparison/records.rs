@@ -79,7 +79,7 @@ impl Contents {
         let mut builder = builder.compression(self.compression, self.compression.default_level());
         for record in &self.records {
             let [key, value] =
-                [&record.key, &record.value].map(|it| it.as_ref().map(String::as_bytes));
+                [&record.key, &record.value].map(|field| field.as_ref().map(String::as_bytes));
             builder.append(Timestamp(record.timestamp), key, value, &[]);
         }
         builder.build()
@@ -108,7 +108,12 @@ impl Batches {
         let size_bytes = bytes.len();
         let whole: Vec<_> = std::iter::from_fn(|| RecordBatch::parse(&mut bytes).ok()).collect();
         let aborted = elements(partition, "abortedTransactions").iter();
-        let aborted = aborted.map(|it| (number(it, "producerId"), number(it, "firstOffset")));
+        let aborted = aborted.map(|transaction| {
+            (
+                number(transaction, "producerId"),
+                number(transaction, "firstOffset"),
+            )
+        });
         Self {
             is_cut: whole.iter().map(RecordBatch::size_bytes).sum::<usize>() < size_bytes,
             whole,
@@ -120,8 +125,9 @@ impl Batches {
     /// abort marker lies in between.
     pub(super) fn is_aborted(&self, batch: &RecordBatch) -> bool {
         let (producer, offset) = (batch.header().producer_id(), batch.base_offset().get());
-        let markers = self.whole.iter().filter(|it| {
-            it.header().producer_id() == producer && Marker::read(it).is_some_and(|it| it.aborts)
+        let markers = self.whole.iter().filter(|candidate| {
+            candidate.header().producer_id() == producer
+                && Marker::read(candidate).is_some_and(|marker| marker.aborts)
         });
         let markers = markers.map(|marker| marker.base_offset().get());
         let last_marker = markers.filter(|at| *at < offset).max().unwrap_or(-1);
@@ -156,7 +162,9 @@ pub(super) fn show(
             words.push(aliases.producer(header.producer_id().0));
             words.push(format!("epoch={epoch} sequence={sequence}"));
         }
-        let codec = header.compression().filter(|it| *it != Compression::None);
+        let codec = header
+            .compression()
+            .filter(|codec| *codec != Compression::None);
         words.extend(codec.map(|codec| codec.name().to_owned()));
         match Marker::read(batch) {
             Some(marker) => words.push(if marker.aborts { "ABORT" } else { "COMMIT" }.to_owned()),
@@ -167,7 +175,11 @@ pub(super) fn show(
                         .then(|| "transactional".to_owned()),
                 );
                 words.extend(batches.is_aborted(batch).then(|| "aborted".to_owned()));
-                words.extend(records_of(batch).iter().map(|it| show_record(aliases, it)));
+                words.extend(
+                    records_of(batch)
+                        .iter()
+                        .map(|record| show_record(aliases, record)),
+                );
             }
         }
         format!("<{}>", words.join(" "))

@@ -142,7 +142,9 @@ impl<'a> Session<'a> {
             let mut shown = self.aliases.show(request, &response);
             if let Some(wait @ 1..) = request.body["maxWaitMs"].as_u64() {
                 // A refusal never waits, but it is late if the responses before it are slow.
-                let is_refused = shown["errorCode"].as_str().is_some_and(|it| it != "NONE");
+                let is_refused = shown["errorCode"]
+                    .as_str()
+                    .is_some_and(|code| code != "NONE");
                 // Timers round, so they may end a little early.
                 let is_late = pending.sent.elapsed() >= Duration::from_millis(wait * 9 / 10);
                 response["waited"] = (is_late && !is_refused).into();
@@ -242,7 +244,7 @@ impl<'a> Session<'a> {
 
     fn exchange(&mut self, client: &str, requests: &[(usize, Request)]) -> Result<Vec<Value>> {
         let mut responses = Vec::new();
-        for requests in requests.chunk_by(|(_, one), (_, next)| one.port == next.port) {
+        for requests in requests.chunk_by(|(_, request), (_, next)| request.port == next.port) {
             let pending = self.write(client, requests.to_vec())?;
             responses.extend(self.finish(pending)?);
         }

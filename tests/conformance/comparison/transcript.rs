@@ -95,7 +95,10 @@ impl Aliases {
     /// The body of a request or of its response, or a part of one, for the transcript.
     pub(super) fn show(&mut self, request: &Request, value: &Value) -> Value {
         match value {
-            Value::Array(values) => values.iter().map(|it| self.show(request, it)).collect(),
+            Value::Array(values) => values
+                .iter()
+                .map(|value| self.show(request, value))
+                .collect(),
             Value::Object(fields) => {
                 let mut shown = Map::new();
                 for (name, field) in fields {
@@ -148,7 +151,9 @@ impl Aliases {
             ("members" | "activeProducers", ..) if request.api != ApiKey::LeaveGroup => {
                 let mut shown = self.show(request, value);
                 if let Some(elements) = shown.as_array_mut() {
-                    elements.sort_by_key(|it| brief(&it["memberId"]) + &brief(&it["producerId"]));
+                    elements.sort_by_key(|element| {
+                        brief(&element["memberId"]) + &brief(&element["producerId"])
+                    });
                 }
                 shown
             }
@@ -161,7 +166,9 @@ impl Aliases {
                         .for_each(|all| all.sort_by_key(Value::as_i64));
                 }
                 let topics = shown.as_array_mut().into_iter();
-                topics.for_each(|all| all.sort_by_key(|it| brief(it.get("topicId").unwrap_or(it))));
+                topics.for_each(|all| {
+                    all.sort_by_key(|topic| brief(topic.get("topicId").unwrap_or(topic)))
+                });
                 shown
             }
             _ => self.show(request, value),

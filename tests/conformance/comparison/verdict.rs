@@ -60,7 +60,7 @@ impl Verdict {
         let doubtful = first.filter(|(at, found)| {
             let is_short = kafka.steps[*at].request["maxWaitMs"] == SHORT_WAIT_MS;
             // A cluster that is slow enough answers without the records, too.
-            is_short && found.iter().any(|it| it.path == "waited")
+            is_short && found.iter().any(|difference| difference.path == "waited")
         });
         verdict.doubtful_wait = doubtful.map(|(at, _)| *at);
         verdict.may_be_load = kafka.is_disturbed
@@ -103,8 +103,9 @@ impl Verdict {
                     difference,
                 };
                 let intended = intended::find(&case);
-                self.intended.extend(intended.map(|it| it.title));
-                has_diverged |= intended.is_some_and(|it| it.diverges);
+                self.intended
+                    .extend(intended.map(|difference| difference.title));
+                has_diverged |= intended.is_some_and(|difference| difference.diverges);
                 intended.is_none()
             });
             if has_diverged {

@@ -130,7 +130,9 @@ impl<'a> Session<'a> {
             Value::Array(values) => values.iter().map(value).collect(),
             Value::Object(fields) => {
                 let fields = fields.iter();
-                fields.map(|(key, one)| (key.clone(), value(one))).collect()
+                fields
+                    .map(|(key, field)| (key.clone(), value(field)))
+                    .collect()
             }
             Value::String(text) => {
                 let text = text.replace('~', user);

@@ -202,7 +202,9 @@ fn committed_offsets_do_not_fill_the_disk() {
     let directory = dir.data().join("__consumer_offsets-0");
     eventually("8 MB of commits are reduced to one", || {
         let sizes = files(&directory, ".log");
-        let size = |name: &String| std::fs::metadata(directory.join(name)).map_or(0, |it| it.len());
+        let size = |name: &String| {
+            std::fs::metadata(directory.join(name)).map_or(0, |metadata| metadata.len())
+        };
         (sizes.iter().map(size).sum::<u64>() < 2 << 20).then_some(())
     });
     broker.assert_no_errors();

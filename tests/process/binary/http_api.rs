@@ -68,7 +68,7 @@ impl Api {
     pub(crate) fn with(&self, arguments: &[&str]) -> Self {
         let mut api = self.clone();
         api.arguments
-            .extend(arguments.iter().map(|one| (*one).to_owned()));
+            .extend(arguments.iter().map(|argument| (*argument).to_owned()));
         api
     }
 

@@ -70,7 +70,7 @@ impl Member {
         self.fetch.share_session_epoch += 1;
         let acquired = response.responses[0].partitions[0].acquired_records.iter();
         acquired
-            .map(|one| (one.first_offset, one.last_offset, one.delivery_count))
+            .map(|range| (range.first_offset, range.last_offset, range.delivery_count))
             .collect()
     }
 

@@ -222,7 +222,9 @@ pub(crate) fn settle(bed: &Bed) -> Value {
     let members: BTreeSet<_> = bed.members().into_iter().map(|at| bed.id(at)).collect();
     let is_settled = |status: &Value| {
         let listed = items(&status["brokers"]).iter();
-        let listed: BTreeSet<_> = listed.filter_map(|one| one["broker"].as_i64()).collect();
+        let listed: BTreeSet<_> = listed
+            .filter_map(|broker| broker["broker"].as_i64())
+            .collect();
         status["well"] == true
             && listed == members
             && items(&status["votes"]["reached"]).len() == 3

@@ -110,7 +110,7 @@ fn await_in_sync(bed: &Bed) {
             let metadata = metadata(&mut bed.client(at)?, TOPIC)?;
             let mut partitions = metadata.topics.first()?.partitions.iter();
             partitions
-                .all(|one| one.isr_nodes.len() == BROKERS)
+                .all(|partition| partition.isr_nodes.len() == BROKERS)
                 .then_some(())
         });
     }

@@ -102,7 +102,7 @@ impl Accounts for Logins {
     fn scram_credential(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
         let position = ScramMechanism::ALL
             .iter()
-            .position(|one| *one == mechanism)?;
+            .position(|candidate| *candidate == mechanism)?;
         (user == "alice").then(|| self.credentials[position].clone())
     }
 

@@ -70,8 +70,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "vote-bar-target",
         loses: "a recovering replica may vote before it has caught up",
         file: "cluster/replication/src/recovery.rs",
-        guard: "of == term && agreed >= through",
-        without: "of == term && agreed <= agreed.max(through)",
+        guard: "target_term == term && agreed >= through",
+        without: "target_term == term && agreed <= agreed.max(through)",
         noticed_by: Simulation::Replicas,
     },
     Guard {
@@ -535,7 +535,7 @@ pub(crate) const GUARDS: &[Guard] = &[
         loses: "a draining broker gets no metadata, so it serves partitions that have left it",
         file: "broker/src/controller/duties.rs",
         guard: "let learners = registered.iter()",
-        without: "let learners = registered.iter().filter(|one| !one.is_draining)",
+        without: "let learners = registered.iter().filter(|broker| !broker.is_draining)",
         noticed_by: Simulation::Operated,
     },
     Guard {

@@ -38,10 +38,10 @@ const SEEDS: Seeds = Seeds {
 fn no_record_is_deleted_before_it_is_archived_whichever_replica_leads() {
     let results = SEEDS.run(|seed, trace| run(seed, None, trace));
     let tally = Tally::sum(results.iter().map(|result| &result.tally));
-    let sum = |of: fn(&ArchiveCounts) -> u64| {
+    let sum = |count_of: fn(&ArchiveCounts) -> u64| {
         results
             .iter()
-            .map(|result| of(&result.archived))
+            .map(|result| count_of(&result.archived))
             .sum::<u64>()
     };
     let objects = sum(|archived| archived.objects);

@@ -599,7 +599,9 @@ impl<'a> World<'a> {
         let strict = self.config.flush_messages == 1;
         let in_logs = self.nodes.iter().flat_map(Node::configurations);
         let mut configurations = in_logs.chain(self.asked.iter().cloned());
-        if strict || !configurations.any(|one| self.is_too_lossy(&one, Some(at))) {
+        if strict
+            || !configurations.any(|configuration| self.is_too_lossy(&configuration, Some(at)))
+        {
             self.tally.count("power losses");
             self.end_process(at);
             self.end_life(at, Crash::PowerLoss);

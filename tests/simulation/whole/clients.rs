@@ -170,7 +170,11 @@ impl Client {
             self.has_doubts = false;
             for topic in metadata.topics {
                 let name = topic.name.expect("topics have names");
-                for known in topic.partitions.iter().filter(|one| one.leader_id.0 >= 0) {
+                for known in topic
+                    .partitions
+                    .iter()
+                    .filter(|partition| partition.leader_id.0 >= 0)
+                {
                     let new = Leader {
                         place: place_of(BrokerId(known.leader_id.0)),
                         epoch: known.leader_epoch,

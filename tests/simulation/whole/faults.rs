@@ -131,7 +131,7 @@ impl World {
         partitions
             .iter()
             .flatten()
-            .any(|one| one.driver().offline().is_some())
+            .any(|partition| partition.driver().offline().is_some())
     }
 
     pub(super) fn kill(self: &Rc<Self>, place: usize) {

@@ -30,7 +30,10 @@ impl World {
         for group in &led {
             self.have_lead(*group, full);
         }
-        let leads_again = |world: &Self| led.iter().all(|one| world.leader_of(*one) == Some(full));
+        let leads_again = |world: &Self| {
+            led.iter()
+                .all(|partition| world.leader_of(*partition) == Some(full))
+        };
         let leads_again = self.wait_for(HANDING_OVER, leads_again).await;
         assert!(leads_again, "it has room and does not lead");
         self.check_full(full).await;

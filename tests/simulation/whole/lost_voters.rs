@@ -76,7 +76,7 @@ impl World {
         let agree = |world: &Self| {
             world
                 .brokers()
-                .all(|(_, one)| one.shard().image() == world.operator.image())
+                .all(|(_, broker)| broker.shard().image() == world.operator.image())
         };
         assert!(self.wait_for(ELECTION, agree).await && self.is_led());
     }

@@ -118,12 +118,11 @@ impl World {
         });
         run.trouble().await;
         let status = run.until("the mirror has caught up or stopped", |status| {
-            status.partitions.iter().all(|one| {
-                one.reason
-                    .as_ref()
-                    .map_or(one.end == one.source_end && one.end.is_some(), |reason| {
-                        reason.starts_with("diverged")
-                    })
+            status.partitions.iter().all(|partition| {
+                partition.reason.as_ref().map_or(
+                    partition.end == partition.source_end && partition.end.is_some(),
+                    |reason| reason.starts_with("diverged"),
+                )
             })
         });
         let mut stopped = 0;
@@ -135,9 +134,9 @@ impl World {
                     .clone(),
             );
             let is_copied = |batch: &RecordBatch| {
-                here.iter().any(|one| {
-                    one.base_offset() == batch.base_offset()
-                        && one.header().checksum() == batch.header().checksum()
+                here.iter().any(|local_batch| {
+                    local_batch.base_offset() == batch.base_offset()
+                        && local_batch.header().checksum() == batch.header().checksum()
                 })
             };
             let mut due = there
@@ -237,8 +236,8 @@ impl MirrorRun {
                 .borrow()
                 .iter()
                 .rev()
-                .map(|one| *one.header())
-                .find(|one| one.producer_id().0 == i64::from(index));
+                .map(|batch| *batch.header())
+                .find(|header| header.producer_id().0 == i64::from(index));
             sequence = log.map_or(0, |last| last.last_sequence() + 1);
             sleep(self.world.millis(1, 80)).await;
         }

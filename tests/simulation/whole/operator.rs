@@ -177,7 +177,7 @@ impl World {
 
     fn any_registered(&self, is_wanted: impl Fn(usize) -> bool) -> Option<usize> {
         let image = self.operator.image();
-        let all = image.brokers().map(|one| place_of(one.id));
+        let all = image.brokers().map(|broker| place_of(broker.id));
         let wanted: Vec<_> = all.filter(|place| is_wanted(*place)).collect();
         (!wanted.is_empty()).then(|| self.any_of(&wanted))
     }
@@ -272,7 +272,9 @@ impl World {
         let (mut client, asked) = (Client::new(&self, "operator"), self.any_broker());
         self.note(format!("operator: unregisters {}", place + 1));
         let response = client.call(asked, 0, &request).await;
-        let error = response.map_or(ErrorCode::RequestTimedOut, |one| error(one.error_code));
+        let error = response.map_or(ErrorCode::RequestTimedOut, |response| {
+            error(response.error_code)
+        });
         self.note(format!(
             "operator: unregistering {}: {}",
             place + 1,

@@ -46,7 +46,7 @@ fn check_record(snapshot: &Snapshot, record: &MetadataRecord) {
         before
             .replicas
             .iter()
-            .all(|one| after.replicas.contains(one)),
+            .all(|replica| after.replicas.contains(replica)),
         "a plan deletes a replica before the group has let it go: {before:?} becomes {after:?}"
     );
     assert_eq!(

@@ -154,7 +154,7 @@ impl World {
         }
         let replicas = |group: &Group| {
             self.replicas()
-                .filter(|(_, one)| one.group() == *group)
+                .filter(|(_, replica)| replica.group() == *group)
                 .count()
         };
         let mut groups = self.groups().into_iter().filter(|group| *group != METADATA);
@@ -165,8 +165,11 @@ impl World {
     }
 
     fn check_logs(&self, group: Group) {
-        let replicas = || self.replicas().filter(|(_, one)| one.group() == group);
-        let starts = replicas().map(|(_, one)| one.driver().log_start_offset());
+        let replicas = || {
+            self.replicas()
+                .filter(|(_, replica)| replica.group() == group)
+        };
+        let starts = replicas().map(|(_, replica)| replica.driver().log_start_offset());
         let start = starts.max().unwrap_or(Offset::ZERO);
         let mut leaders = 0;
         let mut logs = Vec::new();

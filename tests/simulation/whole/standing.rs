@@ -33,16 +33,16 @@ impl World {
     pub(super) fn leader_of(&self, group: Group) -> Option<usize> {
         let leaders = self
             .replicas()
-            .filter(|(_, one)| one.group() == group && leads(one));
-        let latest = leaders.max_by_key(|(_, one)| one.driver().leader_epoch());
+            .filter(|(_, replica)| replica.group() == group && leads(replica));
+        let latest = leaders.max_by_key(|(_, replica)| replica.driver().leader_epoch());
         latest.map(|(place, _)| place)
     }
 
     pub(super) fn led_by(&self, place: usize) -> Vec<Group> {
         let led = self
             .replicas()
-            .filter(|(at, one)| *at == place && leads(one));
-        led.map(|(_, one)| one.group()).collect()
+            .filter(|(at, replica)| *at == place && leads(replica));
+        led.map(|(_, replica)| replica.group()).collect()
     }
 
     /// The broker with the most leaderships.

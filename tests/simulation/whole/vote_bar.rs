@@ -31,7 +31,7 @@ impl World {
         let leader = self.leader_of(group).expect("it is led");
         let replicas = self
             .replicas()
-            .filter(|(place, one)| one.group() == group && *place != leader);
+            .filter(|(place, replica)| replica.group() == group && *place != leader);
         let [behind, lossy] = replicas.map(|(place, _)| place).collect::<Vec<_>>()[..] else {
             panic!("a partition has three replicas");
         };

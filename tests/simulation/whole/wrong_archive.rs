@@ -36,11 +36,12 @@ impl World {
         }
         self.clients.are_ending.set(true);
         let has_left = |world: &Self| {
-            let mut archived = world
-                .replicas()
-                .filter(|(_, one)| one.group() != METADATA && one.config().remote.is_enabled);
-            archived
-                .all(|(_, one)| one.driver().log_start_offset() == one.driver().log_end_offset())
+            let mut archived = world.replicas().filter(|(_, replica)| {
+                replica.group() != METADATA && replica.config().remote.is_enabled
+            });
+            archived.all(|(_, replica)| {
+                replica.driver().log_start_offset() == replica.driver().log_end_offset()
+            })
         };
         assert!(
             self.wait_for(CATCHING_UP, has_left).await,

@@ -148,8 +148,9 @@ impl Signer {
             .credentials_provider()
             .ok_or(NONE)?;
         let result = provider.provide_credentials().await.map_err(|error| {
-            let causes =
-                std::iter::successors(Some(&error as &dyn std::error::Error), |it| it.source());
+            let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |cause| {
+                cause.source()
+            });
             format!("{NONE}: {}", causes.last().unwrap_or(&error))
         });
         let until = match &result {

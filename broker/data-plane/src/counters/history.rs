@@ -138,7 +138,7 @@ mod tests {
 
     fn fsyncs(history: &History) -> Series {
         let mut series = history.series();
-        series.find(|one| one.name == "fsync").unwrap()
+        series.find(|series| series.name == "fsync").unwrap()
     }
 
     #[test]

@@ -75,7 +75,7 @@ impl Moves {
     pub fn all(&self) -> Vec<(TopicPartition, Rc<Move>)> {
         let in_progress = self.in_progress.borrow();
         let all = in_progress.iter();
-        all.map(|(partition, one)| (partition.clone(), one.clone()))
+        all.map(|(partition, replica_move)| (partition.clone(), replica_move.clone()))
             .collect()
     }
 
@@ -99,7 +99,7 @@ impl Moves {
         let mut in_progress = self.in_progress.borrow_mut();
         if in_progress
             .get(partition)
-            .is_some_and(|one| Rc::ptr_eq(one, ended))
+            .is_some_and(|replica_move| Rc::ptr_eq(replica_move, ended))
         {
             in_progress.remove(partition);
         }
@@ -121,7 +121,9 @@ impl Moves {
 
     fn is_any_closed(&self) -> bool {
         let in_progress = self.in_progress.borrow();
-        in_progress.values().any(|one| one.closed.get().is_some())
+        in_progress
+            .values()
+            .any(|replica_move| replica_move.closed.get().is_some())
     }
 
     /// Whether the broker is stopping, so that no partition may be closed for a move.

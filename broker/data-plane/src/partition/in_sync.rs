@@ -85,7 +85,9 @@ impl InSyncTracker {
     pub(crate) fn review(&mut self, now: Instant, view: View, followers: &[Follower]) -> Change {
         let mut change = Change::default();
         self.followers.retain(|known| {
-            let stays = followers.iter().any(|one| one.broker == known.broker);
+            let stays = followers
+                .iter()
+                .any(|follower| follower.broker == known.broker);
             change.left += usize::from(!stays && known.is_in);
             stays
         });

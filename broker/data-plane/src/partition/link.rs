@@ -30,7 +30,9 @@ impl Partition {
     /// producers with the same ids. Only a leader compares, so it is enough to do this after each election.
     pub(crate) fn forget_copied_producers(&self) {
         if let Some(link) = self.link()
-            && let Some(end) = link.partition(self.id.partition).and_then(|one| one.end)
+            && let Some(end) = link
+                .partition(self.id.partition)
+                .and_then(|partition| partition.end)
         {
             self.driver_mut()
                 .log_mut()
@@ -43,7 +45,7 @@ impl Partition {
         let link = self.link.borrow();
         link.as_ref()
             .and_then(|link| link.partition(self.id.partition))
-            .is_some_and(|one| one.end.is_none_or(|end| offset < end))
+            .is_some_and(|partition| partition.end.is_none_or(|end| offset < end))
     }
 
     /// Whether retention and compaction have to wait for the topic's mirror.

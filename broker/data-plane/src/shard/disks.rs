@@ -316,7 +316,10 @@ fn release_ballast(shard: &Rc<Shard>, partitions: &[(usize, Rc<Partition>)]) {
         driver.awaits_journal_room() || holds_up_others && driver.awaits_room()
     };
     let mut urgent: BTreeMap<usize, Vec<Rc<Partition>>> = BTreeMap::new();
-    for (directory, partition) in partitions.iter().filter(|(_, one)| is_urgent(one)) {
+    for (directory, partition) in partitions
+        .iter()
+        .filter(|(_, partition)| is_urgent(partition))
+    {
         let waiting = urgent.entry(*directory).or_default();
         waiting.push(partition.clone());
     }

@@ -118,7 +118,7 @@ pub async fn open(shard: &Shard, mut wanted: Vec<PartitionToOpen>) -> Vec<Rc<Par
     let count = wanted.len();
     if shard.hosting.is_unregistered.get() {
         let present = BTreeSet::from_iter(shard.log_dirs.partitions());
-        wanted.retain(|one| present.contains(&(one.id.clone(), one.topic_id)));
+        wanted.retain(|partition| present.contains(&(partition.id.clone(), partition.topic_id)));
     }
     let opened = shard.opener(&shard.config()).open(wanted).await;
     shard.hosting.note_unopened(count - opened.len());
@@ -148,7 +148,8 @@ pub fn are_all_open(shard: &Shard) -> bool {
         let open = held.by_id(topic.id);
         topic.partition_indexes().all(|index| {
             let assigned = topic.partition(index);
-            let is_here = assigned.is_some_and(|one| one.replica_on(shard.node_id).is_some());
+            let is_here =
+                assigned.is_some_and(|partition| partition.replica_on(shard.node_id).is_some());
             !is_here || open.is_some_and(|open| open.partition(index.0).is_some())
         })
     })

@@ -122,7 +122,9 @@ pub fn is_awaited(shard: &Shard) -> bool {
 /// Why clients have to wait; `None` if they do not.
 pub fn obstacle(shard: &Shard) -> Option<Obstacle> {
     let obstacle = shard.lost_cluster.obstacle.borrow().clone();
-    obstacle.filter(|one| matches!(one, Obstacle::NewerArchive(_)) || !has_begun(&shard.image()))
+    obstacle.filter(|obstacle| {
+        matches!(obstacle, Obstacle::NewerArchive(_)) || !has_begun(&shard.image())
+    })
 }
 
 /// Makes clients wait during a recovery, until this is dropped.

@@ -92,8 +92,8 @@ fn tracker(members: &Members, next_index: u64) -> ProgressTracker {
         let (configuration, changes) = changed.expect("somebody votes");
         tracker.apply_conf(configuration, changes, next_index);
     } else {
-        for one in added.chain(learning) {
-            change(&mut tracker, &one, next_index);
+        for addition in added.chain(learning) {
+            change(&mut tracker, &addition, next_index);
         }
     }
     tracker

@@ -197,7 +197,9 @@ fn an_export_lists_all_aborted_transactions_that_overlap_it() {
     let mut aborted = |range| {
         let export = export(&mut world.log, range).unwrap();
         let aborted = export.aborted().iter();
-        aborted.map(|one| one.producer_id.0).collect::<Vec<_>>()
+        aborted
+            .map(|transaction| transaction.producer_id.0)
+            .collect::<Vec<_>>()
     };
     assert_eq!(aborted(0..2), [1]);
     assert_eq!(aborted(1..4), [1, 3]);

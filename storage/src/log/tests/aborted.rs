@@ -11,7 +11,9 @@ fn aborted(log: &mut Log) -> Vec<i64> {
     let end = log.log_end_offset();
     let aborted = log.aborted_transactions(Offset::ZERO, end).unwrap();
     let first = aborted.into_iter();
-    first.map(|one| one.first_offset.get()).collect()
+    first
+        .map(|transaction| transaction.first_offset.get())
+        .collect()
 }
 
 /// A log with an open transaction, which begins at offset 1.

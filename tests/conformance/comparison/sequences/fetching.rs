@@ -30,10 +30,12 @@ fn fill(
         let batches: Vec<_> = contents.iter().map(Contents::plain).collect();
         let write = batches
             .iter()
-            .map(|it| topic.produce(&[(partition, it.clone())]));
+            .map(|batch| topic.produce(&[(partition, batch.clone())]));
         let responses = s.send(write.collect())?;
-        let offsets = responses.iter().map(|it| number(it, "baseOffset"));
-        stored.extend(offsets.zip(batches.iter().map(|it| it.size_bytes() as i64)));
+        let offsets = responses
+            .iter()
+            .map(|response| number(response, "baseOffset"));
+        stored.extend(offsets.zip(batches.iter().map(|batch| batch.size_bytes() as i64)));
     }
     Ok(stored)
 }
@@ -70,9 +72,9 @@ pub(super) fn limits(s: &mut Session) -> Result {
         Position::at(0, -1),
         Position::at(7, 0),
     ];
-    let fetches = outside.map(|it| {
+    let fetches = outside.map(|position| {
         topic
-            .fetch(&[Position::at(1, 0), it])
+            .fetch(&[Position::at(1, 0), position])
             .waiting(1, SHORT_WAIT_MS)
     });
     s.send(fetches.to_vec())?;
@@ -107,8 +109,8 @@ pub(super) fn waiting(s: &mut Session) -> Result {
     let mut producer = Producer::start(s, kind, "producer", &topic)?;
 
     let batches = [(); 3].map(|()| s.contents().plain());
-    let size: usize = batches.iter().map(|it| it.size_bytes()).sum();
-    let fetch = topic.fetch(&PARTITIONS.map(|it| Position::at(it, 0)));
+    let size: usize = batches.iter().map(|batch| batch.size_bytes()).sum();
+    let fetch = topic.fetch(&PARTITIONS.map(|partition| Position::at(partition, 0)));
     let pending = s.begin("consumer", vec![fetch.waiting(size as i64, LONG_WAIT_MS)])?;
     for batch in batches {
         let partition = s.pick(&PARTITIONS);
@@ -154,7 +156,7 @@ pub(super) fn sessions(s: &mut Session) -> Result {
             false => request.since(SESSIONS_FROM).until(TOPIC_IDS_FROM - 1),
         }
     };
-    let positions = PARTITIONS.map(|it| Position::at(it, 0));
+    let positions = PARTITIONS.map(|partition| Position::at(partition, 0));
     let id = number(&s.call(fetch(&positions, 0, 0))?, "sessionId");
     let mut ends = [0, 0];
     for epoch in 1..=14 {

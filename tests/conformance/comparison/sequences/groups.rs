@@ -142,7 +142,8 @@ impl Group {
                 join = join.until(3);
             }
             if Some(place) != cause {
-                let is_begun = |it: &Value| has_error(it, &[ErrorCode::RebalanceInProgress]);
+                let is_begun =
+                    |response: &Value| has_error(response, &[ErrorCode::RebalanceInProgress]);
                 s.poll(&self.heartbeat(member), is_begun)?;
                 let write = vec![
                     self.heartbeat(member),
@@ -180,7 +181,9 @@ impl Group {
             let write = vec![self.sync(member), commit, self.heartbeat(member)];
             syncs.push(s.begin(&member.name, write)?);
         }
-        syncs.into_iter().try_for_each(|it| s.finish(it).map(drop))
+        syncs
+            .into_iter()
+            .try_for_each(|sync| s.finish(sync).map(drop))
     }
 
     /// A transactional producer commits for a member, in the current or the previous generation.
@@ -261,10 +264,10 @@ impl Group {
         let assigned = self
             .members
             .iter()
-            .filter(|it| is_leader && !it.id.is_empty());
-        let assignment = |it: &Member| format!("{} in {}", it.name, self.generation);
+            .filter(|member| is_leader && !member.id.is_empty());
+        let assignment = |member: &Member| format!("{} in {}", member.name, self.generation);
         let assignments =
-            assigned.map(|it| json!({"memberId": it.id, "assignment": assignment(it)}));
+            assigned.map(|member| json!({"memberId": member.id, "assignment": assignment(member)}));
         let body = json!({
             "generationId": self.generation, "protocolType": "consumer", "protocolName": "range",
             "assignments": assignments.collect::<Value>(),

@@ -67,7 +67,7 @@ pub(super) fn compaction(s: &mut Session) -> Result {
     }
     for producer in producers
         .iter_mut()
-        .filter(|it| it.kind != Kind::Idempotent)
+        .filter(|producer| producer.kind != Kind::Idempotent)
     {
         let end = producer.end(s.one_in(2));
         producer.send(s, vec![end])?;
@@ -89,7 +89,11 @@ pub(super) fn compaction(s: &mut Session) -> Result {
     let mut lookups = times.map(|time| topic.list_offsets(0, time)).to_vec();
     // A lookup by time also finds markers. Which expired markers are left depends on how often the
     // cleaner has run.
-    if !keeps_tombstones && producers.iter().any(|it| it.kind != Kind::Idempotent) {
+    if !keeps_tombstones
+        && producers
+            .iter()
+            .any(|producer| producer.kind != Kind::Idempotent)
+    {
         lookups.pop();
     }
     s.send(lookups)?;
@@ -111,11 +115,11 @@ fn compact(s: &mut Session, topic: &Topic) -> Result<i64> {
     for record in twice.records.iter_mut().chain(&mut closing.records) {
         record.key = Some("last".to_owned());
     }
-    let write = [twice, closing].map(|it| topic.produce(&[(0, it.plain())]));
+    let write = [twice, closing].map(|contents| topic.produce(&[(0, contents.plain())]));
     let offset = number(&s.send(write.to_vec())?[0], "baseOffset");
     let is_gone = |response: &Value| {
         let batches = elements(response, "partitions").iter();
-        let batches = batches.flat_map(|it| Batches::of(it).whole);
+        let batches = batches.flat_map(|partition| Batches::of(partition).whole);
         let first = batches.flat_map(|batch| records_of(&batch)).next();
         first.is_some_and(|record| record.offset.get() > offset)
     };
@@ -151,7 +155,7 @@ pub(super) fn delete_records(s: &mut Session) -> Result {
         }
         let ends = s.send(
             [EARLIEST, LATEST]
-                .map(|it| topic.list_offsets(0, it))
+                .map(|timestamp| topic.list_offsets(0, timestamp))
                 .to_vec(),
         )?;
         (start, end) = (number(&ends[0], "offset"), number(&ends[1], "offset"));

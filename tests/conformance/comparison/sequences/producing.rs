@@ -45,7 +45,8 @@ pub(super) fn plain(s: &mut Session) -> Result {
                 2 => {
                     contents.records[0].key = None;
                     let batches = [(0, contents), (7, s.contents()), (1, s.contents())];
-                    write.push(topic.produce(&batches.map(|(at, it)| (at, it.plain()))));
+                    write
+                        .push(topic.produce(&batches.map(|(at, contents)| (at, contents.plain()))));
                 }
                 // Only the response for `acks=all` says that consumers can see the records.
                 3 | 4 => {
@@ -137,11 +138,11 @@ pub(super) fn refused_first_batch(s: &mut Session, kind: Kind) -> Result {
         let halves = large
             .records
             .iter()
-            .map(|it| Contents::of(vec![it.clone()]));
+            .map(|record| Contents::of(vec![record.clone()]));
         let later: Vec<_> = (0..s.between(1..=4)).map(|_| s.contents()).collect();
         for first in [vec![large.clone()], halves.collect()] {
             let batches = first.iter().chain(&later);
-            let write = batches.flat_map(|it| producer.append(&topic, 0, it));
+            let write = batches.flat_map(|contents| producer.append(&topic, 0, contents));
             let write = write.collect();
             producer.send(s, write)?;
             if kind != Kind::Idempotent {

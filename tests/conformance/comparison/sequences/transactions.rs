@@ -100,12 +100,13 @@ pub(super) fn busy(s: &mut Session, kind: Kind) -> Result {
             let partitions: Vec<_> = (0..s.between(2..=5)).map(|_| s.pick(&[0, 0, 1])).collect();
             // Clients send no batch before its partition is added.
             let adding = partitions.iter();
-            let adding = adding.filter_map(|it| producer.add_partition(topic, *it));
+            let adding = adding.filter_map(|partition| producer.add_partition(topic, *partition));
             for request in adding.collect::<Vec<_>>() {
                 producer.send_with_retries(s, vec![request])?;
             }
             let batches = partitions.iter();
-            let write = batches.flat_map(|it| producer.append(topic, *it, &s.contents()));
+            let write =
+                batches.flat_map(|partition| producer.append(topic, *partition, &s.contents()));
             let write = write.collect();
             producer.send_with_retries(s, write)?;
         }

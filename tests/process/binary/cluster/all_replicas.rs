@@ -39,7 +39,10 @@ fn written(cluster: &Cluster) -> Vec<usize> {
 fn assert_all_have_the_same(cluster: &Cluster) {
     let written = written(cluster);
     assert!(written[0] > 0, "{written:?}");
-    assert!(written.iter().all(|one| *one == written[0]), "{written:?}");
+    assert!(
+        written.iter().all(|size| *size == written[0]),
+        "{written:?}"
+    );
 }
 
 #[test]

@@ -58,7 +58,12 @@ fn one_command_on_the_controller_drains_and_removes_it_without_a_trace() {
         assert!(told.brokers.iter().all(|broker| broker.node_id.0 != id));
         for partition in &told.topics[0].partitions {
             assert_eq!(partition.replica_nodes.len(), 3);
-            assert!(partition.replica_nodes.iter().all(|one| one.0 != id));
+            assert!(
+                partition
+                    .replica_nodes
+                    .iter()
+                    .all(|replica| replica.0 != id)
+            );
         }
         let metrics = ask(cluster.admin_port(other), "GET", "/metrics", "").expect("an answer");
         assert!(!metrics.body.contains(&format!("broker=\"{id}\"")));
@@ -203,7 +208,7 @@ fn impossible_commands_are_rejected_with_the_reason_and_change_nothing() {
     assert!(
         brokers
             .iter()
-            .all(|one| one["duty"] == "full" && one["replicas"] == 1)
+            .all(|broker| broker["duty"] == "full" && broker["replicas"] == 1)
     );
 
     cluster.kill(1);

@@ -45,7 +45,7 @@ fn every_replica_can_describe_the_producers_of_its_partition() {
             assert_eq!(partition.error_code, 0);
             let known = partition.active_producers.iter();
             known
-                .map(|one| one.producer_id.0)
+                .map(|producer| producer.producer_id.0)
                 .eq([producer])
                 .then_some(())
         });

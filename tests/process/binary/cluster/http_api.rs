@@ -9,7 +9,7 @@ use crate::support::eventually;
 
 fn numbers(list: &Value, field: &str) -> Vec<i64> {
     let list = list.as_array().expect("a list").iter();
-    list.filter_map(|one| one[field].as_i64()).collect()
+    list.filter_map(|element| element[field].as_i64()).collect()
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn metrics_show_a_lost_broker_which_is_ready_again_when_it_has_caught_up() {
     let in_sync = told.topics[0].partitions.iter();
     assert!(
         in_sync
-            .map(|one| one.isr_nodes.len())
+            .map(|partition| partition.isr_nodes.len())
             .all(|count| count == 3)
     );
     becomes(&cluster, "klamm_under_replicated_partitions", 0);

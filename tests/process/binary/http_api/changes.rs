@@ -61,7 +61,7 @@ fn a_preview_names_each_way_in_which_settings_would_delete_records() {
         let deletes = api.ok(preview, &changes)["deletes"].take();
         let deletes = deletes.as_array().expect("a list").iter();
         let found: Value = deletes
-            .map(|one| json!([one["cause"], one["records"]]))
+            .map(|deletion| json!([deletion["cause"], deletion["records"]]))
             .collect();
         assert_eq!(found, expected, "{changes}");
     };

@@ -27,7 +27,7 @@ fn fill(broker: &Broker, api: &Api, count: usize) -> Vec<String> {
 }
 
 fn sorted(values: Vec<String>) -> Vec<String> {
-    let mut values: Vec<_> = values.iter().map(|one| one.trim().to_owned()).collect();
+    let mut values: Vec<_> = values.iter().map(|value| value.trim().to_owned()).collect();
     values.sort();
     values
 }

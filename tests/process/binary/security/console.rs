@@ -107,7 +107,7 @@ fn every_route_needs_a_login_and_a_permission_and_changes_nothing_without() {
     let dir = TempDir::new();
     let (broker, [nobody, admin, alice]) = restricted(&dir);
     let state =
-        || ["topics", "topics/t", "users", "acls"].map(|one| admin.get(&format!("/v1/{one}")));
+        || ["topics", "topics/t", "users", "acls"].map(|path| admin.get(&format!("/v1/{path}")));
     let before = state();
     for (request, body) in requests() {
         nobody.refuses(request, &body, 401, "sign in");

@@ -108,7 +108,7 @@ fn a_thousand_wrong_passwords_do_not_lock_anybody_out() {
         let guessing: Vec<_> = (0..CLIENTS)
             .map(|client| scope.spawn(move || guess(client)))
             .collect();
-        while guessing.iter().any(|one| !one.is_finished()) {
+        while guessing.iter().any(|thread| !thread.is_finished()) {
             assert!(is_served(&mut connected));
             assert_eq!(log_in(&mut broker.client(), "secret"), (0, 0));
         }

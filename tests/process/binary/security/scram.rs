@@ -16,7 +16,7 @@ const FIRST: &str = "n=alice,r=clientnonce";
 
 fn attribute<'a>(message: &'a str, name: &str) -> &'a str {
     let mut attributes = message.split(',');
-    let found = attributes.find_map(|one| one.strip_prefix(name));
+    let found = attributes.find_map(|attribute| attribute.strip_prefix(name));
     found.expect("the broker sends it")
 }
 
@@ -43,7 +43,9 @@ fn last_message(password: &str, challenge: &str, nonce: &str) -> String {
     let signed = format!("{FIRST},{challenge},{without_proof}");
     let signature = hmac(stored_key.as_ref(), &signed);
     let bytes = client_key.as_ref().iter().zip(signature.as_ref());
-    let proof: Vec<u8> = bytes.map(|(one, other)| one ^ other).collect();
+    let proof: Vec<u8> = bytes
+        .map(|(key_byte, signature_byte)| key_byte ^ signature_byte)
+        .collect();
     format!("{without_proof},p={}", BASE64.encode(proof))
 }
 

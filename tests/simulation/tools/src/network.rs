@@ -199,29 +199,29 @@ impl<T> Network<T> {
     pub fn tick(&mut self) -> Vec<News> {
         let mut news = Vec::new();
         let nodes = self.nodes.len();
-        for (at, of) in (0..nodes).flat_map(|at| (0..nodes).map(move |of| (at, of))) {
+        for (at, peer) in (0..nodes).flat_map(|at| (0..nodes).map(move |peer| (at, peer))) {
             if self.nodes[at].is_halted {
                 continue;
             }
-            if at == of || !self.nodes[at].runs {
-                self.nodes[at].silent[of] = 0;
+            if at == peer || !self.nodes[at].runs {
+                self.nodes[at].silent[peer] = 0;
                 continue;
             }
-            let before = self.nodes[at].silent[of];
-            let is_silent = !self.nodes[of].runs || self.nodes[of].is_halted;
-            if is_silent || self.is_cut(of, at) {
-                self.nodes[at].silent[of] = before + 1;
+            let before = self.nodes[at].silent[peer];
+            let is_silent = !self.nodes[peer].runs || self.nodes[peer].is_halted;
+            if is_silent || self.is_cut(peer, at) {
+                self.nodes[at].silent[peer] = before + 1;
                 if before + 1 == SILENCE_TICKS {
-                    news.push(News::Lost { at, of });
+                    news.push(News::Lost { at, of: peer });
                 }
                 continue;
             }
-            let life = self.nodes[of].life;
+            let life = self.nodes[peer].life;
             let node = &mut self.nodes[at];
-            node.silent[of] = 0;
-            if before >= SILENCE_TICKS || node.known_lives[of] < life {
-                node.known_lives[of] = life;
-                news.push(News::Anew { at, of });
+            node.silent[peer] = 0;
+            if before >= SILENCE_TICKS || node.known_lives[peer] < life {
+                node.known_lives[peer] = life;
+                news.push(News::Anew { at, of: peer });
             }
         }
         news

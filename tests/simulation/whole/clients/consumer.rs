@@ -56,7 +56,9 @@ impl Consumer<'_> {
             .with_subscribed_topic_names(Some(vec![topic_name(DATA)]))
             .with_topic_partitions(Some(Vec::new()));
         loop {
-            let response = self.ask(1, &request, |one| error(one.error_code)).await?;
+            let response = self
+                .ask(1, &request, |response| error(response.error_code))
+                .await?;
             assert!(response.member_epoch >= self.epoch, "epochs never decrease");
             self.epoch = response.member_epoch;
             request = self.heartbeat();
@@ -84,7 +86,7 @@ impl Consumer<'_> {
                     self.commit().await?;
                     let leave = self.heartbeat().with_member_epoch(-1);
                     return self
-                        .ask(1, &leave, |one| error(one.error_code))
+                        .ask(1, &leave, |response| error(response.error_code))
                         .await
                         .map(drop);
                 }
@@ -176,7 +178,7 @@ impl Consumer<'_> {
         let by_index = self
             .positions
             .iter()
-            .map(|(one, offset)| (one.index, *offset));
+            .map(|(partition, offset)| (partition.index, *offset));
         let request = offsets::commit(GROUP, by_index)
             .with_generation_id_or_member_epoch(self.epoch)
             .with_member_id(text(&self.id));

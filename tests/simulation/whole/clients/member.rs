@@ -105,7 +105,9 @@ impl Member {
             .with_rebalance_timeout_ms(SESSION_MS)
             .with_protocol_type(text("consumer"))
             .with_protocols(vec![protocol]);
-        let joined = self.ask(5, &join, |one| error(one.error_code)).await?;
+        let joined = self
+            .ask(5, &join, |response| error(response.error_code))
+            .await?;
         (self.id, self.generation) = (joined.member_id.clone(), joined.generation_id);
         if joined.error_code != 0 {
             return Err(Rejoin);
@@ -115,7 +117,9 @@ impl Member {
             .with_generation_id(self.generation)
             .with_member_id(self.id.clone())
             .with_assignments(assignments(&joined));
-        let synced = self.ask(3, &sync, |one| error(one.error_code)).await?;
+        let synced = self
+            .ask(3, &sync, |response| error(response.error_code))
+            .await?;
         let given: Vec<_> = synced.assignment.iter().copied().map(i32::from).collect();
         self.client.world.record(Event::Assigned {
             consumer: self.client.name.clone(),
@@ -153,7 +157,8 @@ impl Member {
                     .with_group_id(GroupId(text(GROUP)))
                     .with_generation_id(self.generation)
                     .with_member_id(self.id.clone());
-                self.ask(3, &heartbeat, |one| error(one.error_code)).await?;
+                self.ask(3, &heartbeat, |response| error(response.error_code))
+                    .await?;
                 heartbeat_at = Instant::now() + HEARTBEAT;
             }
             sleep(world.millis(1, 400)).await;

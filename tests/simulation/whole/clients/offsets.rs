@@ -52,8 +52,8 @@ pub(super) fn fetch(group: &str, partitions: Vec<i32>) -> OffsetFetchRequest {
 /// The offsets in the order of the request, with 0 where there is none. `None` after any error.
 pub(super) fn fetched(response: &OffsetFetchResponse) -> Option<Vec<i64>> {
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-    let offsets =
-        partitions.map(|one| (one.error_code == 0).then_some(one.committed_offset.max(0)));
+    let offsets = partitions
+        .map(|partition| (partition.error_code == 0).then_some(partition.committed_offset.max(0)));
     offsets
         .collect::<Option<_>>()
         .filter(|_| response.error_code == 0)

@@ -72,7 +72,7 @@ async fn create(client: &mut Client, topic: &str) -> u32 {
     while client
         .call_any(2, &request)
         .await
-        .is_none_or(|one| one.results[0].error_code != 0)
+        .is_none_or(|response| response.results[0].error_code != 0)
     {
         client.back_off().await;
         attempts += 1;
@@ -93,7 +93,7 @@ async fn delete(client: &mut Client, topic: &str) {
     while client
         .call_any(2, &request)
         .await
-        .is_none_or(|one| one.filter_results[0].error_code != 0)
+        .is_none_or(|response| response.filter_results[0].error_code != 0)
     {
         client.back_off().await;
     }

@@ -53,17 +53,17 @@ async fn live(client: &mut Client, id: &str) -> Option<()> {
         let mut response = client
             .call(leader, 1, &request)
             .await
-            .filter(|one| one.error_code == 0)?;
+            .filter(|response| response.error_code == 0)?;
         let found = response
             .responses
             .pop()
-            .and_then(|mut one| one.partitions.pop());
+            .and_then(|mut topic| topic.partitions.pop());
         let found = found.unwrap_or_default();
         let accepted = &world.clients.accepted;
         if verdict == ACCEPT && found.acknowledge_error_code == 0 {
             for offset in held
                 .iter()
-                .flat_map(|one| one.first_offset..=one.last_offset)
+                .flat_map(|range| range.first_offset..=range.last_offset)
             {
                 accepted
                     .borrow_mut()
@@ -82,7 +82,7 @@ async fn live(client: &mut Client, id: &str) -> Option<()> {
         }
         for offset in held
             .iter()
-            .flat_map(|one| one.first_offset..=one.last_offset)
+            .flat_map(|range| range.first_offset..=range.last_offset)
         {
             assert!(
                 present.contains(&offset),
@@ -124,10 +124,10 @@ fn fetch(
     held: &[AcquiredRecords],
     verdict: i8,
 ) -> ShareFetchRequest {
-    let batches = held.iter().map(|one| {
+    let batches = held.iter().map(|range| {
         AcknowledgementBatch::default()
-            .with_first_offset(one.first_offset)
-            .with_last_offset(one.last_offset)
+            .with_first_offset(range.first_offset)
+            .with_last_offset(range.last_offset)
             .with_acknowledge_types(vec![verdict])
     });
     let partition = FetchPartition::default()

@@ -135,9 +135,10 @@ impl Writer {
             }
             let response =
                 response.map(|mut all| all.responses.remove(0).partition_responses.remove(0));
-            let (error, base_offset) = response.map_or((ErrorCode::RequestTimedOut, -1), |one| {
-                (error(one.error_code), one.base_offset)
-            });
+            let (error, base_offset) = response
+                .map_or((ErrorCode::RequestTimedOut, -1), |response| {
+                    (error(response.error_code), response.base_offset)
+                });
             let (Producer { id, epoch }, sequence) =
                 (self.producer, batch.records.header().base_sequence());
             let what = format!("{} {}:{}:{sequence}", batch.partition, id.0, epoch.0);

@@ -92,12 +92,12 @@ impl Source {
             .iter()
             .rev()
             .map(RecordBatch::header)
-            .filter(|one| one.producer_id() == header.producer_id())
+            .filter(|stored_header| stored_header.producer_id() == header.producer_id())
             .take(5)
             .peekable();
         let expected = own.peek().map(|last| last.last_sequence() + 1);
-        if let Some(original) = own.find(|one| {
-            (one.base_sequence(), one.last_sequence())
+        if let Some(original) = own.find(|stored_header| {
+            (stored_header.base_sequence(), stored_header.last_sequence())
                 == (header.base_sequence(), header.last_sequence())
         }) {
             return Ok(original.base_offset());
@@ -242,14 +242,14 @@ impl Source {
     }
 
     fn offsets(&self, request: &ListOffsetsRequest) -> ListOffsetsResponse {
-        let found = request.topics[0].partitions.iter().map(|one| {
-            let offset = if one.timestamp == -1 {
-                self.end(one.partition_index).get()
+        let found = request.topics[0].partitions.iter().map(|partition| {
+            let offset = if partition.timestamp == -1 {
+                self.end(partition.partition_index).get()
             } else {
                 0
             };
             ListOffsetsPartitionResponse::default()
-                .with_partition_index(one.partition_index)
+                .with_partition_index(partition.partition_index)
                 .with_offset(offset)
         });
         ListOffsetsResponse::default().with_topics(vec![
@@ -265,11 +265,11 @@ impl Source {
             .remove(0)
             .partition_data
             .into_iter()
-            .map(|one| {
-                let response = PartitionProduceResponse::default().with_index(one.index);
+            .map(|partition| {
+                let response = PartitionProduceResponse::default().with_index(partition.index);
                 match self.append(
-                    one.index,
-                    RecordBatch::parse(&mut one.records.expect("the request is sound"))
+                    partition.index,
+                    RecordBatch::parse(&mut partition.records.expect("the request is sound"))
                         .expect("the request is sound"),
                 ) {
                     Ok(offset) => response.with_base_offset(offset.get()),

@@ -76,7 +76,12 @@ impl World {
         if in_use.filter(|broker| !self.duty(*broker).drains()).count() < 3 {
             self.add_broker();
         }
-        for broker in self.operator.image().brokers().map(|one| place_of(one.id)) {
+        for broker in self
+            .operator
+            .image()
+            .brokers()
+            .map(|broker| place_of(broker.id))
+        {
             if !self.is_in_use(broker) {
                 self.submit(remove(broker, true));
                 // While a reassignment waits for the broker, the rejection advises a drain.
@@ -99,8 +104,8 @@ impl World {
 
     fn check_no_joint(&self) -> Check {
         // A replica that was removed from its group may never learn how the change has ended.
-        let mut led = self.replicas().filter(|(_, one)| leads(one));
-        match led.find(|(_, one)| one.driver().members().is_joint()) {
+        let mut led = self.replicas().filter(|(_, replica)| leads(replica));
+        match led.find(|(_, replica)| replica.driver().members().is_joint()) {
             Some((_, one)) => Err(format!("{} stays in a joint configuration", one.id())),
             None => ensure(self.is_led(), || "not every group has a leader".to_owned()),
         }
@@ -112,14 +117,16 @@ impl World {
     fn check_explained(&self, view: &Snapshot) -> Check {
         self.check_no_joint()?;
         let moves = Query::Reassignments.answer(view).body;
-        for (name, partition) in partitions(view).filter(|(_, one)| one.is_reassigning()) {
+        for (name, partition) in
+            partitions(view).filter(|(_, partition)| partition.is_reassigning())
+        {
             self.check_reason(&moves, &name, partition)?;
         }
         for broker in (0..self.hosts.len()).filter(|broker| self.has_to_be_empty(view, *broker)) {
             let id = broker_id(broker);
             let state = Query::Broker(id).answer(view).body;
             for (name, partition) in
-                partitions(view).filter(|(_, one)| one.replica_on(id).is_some())
+                partitions(view).filter(|(_, partition)| partition.replica_on(id).is_some())
             {
                 self.check_reason(&state, &name, partition)?;
             }
@@ -151,7 +158,7 @@ impl World {
 
     /// The registered brokers that are not draining.
     fn staying(&self, view: &Snapshot) -> Vec<usize> {
-        let registered = view.image.brokers().map(|one| place_of(one.id));
+        let registered = view.image.brokers().map(|broker| place_of(broker.id));
         registered
             .filter(|broker| !self.duty(*broker).drains())
             .collect()
@@ -160,8 +167,8 @@ impl World {
     /// Checks the reason that an answer gives for a partition's waiting.
     fn check_reason(&self, answer: &Value, name: &str, partition: &PartitionImage) -> Check {
         let mut waiting = answer["waiting"].as_array().into_iter().flatten();
-        let found = waiting.find(|one| one["partition"] == name);
-        let Some(reason) = found.and_then(|one| one["reason"].as_str()) else {
+        let found = waiting.find(|entry| entry["partition"] == name);
+        let Some(reason) = found.and_then(|entry| entry["reason"].as_str()) else {
             return Err(format!(
                 "{name} waits without a reason: {partition:?}, {answer}"
             ));
@@ -233,7 +240,9 @@ impl World {
                 format!("broker {} is registered: {is_registered}", id.0)
             })?;
         }
-        let mut replicas = self.replicas().filter(|(_, one)| one.group() != METADATA);
+        let mut replicas = self
+            .replicas()
+            .filter(|(_, replica)| replica.group() != METADATA);
         replicas.try_for_each(|(place, partition)| {
             let driver = partition.driver();
             let members = driver.members();

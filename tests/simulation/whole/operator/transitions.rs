@@ -83,7 +83,7 @@ impl Transitions {
 
     pub(in super::super) fn sum<'a>(all: impl Iterator<Item = &'a Self>) -> Self {
         let mut sum = Self::default();
-        for (transition, count) in all.flat_map(|one| &one.0) {
+        for (transition, count) in all.flat_map(|transitions| &transitions.0) {
             *sum.0.entry(*transition).or_default() += count;
         }
         sum

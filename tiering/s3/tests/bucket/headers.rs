@@ -182,7 +182,9 @@ fn an_upload_in_parts_has_its_condition_and_its_checksums() {
                 .unwrap();
             let requests = recorder.take();
             let find = |text: &str| {
-                let mut found = requests.iter().filter(|one| one.line.contains(text));
+                let mut found = requests
+                    .iter()
+                    .filter(|request| request.line.contains(text));
                 let found = (found.next(), found.count());
                 assert_eq!(found.1, 0, "{text} {requests:#?}");
                 found.0.unwrap_or_else(|| panic!("{text} {requests:#?}"))

@@ -58,7 +58,7 @@ impl Recorder {
         let requests = self.take();
         let found: Vec<_> = requests
             .iter()
-            .filter(|one| one.line.contains(text))
+            .filter(|request| request.line.contains(text))
             .collect();
         assert_eq!(found.len(), 1, "{text} {requests:#?}");
         found[0].clone()

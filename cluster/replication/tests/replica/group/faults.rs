@@ -270,7 +270,9 @@ impl World<'_> {
             return;
         }
         let mut configurations = self.nodes.iter().flat_map(Node::configurations);
-        if self.faults.strict || !configurations.any(|one| self.is_too_lossy(&one, Some(node))) {
+        if self.faults.strict
+            || !configurations.any(|configuration| self.is_too_lossy(&configuration, Some(node)))
+        {
             self.lose_power_of(node);
         }
     }

@@ -119,7 +119,9 @@ impl TransactionalProducer {
             .with_producer_id(last.id.0.into())
             .with_producer_epoch(last.epoch.0);
         let response = self
-            .ask(LateDelivery::Never, (4, &request), |one| one.error_code)
+            .ask(LateDelivery::Never, (4, &request), |response| {
+                response.error_code
+            })
             .await?;
         let (id, epoch) = (response.producer_id.0, response.producer_epoch);
         self.client.world.record(Event::Initialized {
@@ -148,7 +150,7 @@ impl TransactionalProducer {
                 );
                 let is_current = committed
                     .await
-                    .is_some_and(|one| offsets::committed(&one).is_none());
+                    .is_some_and(|response| offsets::committed(&response).is_none());
                 let fetched = client.receive::<OffsetFetchRequest>(
                     place,
                     offsets::FETCH_VERSION,
@@ -173,14 +175,14 @@ impl TransactionalProducer {
         let Producer { id, epoch } = self.writer.producer;
         let topic = AddPartitionsToTxnTopic::default()
             .with_name(topic_name(DATA))
-            .with_partitions(partitions.iter().map(|one| one.index).collect());
+            .with_partitions(partitions.iter().map(|partition| partition.index).collect());
         let request = AddPartitionsToTxnRequest::default()
             .with_v3_and_below_transactional_id(self.transactional_id())
             .with_v3_and_below_producer_id(id.0.into())
             .with_v3_and_below_producer_epoch(epoch.0)
             .with_v3_and_below_topics(vec![topic]);
-        self.ask(LateDelivery::Sometimes, (3, &request), |one| {
-            one.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+        self.ask(LateDelivery::Sometimes, (3, &request), |response| {
+            response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
         })
         .await?;
         let request = AddOffsetsToTxnRequest::default()
@@ -188,8 +190,10 @@ impl TransactionalProducer {
             .with_producer_id(id.0.into())
             .with_producer_epoch(epoch.0)
             .with_group_id(GroupId(text(&self.group())));
-        self.ask(LateDelivery::Sometimes, (3, &request), |one| one.error_code)
-            .await?;
+        self.ask(LateDelivery::Sometimes, (3, &request), |response| {
+            response.error_code
+        })
+        .await?;
         Ok(())
     }
 
@@ -216,7 +220,9 @@ impl TransactionalProducer {
         );
         while Instant::now() < deadline {
             match self
-                .attempt(to, request, &|one| one.topics[0].partitions[0].error_code)
+                .attempt(to, request, &|response| {
+                    response.topics[0].partitions[0].error_code
+                })
                 .await
             {
                 Some(result) => return result.map(drop),
@@ -235,7 +241,9 @@ impl TransactionalProducer {
             .with_committed(commits);
         let request = (self.api_version(), &request);
         let ended = self
-            .ask(LateDelivery::WithNewEpochs, request, |one| one.error_code)
+            .ask(LateDelivery::WithNewEpochs, request, |response| {
+                response.error_code
+            })
             .await?;
         Ok(producer(ended.producer_id.0, ended.producer_epoch))
     }

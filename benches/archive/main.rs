@@ -45,8 +45,8 @@ const PARTS: [Part; 9] = [
     ("freshness", freshness::measure),
     ("recovery", recovery::measure),
     ("merging", latency::measure_merging),
-    ("sink", || run_check("T48")),
-    ("memory", || run_check("T50")),
+    ("sink", || run_check("sink.")),
+    ("memory", || run_check("wide_table.")),
     ("day", day::measure),
 ];
 
@@ -68,7 +68,7 @@ fn main() -> ExitCode {
     }
     let mut code = ExitCode::SUCCESS;
     for (name, measure) in PARTS {
-        if wanted.is_empty() || wanted.iter().any(|one| one == name) {
+        if wanted.is_empty() || wanted.iter().any(|part| part == name) {
             println!("{name}");
             if let Err(problem) = measure() {
                 println!("  not measured: {problem}");

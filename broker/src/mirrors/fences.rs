@@ -48,7 +48,7 @@ pub(super) async fn settings(
 }
 
 /// Checks that the topics can have the fence. Returns the size limits that the fence will replace.
-pub(super) async fn prepare(
+pub(super) async fn check_and_read_limits(
     source: &Source,
     fence: Fence,
     topics: &[LinkedTopic],
@@ -81,7 +81,8 @@ async fn check_acls(source: &Source, topics: &[LinkedTopic]) -> Result<(), StepE
                 "{name} has no ACLs at the source, and the first one could lock out its readers: use --fence size"
             )));
         }
-        // Lifting the fence would remove an ACL that somebody else has created.
+        // Lifting the fence would remove an ACL that somebody else has created. During the command's check, the
+        // link still names the previous command's fence. If that is `Fence::Acl`, the ACL counts as this mirror's.
         if linked.link.fence != Fence::Acl && acls.contains(&AclEntry::fence(&name)) {
             return Err(StepError::Abort(format!(
                 "an ACL at the source already denies all writes to {name}: use --fence none"

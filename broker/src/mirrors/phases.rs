@@ -71,8 +71,9 @@ struct StepKey {
 /// The state that a step keeps between attempts. It is not stored, so a new controller starts without it.
 #[derive(Default)]
 struct StepProgress {
-    /// Whether a promotion has seen its fence at all of the source's leaders, and has waited for their last appends.
-    is_source_closed: bool,
+    /// Whether a promotion has completed `close_source`. Without a fence, the source still accepts writes
+    /// afterwards.
+    is_fencing_done: bool,
     failures: u32,
     last_error: Option<StepError>,
 }
@@ -160,7 +161,8 @@ fn deadline_of(mirror: &Mirror, link: &MirrorLink) -> Instant {
     clock.now() + Duration::from_millis(left_ms.min(HOLD_MS_MAX))
 }
 
-/// Topics in the same phase of the same command.
+/// The work that takes the topics of one command through one phase. Each attempt runs that phase's function, so one
+/// `Step` covers all the numbered steps in the function's comments.
 struct Step<'a> {
     mirror: &'a Rc<Mirror>,
     topics: &'a [LinkedTopic],

@@ -81,8 +81,9 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
     }
 }
 
-/// Waits for a complete new round. Topics change sides only after one, because a permission that the source has
-/// revoked would otherwise stay.
+/// Requests a new round of copying, and waits for it. If the mirror copies ACLs, the round has to finish before
+/// topics change sides, because a permission that the source has revoked would otherwise stay. If the mirror does
+/// not copy ACLs, a timeout is ignored.
 pub(super) async fn copy_now(mirror: &Mirror) -> Result<(), String> {
     match mirror.rules.rounds.request(ROUND_TIMEOUT).await {
         Some(copied) => copied,

@@ -48,7 +48,8 @@ impl RecordedFence {
     }
 }
 
-/// Whether a value of [`SIZE_SETTING`] is a fence. Format version 11 sets 0 at every source.
+/// Whether a value of [`SIZE_SETTING`] is a fence. Both values count at any source, because a fence that a broker
+/// with format version 11 has left behind is 0 even at Kafka.
 pub fn is_size_fence(limit: &str) -> bool {
     matches!(limit.parse(), Ok(0 | MARKER_BYTES))
 }

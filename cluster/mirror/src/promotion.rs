@@ -113,7 +113,7 @@ impl Conditions {
         ))
     }
 
-    /// Names the producers that still write to the source directly. The fence would lock them out.
+    /// Names the *foreign* producers, which still write to the source directly. The fence would lock them out.
     fn recent_producers_obstacle(&self, partitions: &[&PartitionReport]) -> Option<String> {
         let producer_ids: BTreeSet<_> = partitions
             .iter()
@@ -299,7 +299,9 @@ pub fn end_offsets_if_caught_up(
             ));
         }
         check_no_open_transactions(report).map_err(|error| match fence {
-            // The transaction's producer still runs at the source, and gets errors for as long as the fence stays.
+            // The transaction's producer still runs at the source, where the size fence refuses its batches.
+            // Aborting the promotion lifts the fence at once. With any other fence, the promotion waits until its
+            // deadline for the transaction to end.
             Fence::Size => StepError::Abort(error.to_string()),
             _ => error,
         })

@@ -1,7 +1,8 @@
 //! The command `promote`: checks whether topics are ready, and begins their promotion. `phases::promoting` has the
 //! remaining steps.
 //!
-//! The command can be repeated: topics that are promoted, or on their way there, are skipped.
+//! The command can be repeated: it skips topics that are promoted or being promoted. With `--force`, however, it
+//! takes over a planned promotion, and an explicit `--fence` also applies to promoted topics that have no fence.
 
 use std::time::Duration;
 
@@ -108,8 +109,8 @@ impl CommandHandler<'_> {
             self.check_no_obstacles(topics, fence).await?;
             self.check_fence_is_possible(topics, fence).await?;
             if !self.command.dry_run {
-                // A promoted topic keeps its ACLs, so a permission that the source has just revoked has to be
-                // removed before.
+                // Copy the ACLs, quotas and group settings once more. A topic's ACLs are not copied after its
+                // promotion, so a permission that the source has just revoked would otherwise stay here.
                 rules::copy_now(self.mirror).await.map_err(|reason| {
                     MirrorError::Source(format!("nothing was promoted: {reason}"))
                 })?;
@@ -170,10 +171,13 @@ impl CommandHandler<'_> {
         fence: Fence,
     ) -> Result<(), MirrorError> {
         let source = self.mirror.source().map_err(MirrorError::Conflict)?;
-        with_timeout(SOURCE_TIMEOUT, fences::prepare(&source, fence, topics))
-            .await
-            .map(drop)
-            .map_err(MirrorError::Source)
+        with_timeout(
+            SOURCE_TIMEOUT,
+            fences::check_and_read_limits(&source, fence, topics),
+        )
+        .await
+        .map(drop)
+        .map_err(MirrorError::Source)
     }
 }
 

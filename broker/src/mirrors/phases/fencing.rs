@@ -37,7 +37,7 @@ impl Step<'_> {
         let fence = self.topics[0].link.fence;
         let topics = self.topics_where(|link| link.fence == fence);
         let mut size_limits = self
-            .at_source(async |source| fences::prepare(source, fence, &topics).await)
+            .at_source(async |source| fences::check_and_read_limits(source, fence, &topics).await)
             .await?;
         self.with_topics(&topics)
             .update_links(|linked, link| {

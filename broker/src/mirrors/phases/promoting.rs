@@ -1,9 +1,10 @@
 //! A planned promotion: makes mirror topics writable without losing a record of the source.
 //!
 //! The command `promote` has checked that the topics are ready, and has recorded the phase `Promoting`. In that
-//! phase, leaders keep fetching, but new writes wait instead of being forwarded. The source is closed before this
-//! cluster opens, so the two never take writes at the same time. Only with [`Fence::None`] does the source stay
-//! open, and its later records stay behind.
+//! phase, leaders keep fetching, but new writes wait instead of being forwarded. The source is fenced before this
+//! cluster becomes writable, so that only one of them accepts writes. There are two exceptions: [`Fence::None`]
+//! leaves the source open, and a size fence at Kafka lets tiny batches pass. Records that reach the source after
+//! the promotion are not copied.
 //!
 //! If the deadline passes or a check aborts, the topics return to `Following`, and their fence is lifted.
 
@@ -20,14 +21,15 @@ use klamm_model::Offset;
 use super::{Step, StepProgress};
 use crate::mirrors::{fences, rules};
 
-/// How long a broker may take to append a batch that it has accepted before it knew the fence.
+/// The time allowed for a source broker to append a batch that it accepted before it learned of the fence. The
+/// source does not guarantee this limit.
 const APPEND_TIME: Duration = Duration::from_millis(100);
 
 impl Step<'_> {
     pub(super) async fn promote(&self, progress: &mut StepProgress) -> Result<(), StepError> {
         assert_eq!(self.link.phase, MirrorPhase::Promoting);
         // An expired promotion must not set its fence again: an operator may have lifted it while this cluster was
-        // down.
+        // down. After the deadline, `handle_error` cancels the promotion on any error, even a `Retry`.
         if self.is_past_deadline() {
             let expired = || StepError::Retry("producers may wait no longer (--hold)".to_owned());
             return Err(progress.last_error.take().unwrap_or_else(expired));
@@ -40,9 +42,9 @@ impl Step<'_> {
         }
 
         // Steps 2 to 5 are slow, and are not repeated while step 6 waits for the copy.
-        if !progress.is_source_closed {
+        if !progress.is_fencing_done {
             self.close_source().await?;
-            progress.is_source_closed = true;
+            progress.is_fencing_done = true;
             if self.is_past_deadline() {
                 return Err(StepError::Retry(
                     "the fence has taken longer than producers may wait".to_owned(),
@@ -50,13 +52,13 @@ impl Step<'_> {
             }
         }
 
-        // 6. The source's logs cannot grow any more. Wait until each copy has reached the source's log end, which
-        //    includes records written with `acks=1`, and until a majority has synced it. After the promotion,
-        //    nothing would fetch a lost record again.
+        // 6. The fence, if there is one, has stopped ordinary writes. Wait until each copy has reached the source's
+        //    log end, which includes records written with `acks=1`, and until a majority has synced it. After the
+        //    promotion, nothing would fetch a lost record again.
         let end_offsets = self.final_end_offsets().await?;
 
         // 7. Those ends are final only if nobody has lifted the fence or added a partition in the meantime.
-        self.confirm_fence().await?;
+        self.confirm_fence_and_partitions().await?;
 
         // 8. Promote all topics in one change of the metadata. The waiting producers then append here.
         let now = self.mirror.shard().clock.wall();
@@ -66,6 +68,7 @@ impl Step<'_> {
         };
         self.update_links(|linked, link| {
             mark_promoted(link, &end_offsets[&linked.name()]);
+            // Step 6 has shown that the copy has all of the source's records at this time.
             link.complete_at = now;
             link.fence_state = fence_state;
         })
@@ -74,7 +77,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Stops all writes to the topics at the source.
+    /// Waits for forwarded writes, and then sets the requested fence, if any, at the source.
     async fn close_source(&self) -> Result<(), StepError> {
         // 2. Wait for the writes that are still being forwarded, because the fence would refuse them. No new ones
         //    follow: a leader that has reported knows the phase.
@@ -85,14 +88,15 @@ impl Step<'_> {
 
         // 3. Set the fence. The source's brokers apply it some time after the response, so each leader has to show it.
         self.set_fence().await?;
-        self.confirm_fence().await?;
+        self.confirm_fence_and_partitions().await?;
 
         // 4. A leader may still append a batch that it accepted before the fence, so wait before reading the log
         //    ends. The wait is not a proof: `copying::watching` reports records that arrive even later.
         tokio::time::sleep(APPEND_TIME).await;
 
-        // 5. After a switch, the source copies this cluster's ACLs. Copy the source's latest revocations first, or
-        //    it would get those permissions back.
+        // 5. A switch reverses the roles: the old source will copy this cluster's ACLs. It may have revoked a
+        //    permission since the command copied them, so copy them again. Otherwise this cluster's stale ACL would
+        //    restore that permission there.
         if self.link.fence == Fence::Switch {
             rules::copy_now(self.mirror)
                 .await
@@ -102,7 +106,7 @@ impl Step<'_> {
     }
 
     /// Checks that both sides have the same partitions, and that all their leaders at the source show the fence.
-    async fn confirm_fence(&self) -> Result<(), StepError> {
+    async fn confirm_fence_and_partitions(&self) -> Result<(), StepError> {
         let cluster_id = self.mirror.shard().cluster_id();
         self.at_source(async |source| {
             fences::confirm_at_leaders(source, &cluster_id, self.topics, FenceState::Set).await
@@ -112,6 +116,7 @@ impl Step<'_> {
 
     /// The partitions' end offsets by topic, once every copy is complete and synced.
     async fn final_end_offsets(&self) -> Result<BTreeMap<String, Vec<Offset>>, StepError> {
+        // This request also makes the brokers start to sync their replicas.
         let reports = self.reports(ReportKind::FinalEnds).await;
         let mut end_offsets = BTreeMap::new();
         for linked in self.topics {

@@ -48,7 +48,7 @@ pub struct MirrorLink {
     pub source_id: TopicId,
     /// The value of [`ORIGIN_SETTING`] while the source is the topic's home.
     pub origin: String,
-    /// Where records are written.
+    /// The topic's phase, which determines whether the source or this cluster accepts writes.
     pub phase: MirrorPhase,
     /// Identifies the operator's last command. Topics that it has named change their phases together.
     pub operation: u64,

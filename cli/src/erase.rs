@@ -94,32 +94,37 @@ impl Erase {
             return Ok(());
         }
         if found.partitions.is_empty() {
-            // An earlier run may have erased the records, but ended before step 4 emptied the caches.
+            // An earlier run may have erased the records, but ended before step 4. So that step runs anyway,
+            // without a confirmation, although it can delete leftover files and expire snapshots.
             return check_nothing_remains(self.run_step(&mut request, ErasureStep::Check)?);
         }
         if !self.yes {
             self.confirm()?;
         }
 
-        // 2. Roll. Disks are erased by deleting whole segments, so all replicas have to close their active segments
-        //    before a leader moves the log start offset past them.
+        // 2. Roll. Records leave a local log only in whole segments, so all replicas have to close their active
+        //    segments before a leader moves the log start offset past them. The request names the affected
+        //    partitions, each with its last matching offset.
         request.found = last_offsets(&found);
         self.run_step(&mut request, ErasureStep::Roll)?;
 
-        // 3. Erase. Each leader erases the disks, then the archive, then the tables. Records flow in this direction,
-        //    so an erased place cannot be filled again.
+        // 3. Erase. Each leader deletes the local log up to the end of the closed segment, and then removes the
+        //    records from the archive and the tables. Records flow in this direction, so they cannot return to a
+        //    place that is already erased.
         let erased = self.run_step(&mut request, ErasureStep::Erase)?;
         if !printer.is_json() {
             printer.title("Erased:")?;
         }
         printer.rows(COLUMNS, &erased.partitions, "nothing")?;
 
-        // 4. Check. All brokers search again, and empty their caches of archived objects. Until step 3 has finished
-        //    everywhere, a reader could fill a cache again.
+        // 4. Check, which also cleans up. All brokers search again, and empty their caches of archived objects.
+        //    Until step 3 has finished everywhere, a reader could fill a cache again. One broker also purges the
+        //    table's leftover files, which can expire snapshots.
         request.found = last_offsets(&erased);
-        let mut remaining = self.run_step(&mut request, ErasureStep::Check)?;
-        remaining.remains.extend(erased.remains);
-        check_nothing_remains(remaining)?;
+        let mut checked = self.run_step(&mut request, ErasureStep::Check)?;
+        checked.remains.extend(erased.remains);
+        check_nothing_remains(checked)?;
+        // Deleted segments are not part of the log, but their files stay on disk for `file.delete.delay.ms`.
         note(
             "checked: the disks, the archive and the tables no longer have them; brokers remove deleted segments after file.delete.delay.ms",
         );

@@ -96,7 +96,8 @@ pub struct Erasure {
     pub partitions: Vec<PartitionResult<FoundRecords>>,
     /// Sentences about places where the records may still be.
     pub remains: Vec<String>,
-    /// Sentences about places that could not be checked, and are not Klamm's.
+    /// Warnings about places that were not checked, such as the table of a deleted topic with the same name. Unlike
+    /// `remains`, they do not make the command fail.
     pub notes: Vec<String>,
 }
 

@@ -30,7 +30,7 @@ use crate::rewrite::RecordId;
 use crate::table::{Replacement, Table, run_blocking};
 use crate::version::Version;
 
-type Keys = BTreeSet<ObjectKey>;
+type ObjectKeys = BTreeSet<ObjectKey>;
 
 /// Limit for the rounds of replacing files. Another round is needed if an engine copies selected rows meanwhile.
 const ROUNDS_MAX: usize = 20;
@@ -61,9 +61,9 @@ pub struct RowSearch {
     lake: Option<Arc<Lake>>,
     filter: Arc<dyn RowFilter>,
     /// The files that were searched, or whose bounds rule out a selected row.
-    searched: Keys,
+    searched: ObjectKeys,
     /// The files in which this erasure has found rows while they were live, and which it replaces.
-    replaced: Keys,
+    replaced: ObjectKeys,
     /// Records that have a selected key only in files that are not live. An engine may have changed the key in
     /// their live rows, so these are selected by offset.
     with_changed_keys: Arc<BTreeSet<RecordId>>,
@@ -132,8 +132,8 @@ impl RowSearch {
         //    selected keys, and step 6 deletes those files.
         self.select_rows_with_changed_keys(&lake.rows).await?;
 
-        // 4. Take the rows out of both tables. Afterwards no commit can bring them back: a writer that has read
-        //    them fails, because the files that it wants to replace have left the table.
+        // 4. Remove the rows from the main table and the table of errors. Afterwards no commit can bring them back:
+        //    a writer that has read them fails, because the files that it wants to replace have left the table.
         self.replace_all_live_files(&lake).await?;
 
         // 5. List the folders again, for copies that were made since the first search. Files under `lost/` are
@@ -188,7 +188,7 @@ impl RowSearch {
         is_wanted: fn(&ObjectKey) -> bool,
     ) -> Result<(), LakeError> {
         for key in Vec::from_iter(self.found.keys().filter(|key| is_wanted(key)).cloned()) {
-            // Read the tag first: if a redrive changes the file after that, replacing it fails.
+            // Read the object's ETag first: if a redrive changes the file after that, replacing it fails.
             let tag = self.store.head(&key).await?.tag;
             let (mut input, rows) = self.file_search().await?.read(&key).await?;
             input.dropped = rows.positions;

@@ -11,12 +11,12 @@
 //!    the cache again.
 //!
 //! ```text
-//! disks ── archiving ──► archive ── new plans, rebuilds ──► tables
+//! disks ── archiving ──► archive ── conversion to rows, rebuilds ──► tables
 //! ```
 //!
-//! Records flow in this direction, so each place is erased after those from which it could be filled again. Every
-//! step searches for itself, and an erasure that has failed can simply be repeated. The request is never stored,
-//! because a stored key would be another record of the person whose data is erased.
+//! Records flow in this direction, so each place is erased after those from which it could be filled again. `find`,
+//! `erase` and `check` each run a new search, so an erasure that has failed can simply be repeated. The request is
+//! never stored, because a stored key would be another record of the person whose data is erased.
 
 mod deleted;
 mod error;
@@ -105,7 +105,7 @@ async fn run(
     let replicas: Vec<_> = replicas
         .map(|replica| archiver.partition(&replica))
         .collect();
-    // Whole segments are deleted, so their other records need the archive to survive.
+    // Whole segments are deleted. Without an archive, their unselected records would be lost too.
     if replicas
         .iter()
         .any(|replica| !replica.driver().log().config().keeps_until_archived)
@@ -206,8 +206,8 @@ async fn search_or_erase(
     let record_selection = Arc::new(row_selection.clone());
     let mut matches: BTreeMap<_, Matches> = BTreeMap::new();
 
-    // 2. The disks and the archive. The offsets that are found there also select rows, because an engine may have
-    //    changed the keys in the table.
+    // 2. The disks and the archive. The offsets that are found there also select rows, because an external query
+    //    engine, such as Spark, may have changed the keys in the table.
     for partition in led {
         let mut search = RecordSearch::new(archiver, archive, partition, record_selection.clone());
         search.search().await?;
@@ -249,8 +249,8 @@ async fn search_or_erase(
         .collect())
 }
 
-/// Returns the high watermark of each partition, once the records below it are committed. Records are acknowledged
-/// before they are synced, but can be searched only afterwards.
+/// Returns the high watermark of each partition, once a majority has synced the records below it. Only then are
+/// they *committed*, and can be searched. The high watermark advances earlier, when a majority has written them.
 async fn await_committed_ends(
     archiver: &Archiver,
     led: &[Rc<ArchivedPartition>],

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_tiering::{ObjectKey, StoreError};
 
-use super::Keys;
+use super::ObjectKeys;
 use crate::error::LakeError;
 use crate::files::Files;
 use crate::format::manifest;
@@ -19,16 +19,16 @@ pub(super) struct ManifestIndex {
     /// The described delete files, each with its data file if it has only one.
     pub(super) deletes: BTreeMap<ObjectKey, Option<ObjectKey>>,
     /// The described files that have certainly been in the table.
-    pub(super) committed: Keys,
+    pub(super) committed: ObjectKeys,
 }
 
 impl ManifestIndex {
     /// The manifests and manifest lists to read, given all objects in the metadata folder.
-    fn keys_to_read(files: &Files, listed: &Keys, version: &Version) -> Keys {
+    fn keys_to_read(files: &Files, listed: &ObjectKeys, version: &Version) -> ObjectKeys {
         let is_foreign = |key: &&ObjectKey| {
             key.as_str().ends_with(".avro") && files.folder.origin(key).is_none()
         };
-        let mut keys: Keys = listed.iter().filter(is_foreign).cloned().collect();
+        let mut keys: ObjectKeys = listed.iter().filter(is_foreign).cloned().collect();
         // The entry of a removed file keeps its partition values.
         for manifest in version
             .manifests
@@ -48,7 +48,7 @@ impl ManifestIndex {
 
     pub(super) async fn read(
         files: &Files,
-        listed: &Keys,
+        listed: &ObjectKeys,
         version: &Version,
     ) -> Result<Self, LakeError> {
         let keys = Self::keys_to_read(files, listed, version);
@@ -68,7 +68,7 @@ impl ManifestIndex {
         let mut index = Self {
             files: BTreeMap::new(),
             deletes: BTreeMap::new(),
-            committed: Keys::new(),
+            committed: ObjectKeys::new(),
         };
         for (manifest, references) in read.await? {
             let described = index.files.entry(manifest).or_default();
@@ -98,8 +98,8 @@ impl ManifestIndex {
         &self,
         files: &Files,
         is_known: impl Fn(&ObjectKey) -> bool,
-    ) -> Result<Keys, LakeError> {
-        let unknown: Keys = self
+    ) -> Result<ObjectKeys, LakeError> {
+        let unknown: ObjectKeys = self
             .files
             .values()
             .flatten()
@@ -118,7 +118,7 @@ impl ManifestIndex {
     }
 
     /// The manifests and manifest lists that describe one of these files.
-    pub(super) fn referring_to(&self, keys: &Keys) -> Keys {
+    pub(super) fn referring_to(&self, keys: &ObjectKeys) -> ObjectKeys {
         let matching = self
             .files
             .iter()

@@ -5,7 +5,7 @@
 
 use klamm_tiering::{ObjectKey, StoreError};
 
-use super::Keys;
+use super::ObjectKeys;
 use super::manifest_index::ManifestIndex;
 use crate::error::LakeError;
 use crate::files::Files;
@@ -19,19 +19,19 @@ pub(super) struct MetadataPurge<'a> {
     pub(super) lake: &'a Lake,
     pub(super) table: &'a Table,
     /// The files with erased rows.
-    pub(super) erased: &'a Keys,
+    pub(super) to_delete: &'a ObjectKeys,
     /// The files among them that were certainly in a table, so that no running job is going to commit them.
-    pub(super) pending: &'a Keys,
+    pub(super) once_committed: &'a ObjectKeys,
     /// Files that are known to exist.
-    pub(super) searched: &'a Keys,
+    pub(super) searched: &'a ObjectKeys,
 }
 
 /// The objects in a table's folder for metadata.
 struct MetadataListing {
-    listed: Keys,
+    listed: ObjectKeys,
     manifest_index: ManifestIndex,
     /// The described files that do not exist.
-    missing: Keys,
+    missing: ObjectKeys,
     is_shared: bool,
 }
 
@@ -47,11 +47,11 @@ impl MetadataListing {
 struct PurgePlan {
     manifest_index: ManifestIndex,
     /// The files that any snapshot still uses.
-    used: Keys,
+    used: ObjectKeys,
     /// The manifests that describe a file which is gone, or is about to be deleted.
-    stale_manifests: Keys,
+    stale_manifests: ObjectKeys,
     /// The files that can be deleted.
-    deletable: Keys,
+    deletable: ObjectKeys,
 }
 
 /// Whether the table still has its earlier snapshots.
@@ -59,18 +59,18 @@ enum History {
     Kept,
     Expired {
         /// The files of the expired snapshots; empty if only Klamm has written to the table.
-        committed: Keys,
+        committed: ObjectKeys,
     },
 }
 
 impl MetadataPurge<'_> {
     /// Returns the files that should be deleted, but that the table still uses.
-    pub(super) async fn run(&self) -> Result<Keys, LakeError> {
+    pub(super) async fn run(&self) -> Result<ObjectKeys, LakeError> {
         // Without erased files, the table keeps its history unless a snapshot uses a stale manifest.
-        if self.erased.is_empty() {
+        if self.to_delete.is_empty() {
             let listing = self.list().await?;
             if !listing.may_have_stale_manifests() {
-                return Ok(Keys::new());
+                return Ok(ObjectKeys::new());
             }
             let plan = self.plan_purge(listing, &History::Kept).await?;
             if plan.stale_manifests.is_disjoint(&plan.used) {
@@ -92,7 +92,7 @@ impl MetadataPurge<'_> {
         let committed = if version.is_shared() {
             self.used_files(&version).await?
         } else {
-            Keys::new()
+            ObjectKeys::new()
         };
         // Note the foreign files first. Once the snapshots have expired, nothing else proves that they were committed.
         self.table.note_foreign_files(&committed).await?;
@@ -102,7 +102,7 @@ impl MetadataPurge<'_> {
 
     async fn list(&self) -> Result<MetadataListing, LakeError> {
         let files = &self.table.files;
-        let mut listed = Keys::new();
+        let mut listed = ObjectKeys::new();
         files
             .list(&files.folder.metadata_prefix(), |object| {
                 listed.extend([object.key])
@@ -139,8 +139,9 @@ impl MetadataPurge<'_> {
             .note_foreign_files(&manifest_index.committed)
             .await?;
         // A running job may still commit its data files, and then needs their manifests, too.
-        let uncommitted = possibly_uncommitted(self.lake, self.erased - self.pending).await?;
-        let deletable_data = self.erased - &uncommitted;
+        let uncommitted =
+            possibly_uncommitted(self.lake, self.to_delete - self.once_committed).await?;
+        let deletable_data = self.to_delete - &uncommitted;
         let gone = &(&deletable_data | &missing) - &used;
         let obsolete_deletes = &obsolete_delete_files(&manifest_index, history, &gone) - &used;
         // Another engine's manifest is deleted only if it describes a file that has left the table. A commit that
@@ -170,18 +171,18 @@ impl MetadataPurge<'_> {
     }
 
     /// Returns the files that have to stay.
-    async fn delete(&self, plan: PurgePlan) -> Result<Keys, LakeError> {
+    async fn delete(&self, plan: PurgePlan) -> Result<ObjectKeys, LakeError> {
         let files = &self.table.files;
         // Manifest lists are deleted first. They are found through their manifests, so a repeated erasure still
         // finds everything that an interruption has left.
         let lists = &plan.manifest_index.referring_to(&plan.deletable) - &plan.used;
         files.delete_all(Vec::from_iter(lists)).await?;
         files.delete_all(Vec::from_iter(plan.deletable)).await?;
-        Ok(&(self.erased | &plan.stale_manifests) & &plan.used)
+        Ok(&(self.to_delete | &plan.stale_manifests) & &plan.used)
     }
 
-    async fn used_files(&self, version: &Version) -> Result<Keys, LakeError> {
-        let mut used = Keys::new();
+    async fn used_files(&self, version: &Version) -> Result<ObjectKeys, LakeError> {
+        let mut used = ObjectKeys::new();
         self.table
             .visit_used(version, |key| used.extend([key]))
             .await?;
@@ -190,7 +191,10 @@ impl MetadataPurge<'_> {
 }
 
 /// The files among these that an engine has written, and may still commit.
-pub(super) async fn possibly_uncommitted(lake: &Lake, mut keys: Keys) -> Result<Keys, StoreError> {
+pub(super) async fn possibly_uncommitted(
+    lake: &Lake,
+    mut keys: ObjectKeys,
+) -> Result<ObjectKeys, StoreError> {
     for table in Side::ALL.map(|side| lake.table(side)) {
         keys.retain(|key| table.files.folder.origin(key).is_none());
         if keys.is_empty() {
@@ -204,8 +208,12 @@ pub(super) async fn possibly_uncommitted(lake: &Lake, mut keys: Keys) -> Result<
 }
 
 /// The delete files that no running job can commit any more: they were committed before, or their data file is `gone`.
-fn obsolete_delete_files(manifest_index: &ManifestIndex, history: &History, gone: &Keys) -> Keys {
-    let mut obsolete_deletes = Keys::new();
+fn obsolete_delete_files(
+    manifest_index: &ManifestIndex,
+    history: &History,
+    gone: &ObjectKeys,
+) -> ObjectKeys {
+    let mut obsolete_deletes = ObjectKeys::new();
     for (key, target) in &manifest_index.deletes {
         let was_committed =
             matches!(history, History::Expired { committed } if committed.contains(key));

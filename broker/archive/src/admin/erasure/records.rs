@@ -214,7 +214,8 @@ impl<'a> RecordSearch<'a> {
         let Some(&last) = self.offsets.last() else {
             return Ok(());
         };
-        // 1. Close the active segment, because only whole segments can be deleted.
+        // 1. Close the active segment, because only whole segments can be deleted. The step `roll` has closed one
+        //    already, but this step's search may have found records that were written since.
         let is_on_disk = self.partition.driver().log().stored_from() <= last;
         let end = match is_on_disk {
             true => roll(self.archiver, self.partition).await?,
@@ -298,9 +299,9 @@ impl<'a> RecordSearch<'a> {
                 return Err(RevisionError::NotLeader.into());
             }
             let state = partition.driver().archive();
-            let has_rows =
+            let is_table_ready =
                 !has_table(partition) || state.is_some_and(|state| state.table_end() >= table_end);
-            if has_rows && state.is_some_and(|state| state.end() >= end) {
+            if is_table_ready && state.is_some_and(|state| state.end() >= end) {
                 return Ok(());
             }
             if clock.now() >= deadline {

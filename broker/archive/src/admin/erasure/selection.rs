@@ -11,7 +11,8 @@ use klamm_model::{Offset, PartitionIndex, RecordBatch};
 
 /// The largest batch that is decompressed.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
-/// The leader of this partition erases the rows that engines have added, and reports them as its own.
+/// Rows that external engines have added belong to no partition. If they are selected by key, the leader of this
+/// partition erases and reports them. If they are selected by partition and offset, that partition's leader does.
 pub(super) const FOREIGN_ROWS_PARTITION: PartitionIndex = PartitionIndex(0);
 
 /// The keys and offsets to erase. The type does not implement `Debug`, so that keys cannot end up in a log.

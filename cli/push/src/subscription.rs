@@ -1,6 +1,7 @@
 //! Runs one subscription: connects its consumer, its dispatcher and its endpoint.
 //!
-//! Invariant: a partition is handed over only after its calls have ended and its progress is committed.
+//! Invariant: a partition is handed over only after its calls have ended and a commit of its progress was
+//! attempted. If that commit fails, the next owner repeats some deliveries.
 
 mod status;
 
@@ -31,8 +32,10 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
 /// The limit for the unfinished records of all partitions. A partition that exceeds its share is paused.
 const BUFFER_BYTES: usize = 32 << 20;
-const SHARE_BYTES_MIN: usize = 256 << 10;
-/// Minimum limit per partition while the buffer is at most half full, so that a large failing record cannot pause it.
+/// The smallest part of the buffer that a partition gets, however many partitions there are.
+const PARTITION_BYTES_MIN: usize = 256 << 10;
+/// While the buffer is at most half full, a partition may hold this much even if its share is smaller. This keeps a
+/// large failing record from pausing the partition.
 const BORROWED_BYTES_MAX: usize = 4 << 20;
 
 /// When a paused partition is read again.
@@ -371,7 +374,8 @@ impl Membership<'_> {
 
     /// Pauses the partitions that have too many unfinished records, and resumes others.
     fn apply_backpressure(&mut self, resume: Resume) {
-        let share = (BUFFER_BYTES / self.dispatcher.sources().count().max(1)).max(SHARE_BYTES_MIN);
+        let share =
+            (BUFFER_BYTES / self.dispatcher.sources().count().max(1)).max(PARTITION_BYTES_MIN);
         let total: usize = self
             .dispatcher
             .sources()

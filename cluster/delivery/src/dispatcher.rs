@@ -119,7 +119,8 @@ pub enum CallOutcome {
     Partial(BTreeSet<usize>),
     /// The endpoint has refused the whole call, perhaps because of one record.
     Rejected,
-    /// The endpoint has received the call, and then crashed or timed out. The cause may be an outage or a record.
+    /// The call may have reached the endpoint, but the endpoint has not answered. The cause may be an outage or a
+    /// record.
     Unanswered,
     /// The endpoint is down or overloaded. This never counts as an attempt.
     Unavailable {
@@ -143,7 +144,7 @@ pub struct Dispatcher<T> {
     next_id: CallId,
     /// When a record last became a dead letter only because `patience_ms` had passed.
     patience_ended_at: Instant,
-    /// When the last successful call of another member began.
+    /// When the latest successful call began, according to the commits of all members, including this one.
     success_elsewhere: Instant,
     is_awaiting_proof: bool,
 }

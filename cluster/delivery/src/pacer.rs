@@ -14,8 +14,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// How far calls may catch up with the rate, because timers are late.
 const RATE_SLACK: Duration = Duration::from_millis(10);
 
-/// A class of calls with its own circuit breaker. Records that have failed are sent apart from the others, so
-/// the retries of one record never look like an outage for other keys.
+/// A class of calls with its own circuit breaker. Once a failure is narrowed down to one lane, its records are sent
+/// apart from the others, so the retries of one record never look like an outage for other keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Track {
     /// New records, and those that have failed only in batches with other lanes.
@@ -34,7 +34,8 @@ pub(crate) struct Pacer {
     /// Calls before this one were made with a higher factor, so their throttling says nothing new.
     throttled_from: CallId,
     next_call_at: Instant,
-    /// The end of `Retry-After`, for both tracks.
+    /// The end of `Retry-After`, for both tracks. If a retried record is at fault, the header delays only its lane,
+    /// and does not change this time.
     paused_until: Instant,
     /// By [`Track`].
     breakers: [Breaker; 2],

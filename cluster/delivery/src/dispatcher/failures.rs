@@ -3,13 +3,16 @@
 //! A failure is caused either by the endpoint or by a record, and the response often does not say which.
 //! Counting every failure as an attempt would turn the whole topic into dead letters during an outage. So a
 //! record is *at fault* only after this sequence: the record fails, another record succeeds, and the record
-//! fails again. A call in which only some records fail is such a proof by itself.
+//! fails again. A call in which only some records fail is such a proof by itself. Redriven records need no proof.
 //!
 //! | outcome | several records in the call | one record |
 //! |---|---|---|
 //! | `Unavailable` | postponed, in halves | postponed |
-//! | `Rejected`, `Unanswered` | postponed, in halves, to isolate the bad record | an attempt |
-//! | `Partial` | an attempt of the first failed record in each lane | an attempt |
+//! | `Rejected`, `Unanswered` | postponed, in halves, to isolate the bad record | an own failure |
+//! | `Partial` | an own failure of the first failed record in each lane | an own failure |
+//!
+//! An *own failure* counts as an attempt only if it is the record's first, or if the record is at fault. A
+//! throttled batch (status 429) is halved only from its third postponement on.
 //!
 //! Three things delay a retry: the pause of its lane, the circuit breaker of its [`Track`], and `Retry-After`.
 
@@ -24,8 +27,9 @@ use crate::pacer::{Track, backoff, with_jitter};
 
 /// The longest `Retry-After` that is obeyed.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(10 * 60);
-/// How often a batch is throttled before it is halved. Halving makes more calls, so it is the last resort.
-const THROTTLED_MAX: u32 = 3;
+/// A throttled batch is halved once it has been postponed this often, for any reason. Halving makes more calls, so
+/// it is the last resort.
+const POSTPONEMENTS_BEFORE_HALVING: u32 = 3;
 
 /// A call that has ended, with the state of the endpoint as it was known before this outcome.
 #[derive(Clone, Copy)]
@@ -37,9 +41,10 @@ struct EndedCall<'a> {
     has_one_lane: bool,
     /// The first call whose success would prove that the endpoint has worked since this failure.
     proof_from: CallId,
-    /// The newest success that is known to have preceded the call's answer.
+    /// This call, if any of its records succeeded. Otherwise the newest call that had succeeded when this one
+    /// began.
     preceding_success: Option<CallId>,
-    /// When the last known success of another member began, as of the start of this call.
+    /// The dispatcher's `success_elsewhere` when this call began.
     success_elsewhere: Instant,
     /// Whether the last call on the ordinary track was unanswered or found the endpoint unavailable.
     are_others_failing: bool,
@@ -143,7 +148,7 @@ impl<T: Clone> Dispatcher<T> {
                 CallOutcome::Rejected | CallOutcome::Unanswered if call.records > 1 => {
                     self.postpone(lane, indexes.len(), call)
                 }
-                _ => dead_letters.extend(self.count_attempt(lane, call)),
+                _ => dead_letters.extend(self.handle_own_failure(lane, call)),
             }
         }
         CallEffects {
@@ -159,8 +164,9 @@ impl<T: Clone> Dispatcher<T> {
             call.outcome,
             CallOutcome::Rejected | CallOutcome::Partial(_)
         );
-        // Without an answer, an earlier success proves nothing: an outage may have begun since.
-        let is_proven_here = history.has_endpoint_worked_since(call.preceding_success)
+        // If this call was `Unanswered` or `Unavailable`, an outage may have begun since the earlier success. That
+        // success then counts as proof only if the last ordinary call had neither of these outcomes.
+        let is_proven_here = history.has_failed_before(call.preceding_success)
             && (has_answer || !call.are_others_failing);
         // On a quiet partition, this member may have no other record that could succeed.
         let is_proven_elsewhere = history
@@ -187,15 +193,15 @@ impl<T: Clone> Dispatcher<T> {
         }
     }
 
-    /// Schedules a retry of the `own_records` that a lane had in the call, without counting an attempt.
-    fn postpone(&mut self, lane: LaneId, own_records: usize, call: EndedCall<'_>) {
+    /// Schedules a retry of a lane's records, without counting an attempt. The call had `record_count` of them.
+    fn postpone(&mut self, lane: LaneId, record_count: usize, call: EndedCall<'_>) {
         let is_record_at_fault = self.is_record_at_fault(lane, call);
-        for history in self.lanes.histories(lane, own_records) {
+        for history in self.lanes.histories(lane, record_count) {
             history.note_failure(call.proof_from);
             history.postponements = history.postponements.saturating_add(1);
             // Halving isolates a bad record in few calls, and lets the other records of its batch through.
             let is_halved = call.records > 1
-                && (!call.is_throttled() || history.postponements >= THROTTLED_MAX);
+                && (!call.is_throttled() || history.postponements >= POSTPONEMENTS_BEFORE_HALVING);
             if is_halved || call.records == 1 && is_record_at_fault {
                 history.batch_max = (call.records / 2).max(1);
             }
@@ -218,7 +224,7 @@ impl<T: Clone> Dispatcher<T> {
     }
 
     /// Handles a failure of the lane's first record by itself: schedules its retry, or returns its dead letter.
-    fn count_attempt(&mut self, lane: LaneId, call: EndedCall<'_>) -> Option<DeadLetter<T>> {
+    fn handle_own_failure(&mut self, lane: LaneId, call: EndedCall<'_>) -> Option<DeadLetter<T>> {
         // 1. Note the failure before asking who is at fault, so that a partial success counts as proof at once.
         self.lanes.first_history(lane).note_failure(call.proof_from);
         let is_record_at_fault = self.is_record_at_fault(lane, call) || lane.source.is_redrive;
@@ -228,9 +234,9 @@ impl<T: Clone> Dispatcher<T> {
         history.batch_max = 1;
         history.track = Track::Retry;
 
-        // 3. Count the failure. Without proof, `attempts` does not rise above 1, so the record still has its
-        //    other attempts after an outage. Until then, all own failures count, but only for pauses and the
-        //    patience.
+        // 3. Count the failure. Without proof, `attempts` does not rise above 1, so the record still has its other
+        //    attempts after an outage. While the proof is missing, `own_failures` is used instead, both to choose
+        //    the pause and to compare with the limit of attempts.
         history.own_failures = history.own_failures.saturating_add(1);
         history.attempts = history
             .attempts
@@ -264,6 +270,8 @@ impl<T: Clone> Dispatcher<T> {
 
         // 5. Give the record up. It stays in its busy lane until its dead letter is written. If it were
         //    finished here, a commit followed by a crash would lose it.
+        //
+        // The dead letter reports all own failures, even unproven ones, so their number can exceed the limit.
         let attempts = history.own_failures;
         if !is_record_at_fault {
             // The patience starts again for all records, so a broken endpoint costs one record in each period.

@@ -96,13 +96,14 @@ impl FailureHistory {
         attempts: 0,
     };
 
-    /// Notes a failure. Only the first one counts for [`has_endpoint_worked_since`](Self::has_endpoint_worked_since).
+    /// Notes a failure. Only the first one counts for [`Self::has_failed_before`].
     pub(super) fn note_failure(&mut self, proof_from: CallId) {
         self.proof_from.get_or_insert(proof_from);
     }
 
-    /// Whether a call that began after the record's first failure has succeeded.
-    pub(super) fn has_endpoint_worked_since(&self, last_success: Option<CallId>) -> bool {
+    /// Whether the record first failed before the call `last_success` began, or in that call. If so, the endpoint
+    /// has worked since the failure.
+    pub(super) fn has_failed_before(&self, last_success: Option<CallId>) -> bool {
         self.proof_from.is_some() && last_success >= self.proof_from
     }
 }

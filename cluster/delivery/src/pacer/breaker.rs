@@ -20,7 +20,8 @@ const STREAK_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// The failures since the last success.
 #[derive(Default)]
 pub(crate) struct Breaker {
-    /// A single such call may be the fault of its record, so only the second opens the breaker.
+    /// Whether the last call was unanswered or found the endpoint unavailable. One record can cause that, so only
+    /// the second such call in a row opens the breaker.
     was_last_call_unavailable: bool,
     /// `Some` while the breaker is open.
     outage: Option<Outage>,
@@ -83,7 +84,8 @@ impl Breaker {
         }
     }
 
-    /// Notes a call that the endpoint has answered with a refusal.
+    /// Notes a call that the endpoint has rejected. This closes the breaker: the endpoint answers, and the cause
+    /// may be a bad record, which must not delay other keys. Only a long streak of rejections opens the breaker.
     pub(crate) fn rejected(&mut self, now: Instant, call: CallId) {
         self.was_last_call_unavailable = false;
         let streak = self.rejections.get_or_insert(Streak {

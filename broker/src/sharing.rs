@@ -14,7 +14,8 @@
 //! 5. The member gets its response. A new leader loads that state, so it repeats no record whose acceptance was
 //!    confirmed.
 //!
-//! Rejected records then wait for [`dead_letters`], but the response does not.
+//! A separate task writes the [`dead_letters`] of rejected records, concurrently with steps 3 to 5. The response
+//! does not wait for that task.
 
 mod dead_letters;
 mod queue;
@@ -173,9 +174,13 @@ impl ShareQueues {
         )
     }
 
-    /// The leader of a partition, if that is another broker.
-    fn other_leader(&self, group: Group) -> Option<BrokerId> {
-        let leader = self.shard.peers.leader(group).map(|leader| leader.broker);
+    /// The leader of a partition's replication group, if that is another broker.
+    fn other_leader(&self, partition: Group) -> Option<BrokerId> {
+        let leader = self
+            .shard
+            .peers
+            .leader(partition)
+            .map(|leader| leader.broker);
         leader.filter(|leader| *leader != self.shard.node_id)
     }
 }

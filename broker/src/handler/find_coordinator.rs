@@ -16,9 +16,11 @@ use crate::controller::internal_topics;
 use crate::coordinator;
 use crate::handler::call::Call;
 
-/// Key type of consumer groups. Coordinators of share groups are not supported.
+/// Key type of all groups, including share groups.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+/// Key type of Kafka's share coordinator, which stores the state of share-partitions. Klamm has none, because the
+/// group's coordinator stores that state.
 const SHARE: i8 = 2;
 /// The first version in which a request may name several groups.
 const BATCH_FROM: i16 = 4;

@@ -34,7 +34,8 @@ const GROUP_ID_LENGTH_MAX: usize = i16::MAX as usize;
 pub(super) type Outcomes = BTreeMap<PartitionKey, Result<(), ShareError>>;
 
 pub(crate) fn handle(call: Call, request: ShareAcknowledgeRequest) {
-    // 1. Check the member's permission and its session, before anything changes.
+    // 1. Check the member's permission and its session, before any record changes. This also advances the session's
+    //    epoch, and cancels its waiting fetch.
     let session = match session_of(&call, &request) {
         Ok(session) => session,
         Err(error) => {

@@ -48,7 +48,8 @@ pub(crate) struct Queue {
     is_writing_dead_letters: Cell<bool>,
 }
 
-/// Numbers a queue's requests for a store. One store serves all requests that were made before it began.
+/// A ticket with which a caller waits for the store that it has requested. One store serves all requests that were
+/// made before it began. The number is local to the queue, and unrelated to the state's sequence.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StoreNumber(u64);
 
@@ -59,7 +60,7 @@ struct PendingWork {
     /// The last request that `snapshot` serves.
     requested: StoreNumber,
     next_expiry: Option<Instant>,
-    has_dead_letters: bool,
+    has_pending_dead_letters: bool,
 }
 
 /// Records that a member has received.
@@ -274,7 +275,8 @@ impl Queue {
             .map_or(0, SharePartition::acquired)
     }
 
-    /// Changes the records, and wakes the task to store them. Returns `None` if the state is not loaded yet.
+    /// Lets the caller read or change the records, and wakes the task to store any changes. Returns `None` if the
+    /// state is not loaded yet.
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut SharePartition) -> T) -> Option<T> {
         self.task_wakeup.set();
         self.records.borrow_mut().as_mut().map(change)
@@ -353,7 +355,7 @@ impl Queue {
             // 2. Start the work that does not depend on the store. Dead letters have their own task, so that a
             //    broken dead-letter topic does not hold up acknowledgements.
             self.wake_one(&settings);
-            if work.has_dead_letters && !self.is_writing_dead_letters.replace(true) {
+            if work.has_pending_dead_letters && !self.is_writing_dead_letters.replace(true) {
                 tasks::spawn(self.clone().write_dead_letters());
             }
 
@@ -368,7 +370,7 @@ impl Queue {
                 tokio::time::timeout(expiry.since(now), self.task_wakeup.wait())
                     .await
                     .ok();
-            } else if self.session_count.get() == 0 && !work.has_dead_letters {
+            } else if self.session_count.get() == 0 && !work.has_pending_dead_letters {
                 return Ok(());
             } else {
                 self.task_wakeup.wait().await;
@@ -408,7 +410,7 @@ impl Queue {
             snapshot: is_store_due.then(|| records.snapshot(loaded)),
             requested,
             next_expiry: records.next_deadline(),
-            has_dead_letters: records.next_dead_letters().is_some(),
+            has_pending_dead_letters: records.next_dead_letters().is_some(),
         }
     }
 

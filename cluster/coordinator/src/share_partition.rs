@@ -196,7 +196,8 @@ impl SharePartition {
         }
     }
 
-    /// The [sequence](SharePartitionState::sequence) of the state that has all changes so far.
+    /// Counts the changes that have to be stored. A snapshot stores this counter as its
+    /// [`sequence`](SharePartitionState::sequence).
     pub fn version(&self) -> i64 {
         self.version
     }
@@ -236,7 +237,8 @@ impl SharePartition {
         rules: &ShareRules,
         now: Instant,
     ) -> Result<(), AcknowledgeError> {
-        // 1. Ignore the records below the start. They are finished, so acknowledging them again changes nothing.
+        // 1. Ignore the records below the start, which are finished. A repeated acknowledgement therefore succeeds
+        //    below the start, but fails with `NotAcquired` from the start on.
         let start = self.start;
         let ranges = acknowledgements
             .iter()
@@ -325,6 +327,8 @@ impl SharePartition {
         self.runs.last().map_or(self.start, |run| run.offsets.end)
     }
 
+    /// Checks who holds the locks, but not their deadlines. A lock stays valid until the caller expires it, and no
+    /// other member can acquire its records before that.
     fn check_acquired_by(
         &self,
         member: &MemberId,
@@ -338,6 +342,7 @@ impl SharePartition {
         let missing = runs
             .find(|run| !run.is_acquired_by(member))
             .map(|run| run.offsets.start);
+        // Without any runs, as can happen after a failover, the error is `NotAcquired` instead of `BeyondEnd`.
         match missing.or(self.runs.is_empty().then_some(offsets.start)) {
             Some(offset) => Err(AcknowledgeError::NotAcquired(Offset::new(
                 offset.max(offsets.start),

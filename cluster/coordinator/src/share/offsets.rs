@@ -79,6 +79,7 @@ impl ShareGroup {
         // later state includes its changes.
         if state.sequence < new.sequence {
             *state = new;
+            // The log's record of this share-partition is older than the new state, so schedule a write.
             self.mark_outdated(context, Part::Delivery(partition));
         }
         Ok(())

@@ -61,9 +61,9 @@ pub enum RemoteRefusal {
         "Invalid value {value} for configuration {local}: Value must not be more than property: {whole} value: {limit}"
     )]
     LocalBeyondWhole {
-        /// The value of `local`.
+        /// `local.retention.ms` or `local.retention.bytes`.
         local: &'static str,
-        /// Its value.
+        /// The value of `local`.
         value: u64,
         /// `retention.ms` or `retention.bytes`.
         whole: &'static str,

@@ -131,7 +131,10 @@ fn outcome_of_status(
         _ if kind == EndpointKind::Lambda => unavailable,
         // A proxy also answers like this if a record makes the service behind it crash or hang.
         408 | 502 | 504 if retry_after.is_none() => CallOutcome::Unanswered,
+        // These statuses, such as 503, describe the endpoint and not a record, so they cost no attempt.
         300..400 | 408 | 410 | 502..=504 => unavailable,
+        // A bad record can cause any other status, including 500. If an outage is the cause, the dispatcher
+        // notices that no other record succeeds.
         _ => CallOutcome::Rejected,
     }
 }

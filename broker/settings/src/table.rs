@@ -55,7 +55,10 @@ pub(super) const PARTS: &[(&str, &[Setting])] = &[
     ("Mirrors", mirrors::ROWS),
     ("Producers, consumer groups and offsets", groups::ROWS),
     ("Transactions", transactions::ROWS),
-    ("Settings of Kafka without effect here", absent::ROWS),
+    (
+        "Kafka settings that are refused or have no effect",
+        absent::ROWS,
+    ),
 ];
 
 const fn boolean(name: &'static str, default: &'static str) -> Setting {

@@ -19,7 +19,7 @@ The response is in the Prometheus text format 0.0.4. [Alerts](monitoring.md#aler
 and [How Klamm works](concepts.md#terms) defines the terms.
 
 Each histogram has series with the suffixes `_bucket`, `_sum` and `_count`. The buckets for durations range from 50 µs
-to 10 s.
+to 10 s, unless the description gives another range.
 
 Counters are always up to date. The gauges for partitions, groups, connections and in-flight requests come from the
 *data plane*, the thread that handles Kafka requests. If this thread is stuck, these gauges keep their previous values,

@@ -160,7 +160,7 @@ const BROKER: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(&["stage"])
-    .says("Duration of each stage of a turn. A turn is one round in which the data plane handles all requests that are ready. In the stage `staged`, the data plane reads the requests and assigns offsets. In `written`, it writes the batches or hands them to a writer thread. In `answered`, it responds to consumers and producers."),
+    .says("Duration of each stage of a turn. A turn is one round in which the data plane handles all requests that are ready. The label has three values: `staged` (reading the requests and assigning offsets), `written` (writing the batches or handing them to a writer thread) and `answered` (responding to consumers and producers)."),
     histogram("klamm_turn_batches", |from, to| {
         to.add_histogram(&[], &from.counters.turn_batches);
     })
@@ -191,7 +191,7 @@ const BROKER: &[Metric] = &[
         to.add(&[], from.survey.unread_bytes);
     })
     .unit(Unit::Bytes)
-    .says("Memory used by responses that clients have not read yet. Fetched records count only if they come from the archive or from the buffer of recent writes."),
+    .says("Memory used by responses that clients have not read yet. This includes records served from the archive or from the broker's in-memory cache of recent batches. It excludes records served from log files."),
     gauge("klamm_reply_bytes_unread_max", |from, to| {
         to.add(&[], from.survey.unread_bytes_max);
     })

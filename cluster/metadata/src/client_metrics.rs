@@ -18,7 +18,7 @@ const MATCH: &str = "match";
 const ROWS: &[Setting] = &[
     setting(METRICS, Kind::List, Some(""))
         .at_once()
-        .says("Name prefixes of the metrics that clients should send. `*` selects all metrics, and an empty list selects none."),
+        .says("Name prefixes of the metrics that clients should send. `*` selects all metrics, and an empty list selects none. Use `kafka-client-metrics.sh` to create or change a subscription."),
     setting(INTERVAL, Kind::Int, Some("300000"))
         .unit(Unit::Millis)
         .valid(ValidValues::Between(100, 3_600_000))

@@ -21,8 +21,9 @@ const LEADERS: &str = "leaders are elected by the replicas themselves";
 const MUTATION_QUOTA: &str = "there is no quota for metadata changes";
 const METRICS: &str = "metrics are not reported through Java classes";
 const REMOTE: &str = "the archive is configured by klamm.archive.url and related settings, without plugins or thread pools";
-const OTHER_REMOTE: &str = "the `remote.*` settings that are not listed separately configure plugins and thread pools that only Kafka has";
-const ASSIGNMENTS: &str = "the group settings that are not listed separately configure plugins, threads and warm-up tasks that only Kafka has";
+const OTHER_REMOTE: &str = "Klamm does not use Kafka's plugins and thread pools for remote storage";
+const ASSIGNMENTS: &str =
+    "the group coordinator does not use Kafka's plugins, threads and warm-up tasks";
 const SHARE_STATE: &str = "the state of share groups is in `__consumer_offsets`";
 const GROUPS: &str =
     "the group coordinator keeps its state in memory and has no threads of its own";
@@ -31,8 +32,8 @@ const OTHER_BROKERS: &str = "brokers connect to each other's klamm.peer.listener
 const LOGGING: &str = "logging is configured by klamm.log.level and klamm.log.format";
 const TIMEOUTS: &str = "Klamm has no such timeout";
 const LISTENERS: &str = "use listeners and advertised.listeners instead";
-const NO_QUOTA_CLASS: &str = "Java classes are not supported, and ignoring the class would remove your quotas, so use `klamm quota set` instead";
-const DYNAMIC_QUOTA: &str = "Kafka has removed this setting, and ignoring it would leave clients without a quota, so use `klamm quota set --default-client-id` instead";
+const NO_QUOTA_CLASS: &str = "Klamm cannot run Java classes. Leave this setting unset, and define quotas with `klamm quota set`";
+const DYNAMIC_QUOTA: &str = "Kafka has removed this setting. To give clients a default quota, use `klamm quota set --default-client-id`";
 
 /// A setting that is accepted with a warning.
 const fn absent(name: &'static str, reason: &'static str) -> Setting {

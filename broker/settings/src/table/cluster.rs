@@ -6,7 +6,7 @@ use super::{boolean, int, long, string, unset};
 
 pub(super) const ROWS: &[Setting] = &[
     setting("klamm.seed.brokers", Kind::List, Some(""))
-        .says("Addresses at which the broker looks for the other brokers of its cluster, as a comma-separated list of `host:port`. Use each broker's peer port (`klamm.peer.listener`). The list may include this broker, so all brokers can use the same list. A DNS name may resolve to several brokers, and is looked up on every connection attempt. If the list is empty, the broker runs alone and opens no peer port."),
+        .says("Addresses at which the broker looks for the other brokers of its cluster, as a comma-separated list of `host:port`. Use each broker's peer port (`klamm.peer.listener`). The list may include this broker, so all brokers can use the same list. A DNS name may resolve to several brokers, and is looked up on every connection attempt. If `controller.quorum.voters` or `controller.quorum.bootstrap.servers` has several entries, their addresses are the default. Without seed brokers, the broker runs alone and opens no peer port."),
     unset("controller.quorum.voters", Kind::String)
         .internal()
         .says("Kafka's list of controllers, as `ID@host:port`. If the list has several entries, these nodes [form a cluster](docker.md#several-brokers) over their controller listeners. Ignored if `klamm.seed.brokers` is set."),
@@ -15,14 +15,14 @@ pub(super) const ROWS: &[Setting] = &[
         .says("An alternative to `controller.quorum.voters`, with entries of the form `host:port`."),
     unset("process.roles", Kind::String)
         .internal()
-        .says("The node's roles in Kafka. Every Klamm node has both roles, `broker` and `controller`. A new node that is configured with only one role refuses to start. Ignored if `klamm.seed.brokers` is set."),
+        .says("The node's roles in Kafka. Every Klamm node has both roles, `broker` and `controller`. A new node refuses to start if its only role is `controller`. If its only role is `broker`, a new node refuses to start when `controller.quorum.voters` or `controller.quorum.bootstrap.servers` lists a controller. In both cases, a node that already has Klamm data logs a warning and runs alone. Ignored if `klamm.seed.brokers` is set."),
     string("klamm.peer.listener", ":9192")
         .valid(ValidValues::NonEmpty)
-        .says("Address on which the broker listens for other brokers, as `host:port`. An empty host means all addresses, and port 0 means any free port. The port is opened only if `klamm.seed.brokers` is set. Set `klamm.cluster.secret` to encrypt and authenticate the connections. Without a secret, use a network that only brokers can reach."),
+        .says("Address on which the broker listens for other brokers, as `host:port`. An empty host means all addresses, and port 0 means any free port. The port is opened only if there are seed brokers (see `klamm.seed.brokers`). Set `klamm.cluster.secret` to encrypt and authenticate the connections. Without a secret, use a network that only brokers can reach."),
     string("klamm.peer.advertised", "")
         .says("Address that other brokers use to connect to this broker, as `host:port`. Defaults to the host and port of `klamm.peer.listener`. If the peer listener binds to all addresses, the host is taken from the first entry of `advertised.listeners`."),
     unset("klamm.cluster.secret", Kind::Password)
-        .says("Shared secret that authenticates and encrypts the connections between brokers. The secret also encrypts the user accounts stored in the archive. Generate it with `openssl rand -base64 32`, and give all brokers the same value. The minimum length is 32 characters for hexadecimal, 22 for Base64, and 52 for other text. A secret must not contain a comma. To rotate the secret, restart the brokers with the value `NEW,OLD`, and then again with `NEW`."),
+        .says("Shared secret that authenticates and encrypts the connections between brokers. The secret also encrypts the user accounts stored in the archive. Generate it with `openssl rand -base64 32`, and give all brokers the same value. The minimum length is 32 characters for hexadecimal, 22 for Base64, and 52 for other text. A secret must not contain a comma. To rotate the secret, restart the brokers with the value `NEW,OLD`, and then again with `NEW`. Both rounds can be rolling restarts."),
     unset("klamm.peer.security", Kind::String)
         .valid(ValidValues::OneOf(&["open", "accept", "require"]))
         .says("How connections between brokers are protected. `require` allows only encrypted connections with brokers that know `klamm.cluster.secret`. `accept` also allows unencrypted connections, for use while you roll out the secret. `open` never encrypts, so anyone who can reach the peer port can read and change all data. The default is `require` with a secret, and `open` without a secret. If clients use TLS or authentication, you must either set a secret or choose `open` explicitly. This rule does not apply if the peer port listens only on loopback."),
@@ -56,7 +56,7 @@ pub(super) const ROWS: &[Setting] = &[
     unset("klamm.balance", Kind::String)
         .valid(ValidValues::OneOf(&["on", "repair", "off"]))
         .at_once()
-        .says("Controls automatic replica moves. `repair` moves replicas off lost brokers, and off disks that are fuller than `klamm.balance.disk.percent`. It also spreads each partition's replicas over racks and machines. `on` does the same and also evens out the load, for example after you add a broker. `off` disables automatic moves. You can drain and remove brokers in every mode. The default is `on`, or `repair` if the cluster was created with a [feature level](upgrading.md#versions) (`klamm.version`) below 10."),
+        .says("Controls automatic replica moves. `repair` moves replicas away from lost brokers and from disks that are fuller than `klamm.balance.disk.percent`. It also spreads each partition's replicas over racks and machines. `on` does the same and also evens out the load, for example after you add a broker. `off` disables automatic moves. You can drain and remove brokers in every mode. The default is `on`, or `repair` if the cluster was created with a [feature level](upgrading.md#versions) (`klamm.version`) below 10."),
     long("klamm.balance.delay.ms", "600000")
         .valid(ValidValues::AtLeast(0))
         .at_once()
@@ -77,5 +77,5 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Whether leadership automatically moves back to a preferred replica when its broker returns. If you disable this, use `klamm topic elect-leaders`."),
     long("klamm.leader.restore.delay.ms", "12000")
         .valid(ValidValues::AtLeast(0))
-        .says("How long a broker must be reachable before leadership moves back to its preferred replicas. After a broker starts, elections also favour other brokers for this long. The delay gives clients time to reconnect. After a failed connection, librdkafka avoids a broker for up to 10 s (`reconnect.backoff.max.ms`)."),
+        .says("How long a broker must be reachable before leadership moves back to its preferred replicas. A broker that has just started is the last choice in leader elections until the same delay has passed. The delay gives clients time to reconnect. After a failed connection, librdkafka avoids a broker for up to 10 s (`reconnect.backoff.max.ms`)."),
 ];

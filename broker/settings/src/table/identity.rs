@@ -7,7 +7,7 @@ use super::{boolean, int, string, unset};
 /// The broker's id can be given under either name.
 const NODE_ID: &[Synonym] = &[Synonym::same("node.id"), Synonym::same("broker.id")];
 
-const NO_POLICY: &str = "Java classes are not supported, and ignoring the policy would allow forbidden changes, so leave this setting unset";
+const NO_POLICY: &str = "leave this setting unset, because Klamm cannot run Java classes and could not enforce the policy";
 
 pub(super) const ROWS: &[Setting] = &[
     unset("node.id", Kind::Int)

@@ -14,7 +14,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("max.connections", "10000")
         .valid(ValidValues::AtLeast(0))
         .at_once()
-        .says("Maximum number of client connections. Additional connections have to wait. Connections between brokers do not count. Use a listener prefix to set an extra limit for one listener. (Kafka has no limit.)"),
+        .says("Maximum number of client connections, capped at half of the open-file limit. Additional connections have to wait. Connections between brokers do not count. Use a listener prefix to set an extra limit for one listener. (Kafka has no limit.)"),
     int("max.connections.per.ip", "2147483647")
         .valid(ValidValues::AtLeast(0))
         .at_once()
@@ -76,7 +76,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Maximum total number of partitions in all fetch sessions. Each partition uses about 200 bytes. At this limit, further clients get no session. (Kafka has no limit.)"),
     int("quota.window.num", "11")
         .valid(ValidValues::Between(1, 3_600))
-        .says("Number of time windows over which quota usage is measured. An idle client can save up its quota for this number of windows minus one. With the defaults, a client can therefore use 10 seconds' worth of quota in one burst."),
+        .says("Number of time windows over which quota usage is measured. With N windows, an idle client can accumulate the unused quota of N - 1 windows. With the defaults, a client can therefore use 10 seconds' worth of quota in one burst."),
     int("quota.window.size.seconds", "1")
         .unit(Unit::Seconds)
         .valid(ValidValues::AtLeast(1))

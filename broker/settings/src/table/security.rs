@@ -77,7 +77,7 @@ pub(super) const ROWS: &[Setting] = &[
     string("klamm.jaas.path", "")
         .says("Path of a JAAS file with sections such as `KafkaServer { … };`. This setting replaces the Java property `java.security.auth.login.config`."),
     string("sasl.oauthbearer.jwks.endpoint.url", "")
-        .says("URL of the identity provider's public keys, for OAUTHBEARER. The scheme can be `https:`, `http:` or `file:`. To configure TLS for this URL, use the login module's `ssl.truststore.*` and `ssl.keystore.*` options."),
+        .says("URL of the identity provider's public keys, for OAUTHBEARER. The scheme can be `https:`, `http:` or `file:`. To configure TLS for this URL, add `ssl.truststore.*` and `ssl.keystore.*` options to the `OAuthBearerLoginModule` entry in `listener.name.NAME.oauthbearer.sasl.jaas.config`."),
     long("sasl.oauthbearer.jwks.endpoint.refresh.ms", "3600000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))
@@ -172,5 +172,5 @@ pub(super) const ROWS: &[Setting] = &[
     ignored("sasl.login.*", OF_CLIENTS),
     ignored("sasl.mechanism.*", OF_CLIENTS),
     ignored("sasl.kerberos.*", "Kerberos is not supported"),
-    ignored("password.encoder.*", "no passwords are stored"),
+    ignored("password.encoder.*", "Klamm does not use Kafka's password encoder"),
 ];

@@ -4,7 +4,8 @@ use klamm_metadata::setting::{Kind, Setting, Unit, ValidValues, setting};
 
 use super::{boolean, int};
 
-const EVENTS: &str = "the broker reacts to events and deadlines, and never polls";
+const EVENTS: &str =
+    "transactions are driven by events and deadlines, so no periodic check is needed";
 
 pub(super) const ROWS: &[Setting] = &[
     int("transaction.max.timeout.ms", "900000")
@@ -20,7 +21,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Maximum number of transactional ids in one partition of `__transaction_state`. The broker starts to log warnings at 80 % of the limit. At the limit, new ids get `COORDINATOR_NOT_AVAILABLE` until old ids expire. (Kafka has no limit.)"),
     boolean("transaction.partition.verification.enable", "true")
         .at_once()
-        .says("Whether to verify that a producer has added a partition to its transaction before writing to the partition. If the check fails, the batch is rejected. This applies to clients older than Kafka 4.0. For newer clients, the broker adds the partition itself."),
+        .says("Whether the broker rejects a transactional batch if the producer has not added the partition to its transaction. This applies to clients older than Kafka 4.0. For newer clients, the broker adds the partition itself."),
     int("add.partitions.to.txn.retry.backoff.max.ms", "100")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))

@@ -47,7 +47,7 @@ pub(super) const ROWS: &[Metric] = &[
     counter("klamm_acknowledged_losses_total", |from, to| {
         to.add(&[], from.counters.acknowledged_losses.get());
     })
-    .says("Number of times that a log on this broker lost records that had been visible to consumers. A log discarded after an unclean election also counts, if the new leader may lack some of its records. The value should be 0."),
+    .says("Number of times that a log on this broker lost records that had been visible to consumers. The counter also increases when an unclean election discards a log, unless the new leader is known to have all the discarded records. The value should be 0."),
     gauge("klamm_recent_loss", |from, to| {
         to.add(&[], u64::from(from.history.has_recent_loss()));
     })
@@ -125,12 +125,12 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .unit(Unit::Seconds)
     .labels(&["broker"])
-    .says("How long `klamm_peer_up` has been 0, as seen by consecutive scrapes."),
+    .says("How long `klamm_peer_up` has been 0. The time starts at the first scrape that finds a 0, and resets when a scrape finds a 1."),
     gauge("klamm_not_ready_seconds", |from, to| {
         to.add_real(&[], from.history.not_ready_for().as_secs_f64());
     })
     .unit(Unit::Seconds)
-    .says("How long `klamm_ready` has been 0, as seen by consecutive scrapes."),
+    .says("How long `klamm_ready` has been 0. The time starts at the first scrape that finds a 0, and resets when a scrape finds a 1."),
     counter("klamm_peer_connections_total", |from, to| {
         for (broker, peer) in &from.survey.cluster.peers {
             to.add(&[&broker.0.to_string()], peer.link.connections);

@@ -55,7 +55,7 @@ const KEEPING: &[Setting] = &[
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(0))
         .synonyms(&[Synonym::same("log.flush.interval.ms")])
-        .says("The longest time before a written record is synced to disk. If all replicas lose power at once, records that have not been synced can be lost. (By default, Kafka never forces a sync.)"),
+        .says("The longest time before a written record is synced to disk. If a majority of the replicas loses power at once, records that have not been synced can be lost. (By default, Kafka never forces a sync.)"),
 ];
 
 const SEGMENTS: &[Setting] = &[
@@ -189,7 +189,7 @@ const TABLES: &[Setting] = &[
         .says("Whether to also write the records to a table of Parquet files in the archive, for query engines such as Athena, Trino and DuckDB. Needs `remote.storage.enable`. Records archived earlier are added to the table, too."),
     topic("klamm.table.format", Kind::String, Some("files"))
         .valid(ValidValues::OneOf(&["files", "iceberg"]))
-        .says("The table's format. `files` writes plain Parquet files into folders, and never changes the files. `iceberg` maintains an Apache Iceberg table and merges small files. An existing table can switch to `iceberg`, but not back."),
+        .says("The table's format. `files` writes plain Parquet files into folders, and does not merge them. `iceberg` maintains an Apache Iceberg table and merges small files. An existing table can switch to `iceberg`, but not back."),
     topic("klamm.table.catalog", Kind::String, Some(""))
         .says("The external catalogue in which the brokers register the table and keep its columns up to date. Use `glue:DATABASE` for AWS Glue. Iceberg tables can also use `rest:NAMESPACE` for the REST catalogue at `klamm.catalog.rest.uri`. An empty value means no external catalogue. The admin port always serves a read-only catalogue of all Iceberg tables."),
     topic("klamm.table.merge.enable", Kind::Boolean, Some("true"))

@@ -21,7 +21,7 @@ mod iceberg;
 mod latency;
 mod mirrors;
 mod openapi;
-mod pushes;
+mod push;
 mod replays;
 mod route;
 mod routes;

@@ -34,7 +34,7 @@ use crate::copies::Copies;
 use crate::mirrors::Mirrors;
 use crate::moves::Mover;
 use crate::operations::Operations;
-use crate::pushes::Pushes;
+use crate::push::PushSupervisor;
 use crate::recovery::Recovery;
 use crate::relay::Relay;
 use crate::repairs::Repairs;
@@ -58,7 +58,7 @@ pub(crate) struct Broker {
     pub(crate) mover: Rc<Mover>,
     pub(crate) operations: Rc<Operations>,
     pub(crate) replays: Rc<Replays>,
-    pub(crate) pushes: Rc<Pushes>,
+    pub(crate) pushes: Rc<PushSupervisor>,
     pub(crate) mirrors: Rc<Mirrors>,
     pub(crate) quotas: QuotaManager,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
@@ -85,7 +85,7 @@ impl Broker {
         controller: Rc<Controller>,
         archiver: Rc<Archiver>,
         cleaner: Rc<Cleaner>,
-        (replays, pushes, issuer): (Rc<Replays>, Rc<Pushes>, TokenIssuer),
+        (replays, pushes, issuer): (Rc<Replays>, Rc<PushSupervisor>, TokenIssuer),
         accounts: Accounts,
         log: LogControl,
     ) -> Self {

@@ -135,7 +135,7 @@ impl Cli {
             None => serve(self.serve),
             Some(Command::Serve(arguments)) => serve(arguments),
             Some(Command::Settings) => print(&settings_page()),
-            Some(Command::PushWorker) => klamm_push::run().map_err(CliError::Push),
+            Some(Command::PushWorker) => klamm_push_worker::run().map_err(CliError::Push),
             Some(Command::Client(_)) if std::process::id() == 1 => {
                 match first_process::run_as_child() {
                     Ok(code) => return code,

@@ -28,7 +28,7 @@ mod mirrors;
 mod moves;
 mod operations;
 mod peer_port;
-mod pushes;
+mod push;
 mod recovery;
 mod relay;
 mod repairs;

@@ -31,7 +31,7 @@ mod mirrors;
 mod offsets;
 pub(crate) mod old_disks;
 pub(crate) mod old_replicas;
-mod pushes;
+mod push;
 mod replicas;
 mod report;
 mod restore;
@@ -311,7 +311,7 @@ async fn recover_cluster(
 
     // 6. Restore the push subscriptions, which continue at the offsets of step 5. They cannot start too early,
     //    because no subscription runs without its topic.
-    pushes::restore(recovery, &survey.settings["pushes"])
+    push::restore(recovery, &survey.settings["pushes"])
         .await
         .map_err(RecoveryError::Metadata)?;
 
@@ -347,7 +347,7 @@ fn cluster_report(
     report.users = Some(users::state(shard, &survey.settings));
     report
         .warnings
-        .extend(pushes::warnings(shard, &survey.settings["pushes"]));
+        .extend(push::warnings(shard, &survey.settings["pushes"]));
     report
 }
 

@@ -30,7 +30,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("identity", "model properties"),
     ("storage", "model properties"),
     ("cluster/coordinator", "model"),
-    ("cluster/delivery", "model"),
+    ("cluster/push", "model"),
     ("cluster/metadata", "model"),
     ("cluster/mirror", "admin-api metadata model protocol"),
     ("cluster/operations", "admin-api metadata model"),
@@ -46,9 +46,9 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tiering/table", "model schema tiering"),
     // A Kafka client. Only `dump` and `secure` use the formats of a broker's files.
     ("cli", "admin-api coordinator identity model properties protocol storage view"),
-    ("cli/push", "admin-api delivery identity model s3 view"),
+    ("cli/push-worker", "admin-api push identity model s3 view"),
     // A setting may name an object store; the rules for topic settings are metadata.
-    ("broker/settings", "delivery identity metadata model mqtt properties tiering"),
+    ("broker/settings", "push identity metadata model mqtt properties tiering"),
     ("broker/data-plane", "identity metadata model partition protocol replication settings storage"),
     ("broker/archive", "admin-api data-plane lake metadata model partition protocol settings storage table tiering"),
     // These use the data plane's sockets and frames, but never its state.
@@ -57,8 +57,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("broker/source", "admin-api data-plane identity metadata mirror model protocol"),
     ("broker/gateway", "client data-plane http identity metadata model protocol search settings view"),
     ("broker/ingest", "client data-plane http identity metadata model mqtt protocol settings view"),
-    ("broker", "admin-api archive cli client coordinator data-plane delivery gateway http identity ingest lake metadata \
-                mirror model operations partition protocol push replication s3 settings source storage table tiering"),
+    ("broker", "admin-api archive cli client coordinator data-plane push gateway http identity ingest lake metadata \
+                mirror model operations partition protocol push-worker replication s3 settings source storage table tiering"),
 ];
 
 /// External crates, each with the only folders whose crates may use it directly.
@@ -68,13 +68,13 @@ const HOMES: &[(&str, &str)] = &[
     ("raft slog", "cluster/replication"),
     ("memmap2", "storage"),
     // The interface of object storage is async, and its SDK runs on tokio.
-    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest broker/source cli/push tiering tiering/lake tiering/s3"),
-    ("socket2", "broker broker/data-plane broker/gateway broker/ingest cli/push"),
-    ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest cli/push"),
+    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest broker/source cli/push-worker tiering tiering/lake tiering/s3"),
+    ("socket2", "broker broker/data-plane broker/gateway broker/ingest cli/push-worker"),
+    ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest cli/push-worker"),
     ("matchit", "broker/http"),
     ("prometheus-client", "broker"),
     ("clap", "broker cli"),
-    ("rdkafka hdrhistogram", "cli cli/push"),
+    ("rdkafka hdrhistogram", "cli cli/push-worker"),
     ("openssl-src", ""),
     ("parquet", "tiering/lake tiering/table"),
     ("prost", "broker/ingest records/schema"),
@@ -169,7 +169,7 @@ fn the_broker_library_does_not_use_the_command_line() {
         .filter(|file| file.path.starts_with("broker/src/"))
         .filter(|file| !BINARY.contains(&file.path.as_str()))
         .filter(|file| {
-            ["klamm_cli::", "klamm_push::", "clap::"]
+            ["klamm_cli::", "klamm_push_worker::", "clap::"]
                 .iter()
                 .any(|name| file.text.contains(name))
         })

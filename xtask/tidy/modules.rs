@@ -45,7 +45,7 @@ const BROKER: &[Layer] = &[
         ("copies", "replaces a replica's log by a copy of another's"),
         ("mirrors", "follows the topics of other clusters"),
         ("moves", "moves replicas between log directories"),
-        ("pushes", "the process that delivers push subscriptions"),
+        ("push", "the process that delivers push subscriptions"),
         ("recovery", "restores clusters and topics from the archive"),
         ("replays", "processes that replay old records"),
         ("sharing", "hands out records to share groups"),

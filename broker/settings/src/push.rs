@@ -1,6 +1,6 @@
 //! Which destinations push delivery may call.
 
-use klamm_delivery::AllowList;
+use klamm_push::AllowList;
 
 /// The settings `klamm.push.*`.
 #[derive(Clone, Debug, PartialEq)]

@@ -13,7 +13,7 @@ use self::Service::{Cluster, Controller, Metrics, Own};
 use super::archive::{ERASURE, REBUILD, RECOVERY, REDRIVING, VERIFICATION};
 use super::call::{Call, Outcome};
 use super::cluster::ClusterRoute;
-use super::{acls, archive, cluster, devices, iceberg, latency, mirrors, pushes, replays, routes};
+use super::{acls, archive, cluster, devices, iceberg, latency, mirrors, push, replays, routes};
 
 /// The handlers themselves check permissions that depend on the body.
 #[rustfmt::skip]
@@ -40,9 +40,9 @@ pub(super) const ROUTES: &[(&str, Rule, Service)] = &[
     ("POST /replays", Alter, Controller(|call| Box::pin(replays::create(call)))),
     ("POST /replays/{*NAME}", Alter, Controller(|call| Box::pin(replays::change(call)))),
     ("GET /devices", Describe, Own(|call| Box::pin(devices::show(call)))),
-    ("GET /push", Describe, Own(|call| Box::pin(pushes::list(call)))),
-    ("POST /push", Alter, Controller(|call| Box::pin(pushes::create(call)))),
-    ("POST /push/{*NAME}", Alter, Controller(|call| Box::pin(pushes::change(call)))),
+    ("GET /push", Describe, Own(|call| Box::pin(push::list(call)))),
+    ("POST /push", Alter, Controller(|call| Box::pin(push::create(call)))),
+    ("POST /push/{*NAME}", Alter, Controller(|call| Box::pin(push::change(call)))),
     ("GET /mirrors", Describe, Own(|call| Box::pin(mirrors::list(call)))),
     ("POST /mirrors", Alter, Controller(|call| Box::pin(mirrors::create(call)))),
     ("POST /mirrors/{*NAME}", Alter, Controller(|call| Box::pin(mirrors::change(call)))),

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use klamm_coordinator::{Catalog, GroupType, Timing};
 use klamm_data_plane::shard::Shard;
-use klamm_delivery::GROUP_PREFIX;
 use klamm_metadata::{GroupConfig, MetadataImage, MetadataRecord, ResourceKind};
 use klamm_model::TopicId;
+use klamm_push::GROUP_PREFIX;
 use klamm_settings::BrokerConfig;
 
 /// The timing of the groups of push subscriptions.

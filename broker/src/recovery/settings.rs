@@ -9,7 +9,7 @@ use klamm_metadata::controller::{AlterResource, EntityParts, QuotaAlteration, Qu
 use klamm_protocol::ErrorCode;
 use serde_json::{Map, Value, json};
 
-use super::{Recovery, acls, mirrors, pushes, users};
+use super::{Recovery, acls, mirrors, push, users};
 use crate::controller;
 
 /// Key of a quota's entity, in the form that AlterClientQuotas uses: a part without a name means
@@ -38,7 +38,7 @@ pub(super) fn to_json(shard: &Shard) -> Value {
         "acls": acls::to_json(image),
         "users": users::to_json(shard),
         "mirrors": mirrors::to_json(image),
-        "pushes": pushes::to_json(shard),
+        "pushes": push::to_json(shard),
     })
 }
 

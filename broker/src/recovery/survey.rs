@@ -23,7 +23,7 @@ use super::history::{History, Position};
 use super::rows::{UnfinishedFiles, find_rows};
 use super::snapshot::VERSION;
 use super::{DeletedTopicSelector, RecoveryError};
-use super::{deleted, offsets, pushes};
+use super::{deleted, offsets, push};
 
 /// Maximum number of partitions to look up in the store at the same time.
 pub(super) const CONCURRENT_LOOKUPS_MAX: usize = 32;
@@ -206,7 +206,7 @@ pub(super) async fn survey(
     let warnings = lost_groups.chain(lost_progress).collect();
     let topic_ids = topics.iter().map(|topic| topic.id.to_string()).collect();
     let saved = SavedGroups {
-        subscription_starts: pushes::subscription_starts(
+        subscription_starts: push::subscription_starts(
             &topic_list["settings"]["pushes"],
             &topic_ids,
         ),

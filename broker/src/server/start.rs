@@ -52,7 +52,7 @@ use crate::cleaner::Cleaner;
 use crate::controller::{self, Controller};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
-use crate::pushes::Pushes;
+use crate::push::PushSupervisor;
 use crate::recovery::{lost_cluster, old_disks};
 use crate::replays::Replays;
 use crate::upkeep;
@@ -178,7 +178,7 @@ pub(super) async fn start(
         outside.replay,
         archive_runtime.clone(),
     );
-    let pushes = Pushes::new(controller.clone(), archive_runtime.clone());
+    let pushes = PushSupervisor::new(controller.clone(), archive_runtime.clone());
     let broker = Rc::new(Broker::new(
         controller,
         Rc::new(Archiver::new(

@@ -29,7 +29,7 @@ mod delegation_tokens;
 mod features;
 mod mirrors;
 mod partitions;
-mod pushes;
+mod push;
 mod reassignments;
 mod replays;
 mod room;

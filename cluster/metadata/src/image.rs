@@ -102,7 +102,7 @@ pub struct TopicImage {
 /// A push subscription.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PushImage {
-    /// A `klamm_delivery::Definition`, in JSON. It contains secrets.
+    /// A `klamm_push::Definition`, in JSON. It contains secrets.
     pub definition: String,
     /// The principal whose permissions are used to read the records.
     pub user: Principal,

@@ -53,11 +53,12 @@ const MODULES: &[&str] = &[
     "klamm_tiering",
 ];
 
-/// Crates whose log lines belong to loggers of the broker: the crate, and its logger. They are
-/// logged at that level, unless `klamm.log.level` names the crate itself. Modules keep their names:
+/// Crates and modules whose logger has another name, since the names of loggers are a released interface. Each is
+/// logged at the level of its logger, unless `klamm.log.level` names it directly. Inner modules keep their names:
 /// `klamm_data_plane::net` belongs to `klamm_broker::net`.
-const CRATES: &[(&str, &str)] = &[
+const ALIASES: &[(&str, &str)] = &[
     ("klamm_archive", "klamm_broker::archive"),
+    ("klamm_broker::push", "klamm_broker::pushes"),
     ("klamm_data_plane", "klamm_broker"),
     ("klamm_gateway", "klamm_broker::gateway"),
     ("klamm_ingest", "klamm_broker::ingest"),
@@ -100,7 +101,7 @@ pub enum LoggerError {
 /// The filter for the log's lines, for a parsed `klamm.log.level`.
 pub(super) fn filter(targets: Targets) -> Targets {
     let mut levels = Vec::new();
-    for &(name, logger) in CRATES {
+    for &(name, logger) in ALIASES {
         levels.push((name.to_owned(), filter_of(&targets, logger)));
         for (target, level) in &targets {
             if let Some(module) = target.strip_prefix(logger)

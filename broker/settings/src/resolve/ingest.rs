@@ -1,8 +1,8 @@
 //! Resolves the ports for devices, and the destinations of push delivery.
 
-use klamm_delivery::{AllowList, Destination};
 use klamm_model::TopicName;
 use klamm_mqtt::{RuleError, Rules};
+use klamm_push::{AllowList, Destination};
 
 use super::Resolver;
 use crate::listeners::host_and_port;

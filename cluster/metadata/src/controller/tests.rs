@@ -17,7 +17,7 @@ mod delegation_tokens;
 mod duties;
 mod features;
 mod model;
-mod pushes;
+mod push;
 mod reassignments;
 mod replays;
 mod topics;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hyper::Response;
 use hyper::header::RETRY_AFTER;
-use klamm_delivery::CallOutcome;
+use klamm_push::CallOutcome;
 use serde::Deserialize;
 use serde_json::Value;
 

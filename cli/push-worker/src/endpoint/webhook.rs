@@ -5,8 +5,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use hyper::Request;
-use klamm_delivery::Definition;
 use klamm_model::Timestamp;
+use klamm_push::Definition;
 
 pub(super) fn sign(
     request: &mut Request<Bytes>,

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::{Method, Request, Uri};
-use klamm_delivery::{AllowList, Definition, Destination, WorkerConfig};
+use klamm_push::{AllowList, Definition, Destination, WorkerConfig};
 use klamm_s3::Signer;
 use parking_lot::Mutex;
 use rustls::{ClientConfig, RootCertStore};

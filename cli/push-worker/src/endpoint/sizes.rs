@@ -1,7 +1,7 @@
 //! Upper bounds of the sizes of records in calls, without encoding them.
 
 use bytes::Bytes;
-use klamm_delivery::{CALL_BYTES_MAX, Format};
+use klamm_push::{CALL_BYTES_MAX, Format};
 
 use crate::record::Record;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, Request, Response, StatusCode};
-use klamm_delivery::{Credentials, MASK, secrets_in};
+use klamm_push::{Credentials, MASK, secrets_in};
 use percent_encoding::percent_decode_str;
 
 use super::client::{HttpClient, RequestError};

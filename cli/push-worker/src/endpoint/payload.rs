@@ -9,7 +9,7 @@ use base64::engine::general_purpose::{STANDARD as BASE64, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use hyper::Request;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use klamm_delivery::Format;
+use klamm_push::Format;
 use klamm_view::record::{Content, Line};
 use klamm_view::time;
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
@@ -402,7 +402,7 @@ mod tests {
                         request_of(format, value, headers).body().len() <= bound,
                         "{format:?} {byte}"
                     );
-                    assert!(bound <= klamm_delivery::CALL_BYTES_MAX);
+                    assert!(bound <= klamm_push::CALL_BYTES_MAX);
                 }
             }
         }

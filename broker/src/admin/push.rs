@@ -8,11 +8,11 @@ use klamm_admin_api::push::{Push, PushProgress, PushState, Pushes};
 use klamm_admin_api::to_json;
 use klamm_client::Pool;
 use klamm_data_plane::peer::wire::ForwardedClient;
-use klamm_delivery::{GROUP_PREFIX, Options, check_name, masked};
 use klamm_metadata::PushImage;
 use klamm_metadata::acl::Operation;
 use klamm_model::TopicName;
 use klamm_protocol::OffsetSpec;
+use klamm_push::{GROUP_PREFIX, Options, check_name, masked};
 use serde_json::{Map, Value};
 
 use super::access_check::Client;
@@ -20,8 +20,8 @@ use super::call::{Call, Failure, Outcome, json, malformed};
 use super::gathering;
 use super::route::Permission;
 use crate::broker::Broker;
-use crate::pushes::changes::{self, NewPush, PushError, definition_of};
-use crate::pushes::{GONE, credentials};
+use crate::push::changes::{self, NewPush, PushError, definition_of};
+use crate::push::{GONE, credentials};
 
 /// The largest body of a request. Options have a few hundred bytes.
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -74,7 +74,7 @@ pub(super) async fn create(mut call: Call<'_>) -> Outcome {
         needed
             .into_iter()
             .try_for_each(|permission| check(&broker, &client, permission))?;
-        // It would mean the end, and skip everything before.
+        // A time in the future would resolve to the end of the log, and skip all existing records.
         if matches!(from, OffsetSpec::Time(time) if time > broker.shard.clock.wall().millis() + CLOCK_SKEW_MS) {
             return Err(malformed("from is in the future; times without a zone are UTC"));
         }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_admin_api::push::{Delays, PushProgress};
-use klamm_delivery::{CallOutcome, Dispatcher};
+use klamm_push::{CallOutcome, Dispatcher};
 use tokio::time::Instant;
 
 use crate::endpoint::CallResult;

@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use klamm_data_plane::opening::topic_config;
-use klamm_delivery::Options;
 use klamm_metadata::ResourceKind;
 use klamm_metadata::controller::{AlterOperation, AlterResource, ConfigChange};
+use klamm_push::Options;
 
 use crate::controller::{self, Controller};
 

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 
 use klamm_data_plane::entropy;
-use klamm_delivery::{Credentials, Definition, MASK, Options, masked, new_secret};
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{MetadataImage, PUSH_OPTIONS_LEVEL, PushImage, Refusal};
 use klamm_model::Principal;
 use klamm_protocol::ErrorCode;
+use klamm_push::{Credentials, Definition, MASK, Options, masked, new_secret};
 
 use super::credentials::{self, CredentialsError};
 use super::dead_letter_topics;

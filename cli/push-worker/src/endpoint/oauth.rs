@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, StatusCode};
-use klamm_delivery::OAuthClient;
+use klamm_push::OAuthClient;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;

@@ -42,7 +42,7 @@ pub(crate) const GONE: &str = "the endpoint has answered 410 Gone";
 pub(crate) type Reports = BTreeMap<String, PushProgress>;
 
 /// The supervisor of the process.
-pub(crate) struct Pushes {
+pub(crate) struct PushSupervisor {
     controller: Rc<Controller>,
     /// Starts the process, which inherits the low priority of its threads.
     runtime: Handle,
@@ -57,7 +57,7 @@ pub(crate) struct Pushes {
     problems: LogLimits,
 }
 
-impl Pushes {
+impl PushSupervisor {
     pub(crate) fn new(controller: Rc<Controller>, runtime: Handle) -> Self {
         Self {
             controller,

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use klamm_delivery::{
+use klamm_push::{
     CallId, Commit, DeadLetter, Dispatcher, IncomingRecord, NextCall, SourcePartition, Subscription,
 };
 use tokio::sync::{mpsc, oneshot};

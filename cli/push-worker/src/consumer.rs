@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_delivery::{Commit, Definition, GROUP_PREFIX, Progress, SourcePartition, Subscription};
+use klamm_push::{Commit, Definition, GROUP_PREFIX, Progress, SourcePartition, Subscription};
 use parking_lot::Mutex;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerContext};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};

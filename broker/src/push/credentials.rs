@@ -1,7 +1,7 @@
 //! Stores the credentials of subscriptions, encrypted if the cluster has `klamm.cluster.secret`.
 
 use klamm_data_plane::shard::Shard;
-use klamm_delivery::{Credentials, Definition, StoredCredentials};
+use klamm_push::{Credentials, Definition, StoredCredentials};
 
 /// Why a subscription's credentials cannot be used.
 #[derive(Debug, thiserror::Error)]

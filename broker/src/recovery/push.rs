@@ -9,12 +9,12 @@ use std::rc::Rc;
 
 use klamm_data_plane::entropy;
 use klamm_data_plane::shard::Shard;
-use klamm_delivery::{
-    Definition, Destination, GROUP_PREFIX, MASK, StoredCredentials, masked, new_secret,
-};
 use klamm_metadata::{Decision, PushImage};
 use klamm_model::Principal;
 use klamm_protocol::ErrorCode;
+use klamm_push::{
+    Definition, Destination, GROUP_PREFIX, MASK, StoredCredentials, masked, new_secret,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 

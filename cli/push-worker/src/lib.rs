@@ -3,7 +3,7 @@
 //!
 //! Start with [`run`], then `subscription`. The broker writes each [`WorkerConfig`] as a line to standard input,
 //! and closes it to stop the process. The process writes the progress of all subscriptions as a line
-//! to standard output. Its decisions are in the crate `klamm-delivery`.
+//! to standard output. Its decisions are in the crate `klamm-push`.
 #![forbid(unsafe_code)]
 
 mod subscription;
@@ -22,7 +22,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_admin_api::push::PushProgress;
-use klamm_delivery::{Subscription, WorkerConfig};
+use klamm_push::{Subscription, WorkerConfig};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::signal::unix::{SignalKind, signal};

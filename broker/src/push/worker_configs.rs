@@ -5,9 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::shard::Shard;
-use klamm_delivery::{Subscription, WorkerConfig};
 use klamm_metadata::{MetadataImage, PushImage};
 use klamm_model::{Instant, Principal};
+use klamm_push::{Subscription, WorkerConfig};
 
 use super::changes::{dead_letter_topic_id, definition_of};
 use super::credentials;

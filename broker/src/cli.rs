@@ -147,15 +147,19 @@ impl Cli {
                     command_line: Self::command(),
                     import_firehose,
                     connect_broker: |access, secrets, address| {
-                        klamm_source::connect_blocking(
+                        klamm_mirror_client::connect_blocking(
                             access,
                             secrets,
                             address,
                             crate::tokens::issue,
                         )
                     },
-                    check_source: |request| klamm_source::check(request, crate::tokens::issue),
-                    unfence_source: |request| klamm_source::unfence(request, crate::tokens::issue),
+                    check_source: |request| {
+                        klamm_mirror_client::check(request, crate::tokens::issue)
+                    },
+                    unfence_source: |request| {
+                        klamm_mirror_client::unfence(request, crate::tokens::issue)
+                    },
                 });
             }
         };

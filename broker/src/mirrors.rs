@@ -1,6 +1,6 @@
 //! Mirrors: follow the topics of another cluster, and move them here or back.
 //!
-//! The decisions are in `klamm-mirror`, and the connections in `klamm-source`. Each mirror has five tasks
+//! The decisions are in `klamm-mirror`, and the connections in `klamm-mirror-client`. Each mirror has five tasks
 //! on every broker:
 //! - [`leading`] finds the partitions that are led here, and hands them to [`fetching`] or [`exporting`].
 //! - [`groups`] copies the offsets of the groups that are coordinated here.
@@ -57,8 +57,8 @@ use klamm_data_plane::throttle::Throttle;
 use klamm_data_plane::wakeup::Wakeup;
 use klamm_metadata::{MetadataImage, MirrorLink, TopicImage};
 use klamm_mirror::{Definition, Selector};
+use klamm_mirror_client::{Environment, PartitionKey, Source, TokenIssuer};
 use klamm_model::TopicId;
-use klamm_source::{Environment, PartitionKey, Source, TokenIssuer};
 use tokio::sync::{Mutex, Notify};
 
 pub(crate) use self::changes::MirrorError;

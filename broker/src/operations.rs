@@ -30,7 +30,7 @@ use tokio::sync::{Mutex, Notify};
 pub(crate) use self::certificates::CertificateState;
 use self::lag::LagCache;
 use crate::controller::Controller;
-use crate::copies::Copies;
+use crate::log_copies::Copies;
 use crate::repairs::Repairs;
 
 /// The supervisor of the cluster, and the reports that it works with.

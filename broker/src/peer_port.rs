@@ -27,7 +27,7 @@ use klamm_identity::cluster::user_of;
 use klamm_model::{BrokerId, Principal};
 
 use crate::broker::Broker;
-use crate::copies::bulk;
+use crate::log_copies::bulk;
 
 /// How many times in a row a broker may be silent before its connection is closed.
 const SILENCES_MAX: u32 = 2;

@@ -33,8 +33,8 @@ use klamm_model::{Instant, Offset};
 use klamm_storage::{AppendError, Damage, PatchError};
 
 use self::sources::{SearchResult, Source};
-use crate::copies::bulk::PullError;
-use crate::copies::{self, Copies, CopyOutcome, CopyingError};
+use crate::log_copies::bulk::PullError;
+use crate::log_copies::{self, Copies, CopyOutcome, CopyingError};
 
 /// How often to look for new damage, and to repeat a repair that has to wait.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
@@ -289,7 +289,7 @@ impl Repairs {
         if partition.driver().is_leader() {
             return Ok(RepairOutcome::Blocked);
         }
-        let Some(leader) = copies::leader_of(&self.shard, partition) else {
+        let Some(leader) = log_copies::leader_of(&self.shard, partition) else {
             return Ok(RepairOutcome::Postponed);
         };
         match self.copies.repair(partition, leader).await {

@@ -54,11 +54,11 @@ const MAY_USE: &[(&str, &str)] = &[
     // These use the data plane's sockets and frames, but never its state.
     ("broker/client", "data-plane model protocol"),
     ("broker/http", "data-plane metadata model"),
-    ("broker/source", "admin-api data-plane identity metadata mirror model protocol"),
+    ("broker/mirror-client", "admin-api data-plane identity metadata mirror model protocol"),
     ("broker/gateway", "client data-plane http identity metadata model protocol search settings view"),
     ("broker/ingest", "client data-plane http identity metadata model mqtt protocol settings view"),
     ("broker", "admin-api archive cli client coordinator data-plane push gateway http identity ingest lake metadata \
-                mirror model operations partition protocol push-worker replication s3 settings source storage table tiering"),
+                mirror model operations partition protocol push-worker replication s3 settings mirror-client storage table tiering"),
 ];
 
 /// External crates, each with the only folders whose crates may use it directly.
@@ -68,7 +68,7 @@ const HOMES: &[(&str, &str)] = &[
     ("raft slog", "cluster/replication"),
     ("memmap2", "storage"),
     // The interface of object storage is async, and its SDK runs on tokio.
-    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest broker/source cli/push-worker tiering tiering/lake tiering/s3"),
+    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest broker/mirror-client cli/push-worker tiering tiering/lake tiering/s3"),
     ("socket2", "broker broker/data-plane broker/gateway broker/ingest cli/push-worker"),
     ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest cli/push-worker"),
     ("matchit", "broker/http"),

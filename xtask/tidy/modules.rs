@@ -42,9 +42,12 @@ const BROKER: &[Layer] = &[
     &[
         ("access", "what clients may do"),
         ("accounts", "what clients log in with"),
-        ("copies", "replaces a replica's log by a copy of another's"),
+        (
+            "log_copies",
+            "replaces a replica's log by a copy of another's",
+        ),
         ("mirrors", "follows the topics of other clusters"),
-        ("moves", "moves replicas between log directories"),
+        ("log_dir_moves", "moves replicas between log directories"),
         ("push", "the process that delivers push subscriptions"),
         ("recovery", "restores clusters and topics from the archive"),
         ("replays", "processes that replay old records"),

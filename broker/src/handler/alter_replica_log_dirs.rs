@@ -12,7 +12,7 @@ use klamm_protocol::messages::alter_replica_log_dirs_response::{
 use klamm_protocol::messages::{self, text_of};
 
 use crate::handler::call::Call;
-use crate::moves::Mover;
+use crate::log_dir_moves::Mover;
 
 pub(crate) fn handle(call: Call, request: AlterReplicaLogDirsRequest) {
     // If a partition is named twice, the last directory counts.

@@ -42,7 +42,7 @@ pub(crate) fn handle(call: Call, request: OffsetFetchRequest) {
         .map(|group| &group.group_id)
         .chain((call.version() < BATCH_FROM).then_some(&request.group_id));
     // Two clusters that mirror each other would pass the question back and forth.
-    let may_ask = call.broker.mirrors.exist() && call.client_id() != klamm_source::CLIENT_ID;
+    let may_ask = call.broker.mirrors.exist() && call.client_id() != klamm_mirror_client::CLIENT_ID;
     let permitted =
         ids.filter(|id| may_ask && call.rights.shows(Operation::Describe, Resource::group(id)));
     let copies: Vec<_> = permitted

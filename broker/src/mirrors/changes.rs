@@ -33,8 +33,8 @@ pub(crate) enum MirrorError {
     Metadata(ErrorCode),
 }
 
-impl From<klamm_source::SourceError> for MirrorError {
-    fn from(error: klamm_source::SourceError) -> Self {
+impl From<klamm_mirror_client::SourceError> for MirrorError {
+    fn from(error: klamm_mirror_client::SourceError) -> Self {
         Self::Source(error.to_string())
     }
 }

@@ -12,8 +12,8 @@ use klamm_metadata::controller::Decision;
 use klamm_metadata::{Fence, FenceState, MirrorPhase, TopicConfig};
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::some_of;
+use klamm_mirror_client::{PartitionKey, Source, SourceTopic};
 use klamm_model::Instant;
-use klamm_source::{PartitionKey, Source, SourceTopic};
 use tokio::sync::Notify;
 
 pub(super) use self::creating::new_topic;

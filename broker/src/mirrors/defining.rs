@@ -10,7 +10,7 @@ use klamm_metadata::image::{COPIED_SETTINGS, SUCCESSOR_SETTING};
 use klamm_metadata::{GroupHome, MetadataImage, MirrorPhase, NewTopic, TOPIC_SETTINGS};
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::{Definition, check_name, some_of};
-use klamm_source::{Source, SourceError, SourceMetadata};
+use klamm_mirror_client::{Source, SourceError, SourceMetadata};
 
 use super::changes::stored;
 use super::copying::new_topic;

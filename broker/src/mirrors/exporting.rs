@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use klamm_metadata::{FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::comparison::{OffsetHeader, reencode};
+use klamm_mirror_client::Source;
 use klamm_model::{Offset, RecordBatch};
-use klamm_source::Source;
 
 pub(super) use self::reverting::translate;
 use super::Mirror;

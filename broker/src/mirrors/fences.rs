@@ -12,7 +12,7 @@ use klamm_metadata::{Fence, FenceState, MirrorLink};
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::promotion::StepError;
-use klamm_source::{Address, SizeLimits, Source, SourceError};
+use klamm_mirror_client::{Address, SizeLimits, Source, SourceError};
 use tokio::sync::MutexGuard;
 
 pub(super) use self::comparing::reconcile;

@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use klamm_data_plane::tasks;
 use klamm_data_plane::wakeup::Wakeup;
-use klamm_source::{Address, Route, Source};
+use klamm_mirror_client::{Address, Route, Source};
 
 use self::fetcher::Fetcher;
 use self::partition::FollowedPartition;

@@ -11,11 +11,11 @@ use std::time::Duration;
 use klamm_data_plane::partition::{Partition, errors};
 use klamm_data_plane::tasks;
 use klamm_metadata::MirrorPhase;
+use klamm_mirror_client::{AppendedBatch, SourceError};
 use klamm_model::record_batch::TimestampType;
 use klamm_model::{Instant, RecordBatch};
 use klamm_partition::StageError;
 use klamm_protocol::ErrorCode;
-use klamm_source::{AppendedBatch, SourceError};
 
 use super::leading::LedPartition;
 use super::{Mirror, Mirrors};

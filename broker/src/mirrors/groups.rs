@@ -32,8 +32,8 @@ use klamm_data_plane::shard::Shard;
 use klamm_metadata::{Fence, GroupHome};
 use klamm_mirror::handover::{GroupSide, Handover, History, PartitionSet, Trigger};
 use klamm_mirror::report::{GroupReport, Question};
+use klamm_mirror_client::{GroupList, ListedGroup, Source, SourceError};
 use klamm_model::{BrokerId, Instant};
-use klamm_source::{GroupList, ListedGroup, Source, SourceError};
 use klamm_storage::GroupId;
 use tokio::sync::Mutex;
 

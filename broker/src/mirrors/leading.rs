@@ -14,10 +14,10 @@ use klamm_metadata::MirrorPhase;
 use klamm_mirror::following::OpenTransaction;
 use klamm_mirror::translation::Translation;
 use klamm_mirror::{Progress, WriterTracker};
+use klamm_mirror_client::{PartitionKey, SourceError};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Backoff, Instant, LeaderEpoch, Offset};
 use klamm_protocol::ErrorCode;
-use klamm_source::{PartitionKey, SourceError};
 
 use super::fetching::{self, Fetchers};
 use super::{Mirror, exporting, wait_for_wakeup};

@@ -40,8 +40,8 @@ use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::promotion::StepError;
 use klamm_mirror::report::{ReportKind, Reports};
 use klamm_mirror::some_of;
+use klamm_mirror_client::Source;
 use klamm_model::Instant;
-use klamm_source::Source;
 
 pub(super) use self::group_offsets::revert_group;
 pub(super) use self::yielding::adopt_topic;

@@ -9,8 +9,8 @@ use klamm_archive::reading::{self, ArchiveFetch};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_mirror::comparison::committed;
+use klamm_mirror_client::{PartitionKey, Source, SourceError};
 use klamm_model::{Offset, RecordBatch};
-use klamm_source::{PartitionKey, Source, SourceError};
 
 use super::Context;
 

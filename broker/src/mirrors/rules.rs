@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use klamm_metadata::Acl;
 use klamm_metadata::controller::{QuotaAlteration, QuotaOp};
+use klamm_mirror_client::Source;
 use klamm_model::Instant;
-use klamm_source::Source;
 
 use super::rounds::Rounds;
 use super::{Mirror, MirrorError};

@@ -8,9 +8,9 @@ use klamm_admin_api::mirror::MirrorVerification;
 use klamm_admin_api::to_json;
 use klamm_archive::job::{self, JobStartError};
 use klamm_mirror::comparison::Comparison;
+use klamm_mirror_client::Source;
 use klamm_model::Offset;
 use klamm_protocol::OffsetSpec;
-use klamm_source::Source;
 use serde_json::Value;
 
 use super::leading::LedPartition;

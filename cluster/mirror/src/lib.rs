@@ -10,7 +10,7 @@
 //! - [`translation`] maps the offsets of records that have gone back with new ones.
 //! - [`check`] tells what a move from a cluster would change.
 //!
-//! Not here: connections, which are in `klamm-source`, and the tasks that act, which are in the broker.
+//! Not here: connections, which are in `klamm-mirror-client`, and the tasks that act, which are in the broker.
 #![forbid(unsafe_code)]
 
 pub mod acls;

@@ -24,7 +24,7 @@
 //!
 //! The connecting broker sends a greeting, and the other replies with a welcome or a refusal. Then
 //! follow messages, leaders, unfit replicas, requests and replies; on a bulk connection, what
-//! `copies::bulk::wire` describes; and on a forwarding connection, Kafka's requests, each with its
+//! `log_copies::bulk::wire` describes; and on a forwarding connection, Kafka's requests, each with its
 //! client in front. A text is its length in 2 bytes, then UTF-8. Numbers are big-endian.
 
 mod client;

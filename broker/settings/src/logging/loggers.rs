@@ -58,6 +58,8 @@ const MODULES: &[&str] = &[
 /// `klamm_data_plane::net` belongs to `klamm_broker::net`.
 const ALIASES: &[(&str, &str)] = &[
     ("klamm_archive", "klamm_broker::archive"),
+    ("klamm_broker::log_copies", "klamm_broker::copies"),
+    ("klamm_broker::log_dir_moves", "klamm_broker::moves"),
     ("klamm_broker::push", "klamm_broker::pushes"),
     ("klamm_data_plane", "klamm_broker"),
     ("klamm_gateway", "klamm_broker::gateway"),
@@ -290,6 +292,18 @@ mod tests {
             table,
             Level::TRACE,
             true,
+        );
+        check(
+            "info,klamm_broker::pushes=debug",
+            "klamm_broker::push::process",
+            Level::DEBUG,
+            true,
+        );
+        check(
+            "info,klamm_broker::copies=off",
+            "klamm_broker::log_copies",
+            Level::ERROR,
+            false,
         );
         let both = "info,klamm_broker=error,klamm_partition=trace";
         check(both, driver, Level::TRACE, true);

@@ -11,8 +11,8 @@ use klamm_mirror::forcing::ForcedTopic;
 use klamm_mirror::promotion::unread_before_start;
 use klamm_mirror::report::ReportKind;
 use klamm_mirror::some_of;
+use klamm_mirror_client::PartitionKey;
 use klamm_protocol::OffsetSpec;
-use klamm_source::PartitionKey;
 
 use super::{CommandHandler, LINES_MAX, SOURCE_TIMEOUT, busy_error};
 use crate::mirrors::{LinkedTopic, MirrorError, reports, rules, topic_names, with_timeout};

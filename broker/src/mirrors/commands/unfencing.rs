@@ -8,7 +8,7 @@ use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::RecordedFence;
 use klamm_mirror::promotion::StepError;
 use klamm_mirror::some_of;
-use klamm_source::{SizeLimits, Source, SourceError};
+use klamm_mirror_client::{SizeLimits, Source, SourceError};
 use tokio::sync::MutexGuard;
 
 use super::{CommandHandler, SOURCE_TIMEOUT};

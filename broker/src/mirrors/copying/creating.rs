@@ -6,9 +6,9 @@ use futures_util::{StreamExt, stream};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{LinkedPartition, MirrorLink, NewTopic, TopicConfig};
 use klamm_mirror::following::first_term;
+use klamm_mirror_client::{PartitionKey, SourceError, SourceTopic};
 use klamm_model::{Offset, Timestamp};
 use klamm_protocol::OffsetSpec;
-use klamm_source::{PartitionKey, SourceError, SourceTopic};
 
 use super::{DescribedTopic, Round};
 use crate::mirrors::MirrorError;

@@ -6,9 +6,9 @@ use klamm_data_plane::opening::topic_config;
 use klamm_metadata::{Fence, MirrorPhase};
 use klamm_mirror::promotion::leader_reports;
 use klamm_mirror::report::ReportKind;
+use klamm_mirror_client::{PartitionKey, Source};
 use klamm_model::{Offset, PartitionIndex, Timestamp};
 use klamm_protocol::OffsetSpec;
-use klamm_source::{PartitionKey, Source};
 
 use super::{Round, SourceTopics};
 use crate::mirrors::notes::has_failed_revert;

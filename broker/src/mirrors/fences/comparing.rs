@@ -1,7 +1,7 @@
 //! Finds the fences whose state at the source differs from the metadata.
 
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
-use klamm_source::Source;
+use klamm_mirror_client::Source;
 
 use super::confirm_at_all_brokers;
 use crate::mirrors::notes::has_failed_promotion;

@@ -4,12 +4,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_mirror::following::Tail;
-use klamm_model::Instant;
-use klamm_protocol::ErrorCode;
-use klamm_source::{
+use klamm_mirror_client::{
     Connection, FetchPosition, FetchReply, FetchSession, FetchSpec, FetchedPartition, SLOW_READ_MS,
     Source, SourceError,
 };
+use klamm_model::Instant;
+use klamm_protocol::ErrorCode;
 
 use super::partition::FollowedPartition;
 use super::{FetchMode, FetcherKey, Inbox, hand_to_fetcher};

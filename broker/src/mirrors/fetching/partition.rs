@@ -11,11 +11,11 @@ use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::tasks;
 use klamm_metadata::{MirrorLink, MirrorPhase};
 use klamm_mirror::following::{Continuation, StopReason, Tail};
+use klamm_mirror_client::{FetchedPartition, Route, Source, SourceError};
 use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Instant, Offset, RecordBatch};
 use klamm_partition::AppendOrigin;
 use klamm_protocol::{ErrorCode, OffsetSpec};
-use klamm_source::{FetchedPartition, Route, Source, SourceError};
 
 use super::FetchMode;
 use crate::mirrors::leading::{CopyError, LedPartition};

@@ -9,7 +9,7 @@
 
 use klamm_metadata::{Fence, FenceState};
 use klamm_mirror::promotion::StepError;
-use klamm_source::Source;
+use klamm_mirror_client::Source;
 
 use super::{NO_ANSWER, SOURCE_TIMEOUT, Step};
 use crate::mirrors::notes::{

@@ -9,9 +9,9 @@ use klamm_data_plane::peer::Group;
 use klamm_metadata::{GroupHome, MirrorPhase};
 use klamm_mirror::promotion::StepError;
 use klamm_mirror::report::{GroupOffsets, Question};
+use klamm_mirror_client::{Source, SourceError};
 use klamm_model::PartitionIndex;
 use klamm_protocol::ErrorCode;
-use klamm_source::{Source, SourceError};
 
 use super::{RETRY_PAUSE, SOURCE_TIMEOUT, Step};
 use crate::mirrors::notes::OFFSETS_NOT_COPIED;

@@ -16,8 +16,8 @@ use klamm_mirror::promotion::{
 };
 use klamm_mirror::report::{ReportKind, Reports};
 use klamm_mirror::some_of;
+use klamm_mirror_client::Source;
 use klamm_protocol::OffsetSpec;
-use klamm_source::Source;
 
 use super::Step;
 use super::group_offsets::RefusedGroup;

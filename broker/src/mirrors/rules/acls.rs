@@ -9,9 +9,9 @@ use klamm_metadata::{Acl, Fence};
 use klamm_mirror::acls::{AclChanges, AclEntry, AclScope};
 use klamm_mirror::report::{GroupOffsets, Question};
 use klamm_mirror::{Definition, Selector};
+use klamm_mirror_client::{Source, SourceError};
 use klamm_model::Instant;
 use klamm_protocol::ErrorCode;
-use klamm_source::{Source, SourceError};
 
 use super::RuleCopier;
 use crate::mirrors::{Mirror, MirrorError, Mirrors, fences, reports};

@@ -7,8 +7,8 @@ use klamm_metadata::{
     Configs, Controller as Decider, GroupHome, MetadataRecord, Refusal, ResourceKind,
 };
 use klamm_mirror::copying::group_changes;
+use klamm_mirror_client::{Source, SourceError};
 use klamm_protocol::config_codes::operation_for;
-use klamm_source::{Source, SourceError};
 
 use super::is_in_pair;
 use crate::mirrors::groups::LIST_TIMEOUT;

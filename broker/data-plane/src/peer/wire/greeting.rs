@@ -106,7 +106,7 @@ pub enum Purpose {
     Requests,
     /// Kafka requests that a broker forwards for its clients.
     Forwarding,
-    /// Copies of logs: see `copies::bulk`.
+    /// Copies of logs: see `log_copies::bulk`.
     Bulk,
 }
 

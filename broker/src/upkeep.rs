@@ -45,7 +45,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         shard.net.buffers.free_idle()
     });
     every(RECOVERY_CHECK_INTERVAL, shard, note_recovered);
-    every(worker::INTERVAL, &broker.archiver, worker::tend_all);
+    every(worker::INTERVAL, &broker.archiver, worker::start_due_tasks);
     every(snapshot::INTERVAL, &broker.recovery, snapshot::tick);
     every(SNAPSHOT_INTERVAL, &broker.controller, snapshots::tend);
     every(replays::INTERVAL, &broker.replays, replays::reconcile);

@@ -27,7 +27,7 @@ use crate::table;
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Starts the due archive tasks of all partitions that are led here.
-pub fn tend_all(archiver: &Rc<Archiver>) {
+pub fn start_due_tasks(archiver: &Rc<Archiver>) {
     if let Some(archive) = archiver.opened() {
         opening::check_when_due(archiver, &archive);
     }

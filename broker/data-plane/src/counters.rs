@@ -118,7 +118,7 @@ pub struct Counters {
     /// Target assignments that coordinators have computed.
     pub group_assignments: Count,
     /// Records that members of share groups have accepted, released, rejected and renewed.
-    pub share_verdicts: [Count; 4],
+    pub share_acknowledgements: [Count; 4],
     /// Records of share groups whose locks have expired.
     pub expired_locks: Count,
     /// Dead letters that were written.
@@ -357,7 +357,7 @@ impl Default for Counters {
             timed_out_transactions: Count::default(),
             timed_out_members: Count::default(),
             group_assignments: Count::default(),
-            share_verdicts: Default::default(),
+            share_acknowledgements: Default::default(),
             expired_locks: Count::default(),
             dead_letters: Count::default(),
             dead_letter_failures: Count::default(),

@@ -4,7 +4,7 @@ use hyper::StatusCode;
 use klamm_admin_api::mirror::{MirrorChange, MirrorCommand, MirrorOptions};
 use klamm_admin_api::to_json;
 use klamm_http::Parameters;
-use klamm_mirror::some_of;
+use klamm_mirror::first_names;
 use serde::de::DeserializeOwned;
 
 use super::archive::{StateOf, job_response};
@@ -124,7 +124,7 @@ async fn respond(
         format!(
             "mirror {} {action} {}",
             changed.name,
-            some_of(&changed.topics)
+            first_names(&changed.topics)
         ),
     );
     call.ask(async move |broker| client.report_change(&broker, change.trim_end().to_owned()))

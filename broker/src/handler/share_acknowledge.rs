@@ -197,7 +197,7 @@ impl Acknowledger<'_> {
         let number = queue.acknowledge(&self.session.member, &acknowledgements, self.settings)?;
         for Acknowledgement { offsets, ack_type } in acknowledgements {
             let count = offsets.end.since(offsets.start).unsigned_abs();
-            broker.shard.counters().share_verdicts[ack_type as usize].add(count);
+            broker.shard.counters().share_acknowledgements[ack_type as usize].add(count);
         }
         Ok(PendingStore { queue, number })
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{Fence, FenceState, MirrorPhase, TopicConfig};
 use klamm_mirror::copying::SourceSettings;
-use klamm_mirror::some_of;
+use klamm_mirror::first_names;
 use klamm_mirror_client::{PartitionKey, Source, SourceTopic};
 use klamm_model::Instant;
 use tokio::sync::Notify;
@@ -405,14 +405,14 @@ impl Round<'_> {
             self.problems.push(format!(
                 "topics are not mirrored, because their max.message.bytes at the source is a \
                  fence; see `unfence`, or use --exclude: {}",
-                some_of(fenced)
+                first_names(fenced)
             ));
         }
         if !existing.is_empty() {
             self.problems.push(format!(
                 "topics are not mirrored, because they exist here; `resync` replaces them, \
                  and --exclude leaves them alone: {}",
-                some_of(existing)
+                first_names(existing)
             ));
         }
     }

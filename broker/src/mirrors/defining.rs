@@ -9,7 +9,7 @@ use klamm_metadata::controller::Decision;
 use klamm_metadata::image::{COPIED_SETTINGS, SUCCESSOR_SETTING};
 use klamm_metadata::{GroupHome, MetadataImage, MirrorPhase, NewTopic, TOPIC_SETTINGS};
 use klamm_mirror::copying::SourceSettings;
-use klamm_mirror::{Definition, check_name, some_of};
+use klamm_mirror::{Definition, check_name, first_names};
 use klamm_mirror_client::{Source, SourceError, SourceMetadata};
 
 use super::changes::stored;
@@ -253,7 +253,7 @@ impl Mirrors {
         if !existing.is_empty() && !options.skip_existing {
             return Err(MirrorError::Conflict(format!(
                 "these topics exist here; delete them, or use --exclude or --skip-existing: {}",
-                some_of(existing)
+                first_names(existing)
             )));
         }
         let validate_only = true;
@@ -267,7 +267,7 @@ impl Mirrors {
         let notes = (!existing.is_empty()).then(|| {
             format!(
                 "these topics exist here, and are not mirrored until `resync`: {}",
-                some_of(existing)
+                first_names(existing)
             )
         });
         Ok(MirrorChange {

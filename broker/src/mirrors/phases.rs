@@ -37,9 +37,9 @@ use std::time::Duration;
 
 use klamm_data_plane::tasks;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_mirror::first_names;
 use klamm_mirror::promotion::StepError;
 use klamm_mirror::report::{ReportKind, Reports};
-use klamm_mirror::some_of;
 use klamm_mirror_client::Source;
 use klamm_model::Instant;
 
@@ -239,7 +239,7 @@ impl Step<'_> {
     fn log(&self, message: &str) {
         tracing::info!(
             mirror = self.mirror.name,
-            topics = some_of(topic_names(self.topics)),
+            topics = first_names(topic_names(self.topics)),
             "{message}"
         );
     }
@@ -277,7 +277,7 @@ impl Step<'_> {
     async fn cancel(&self, command: &str, previous_phase: MirrorPhase, error: &StepError) {
         tracing::warn!(
             mirror = self.mirror.name,
-            topics = some_of(topic_names(self.topics)),
+            topics = first_names(topic_names(self.topics)),
             command,
             reason = %error,
             "a command has failed"

@@ -16,8 +16,8 @@ use klamm_admin_api::mirror::{Finding, Verdict};
 
 use crate::acls::AclEntry;
 use crate::copying::{SourceQuota, SourceSettings};
+use crate::first_names;
 use crate::handover::GroupSide;
-use crate::some_of;
 
 pub use open_default::{OPEN_DEFAULT_SETTING, PROBE_TOPIC};
 pub use sample::Content;
@@ -151,7 +151,7 @@ impl Findings {
             self.add(
                 verdict,
                 subject,
-                format!("{finding}: {}", some_of(names)),
+                format!("{finding}: {}", first_names(names)),
                 remedy,
             );
         }

@@ -7,9 +7,9 @@ use std::time::Duration;
 use klamm_metadata::TopicImage;
 use klamm_model::Timestamp;
 
+use crate::first_names;
 use crate::promotion::QUIET_TIME_DEFAULT;
 use crate::report::{PartitionReport, Reports};
-use crate::some_of;
 
 /// A topic that is about to be promoted by force.
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +93,7 @@ impl ForcedTopic<'_> {
         if !report.open_transactions.is_empty() {
             lines.push(format!(
                 "{name}-{index} aborts the open transactions of these producers: {}",
-                some_of(&report.open_transactions)
+                first_names(&report.open_transactions)
             ));
         }
         lines

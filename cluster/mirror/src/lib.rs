@@ -35,7 +35,7 @@ pub use progress::{Progress, WriterTracker};
 pub use report::Query;
 
 /// The first few names, for a sentence.
-pub fn some_of(names: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
+pub fn first_names(names: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
     const SHOWN: usize = 5;
     klamm_model::wording::short_list(names, SHOWN)
 }

@@ -12,8 +12,8 @@ use std::time::Duration;
 use klamm_metadata::{Fence, GroupHome, MirrorLink, TopicImage};
 use klamm_model::{Offset, PartitionIndex, Timestamp};
 
+use crate::first_names;
 use crate::report::{GroupReport, PartitionReport, Reports};
-use crate::some_of;
 
 /// The largest lag at which a promotion begins.
 const LAG_MS_MAX: i64 = 5_000;
@@ -75,13 +75,13 @@ impl Conditions {
         if !producers_in_transactions.is_empty() {
             obstacles.push(format!(
                 "producers have open transactions at the source: {}",
-                some_of(producers_in_transactions)
+                first_names(producers_in_transactions)
             ));
         }
         if !groups_at_source.is_empty() {
             obstacles.push(format!(
                 "groups still read at the source: {}",
-                some_of(groups_at_source)
+                first_names(groups_at_source)
             ));
         }
         let groups_problem = reports
@@ -109,7 +109,7 @@ impl Conditions {
         Some(format!(
             "partitions are more than {} s behind: {}",
             LAG_MS_MAX / 1_000,
-            some_of(lagging)
+            first_names(lagging)
         ))
     }
 
@@ -131,7 +131,7 @@ impl Conditions {
         Some(format!(
             "producers have written at the source in the last {:?} (--quiet): {}",
             self.quiet,
-            some_of(names)
+            first_names(names)
         ))
     }
 
@@ -177,7 +177,7 @@ pub fn unread_before_start(
     let groups = Vec::from_iter(groups.map(|group| &group.group));
     (!groups.is_empty()).then(|| format!(
             "groups have unread records before the start of the copy, which `resync` copies and `take` gives up: {}",
-        some_of(groups)
+        first_names(groups)
     ))
 }
 

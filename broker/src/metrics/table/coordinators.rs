@@ -32,7 +32,7 @@ pub(super) const ROWS: &[Metric] = &[
         .says("Records that members of share groups have received and not yet acknowledged."),
     counter("klamm_share_acknowledged_records_total", |from, to| {
         let types = ["accept", "release", "reject", "renew"];
-        for (name, count) in types.into_iter().zip(&from.counters.share_verdicts) {
+        for (name, count) in types.into_iter().zip(&from.counters.share_acknowledgements) {
             to.add(&[name], count.get());
         }
     })

@@ -43,16 +43,16 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .labels(&["subscription", "outcome"])
     .says("Calls to the subscription's endpoint. The outcome is `succeeded`, `rejected` (some or all records failed) or `unavailable`."),
-    counter("klamm_push_delivered_total", |from, to| each(from, to, |one| one.delivered))
+    counter("klamm_push_delivered_total", |from, to| each(from, to, |progress| progress.delivered))
         .labels(BY_NAME)
         .says("Records that the subscription's endpoint has accepted."),
-    counter("klamm_push_dead_total", |from, to| each(from, to, |one| one.dead))
+    counter("klamm_push_dead_total", |from, to| each(from, to, |progress| progress.dead))
         .labels(BY_NAME)
         .says("Records that were written to the dead-letter topic of a subscription."),
-    gauge("klamm_push_in_flight", |from, to| each(from, to, |one| one.in_flight))
+    gauge("klamm_push_in_flight", |from, to| each(from, to, |progress| progress.in_flight))
         .labels(BY_NAME)
         .says("Calls to the subscription's endpoint that are in progress."),
-    gauge("klamm_push_failing", |from, to| each(from, to, |one| one.is_failing.into()))
+    gauge("klamm_push_failing", |from, to| each(from, to, |progress| progress.is_failing.into()))
         .labels(BY_NAME)
         .says("1 if this broker cannot deliver the subscription's records, for example because the endpoint is down. `klamm push status` gives the reason."),
     gauge("klamm_push_paused", |from, to| {

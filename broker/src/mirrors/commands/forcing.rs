@@ -7,10 +7,10 @@ use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_mirror::first_names;
 use klamm_mirror::forcing::ForcedTopic;
 use klamm_mirror::promotion::unread_before_start;
 use klamm_mirror::report::ReportKind;
-use klamm_mirror::some_of;
 use klamm_mirror_client::PartitionKey;
 use klamm_protocol::OffsetSpec;
 
@@ -79,7 +79,7 @@ impl CommandHandler<'_> {
             return Err(MirrorError::Conflict(format!(
                 "nothing was promoted, because the source answers and is in use: {}; add `--fence size` to lock \
                 its producers out, or `--fence none` to let both sides take writes{missing}",
-                some_of(in_use)
+                first_names(in_use)
             )));
         }
         if self.command.dry_run {

@@ -3,9 +3,9 @@
 
 use futures_util::future::join_all;
 use klamm_metadata::{LinkedPartition, MirrorPhase};
+use klamm_mirror::first_names;
 use klamm_mirror::promotion::check_all_replicas_answer;
 use klamm_mirror::report::ReportKind;
-use klamm_mirror::some_of;
 use klamm_model::{Offset, Term};
 
 use super::{CommandHandler, SOURCE_TIMEOUT, busy_error, conflict};
@@ -70,7 +70,7 @@ impl CommandHandler<'_> {
         if !mirrors.is_empty() {
             self.reply.notes.push(format!(
                 "there is nothing to revert in topics that are not promoted: {}",
-                some_of(topic_names(&mirrors))
+                first_names(topic_names(&mirrors))
             ));
         }
         self.reply.topics = topic_names(&topics);

@@ -6,8 +6,8 @@ use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::RecordedFence;
+use klamm_mirror::first_names;
 use klamm_mirror::promotion::StepError;
-use klamm_mirror::some_of;
 use klamm_mirror_client::{SizeLimits, Source, SourceError};
 use tokio::sync::MutexGuard;
 
@@ -125,14 +125,14 @@ impl CommandHandler<'_> {
         if !switched.is_empty() {
             self.reply.notes.push(format!(
                 "the source follows this cluster, until `promote --fence switch` there: {}",
-                some_of(switched)
+                first_names(switched)
             ));
         }
         let promoted = names(|link| link.phase == MirrorPhase::Promoted && !is_switched(link));
         if !promoted.is_empty() {
             self.reply.notes.push(format!(
                 "both sides take writes, and nothing is copied, until `revert` or `resync`: {}",
-                some_of(promoted)
+                first_names(promoted)
             ));
         }
     }

@@ -11,11 +11,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use klamm_metadata::{Fence, FenceState, MirrorPhase};
+use klamm_mirror::first_names;
 use klamm_mirror::promotion::{
     QUIET_TIME_DEFAULT, StepError, check_fully_exported, offsets_left_to_export,
 };
 use klamm_mirror::report::{ReportKind, Reports};
-use klamm_mirror::some_of;
 use klamm_mirror_client::Source;
 use klamm_protocol::OffsetSpec;
 
@@ -139,7 +139,7 @@ impl Step<'_> {
     /// The note for the operator after a revert; empty if nothing needs attention.
     fn final_note(&self, refused: &[RefusedGroup]) -> String {
         let refusal = refused.first().map(|first| {
-            let ids = some_of(refused.iter().map(|group| &group.id));
+            let ids = first_names(refused.iter().map(|group| &group.id));
             format!("the offsets of {ids} {OFFSETS_NOT_COPIED}: {}", first.error)
         });
         match refusal {

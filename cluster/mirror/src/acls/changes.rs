@@ -7,7 +7,7 @@ use klamm_metadata::{Acl, MetadataRecord};
 
 use super::scope::{Authority, WantedAcls, covered};
 use super::{AclEntry, AclScope};
-use crate::some_of;
+use crate::first_names;
 
 /// The result of one round.
 #[derive(Debug, Default)]
@@ -278,7 +278,8 @@ impl AclChanges {
 
     fn report(&mut self, problem: &str, acls: Vec<Acl>) {
         if !acls.is_empty() {
-            self.problems.push(format!("{problem}: {}", some_of(acls)));
+            self.problems
+                .push(format!("{problem}: {}", first_names(acls)));
         }
     }
 }

@@ -8,7 +8,7 @@ use klamm_protocol::APIS;
 
 use super::{Findings, GroupSurvey, Survey, is_kafka_authorizer};
 use crate::copying::SourceSettings;
-use crate::some_of;
+use crate::first_names;
 
 pub(super) fn groups(survey: &Survey, findings: &mut Findings) {
     report_transactions(survey, findings);
@@ -102,8 +102,8 @@ fn report_partly_selected_groups(survey: &Survey, groups: &[GroupSurvey], findin
         if !inside.is_empty() && !outside.is_empty() {
             let finding = format!(
                 "the group {group} reads {}, and also {}, which is not selected",
-                some_of(inside),
-                some_of(outside)
+                first_names(inside),
+                first_names(outside)
             );
             findings.add(
                 Blocks,
@@ -287,7 +287,7 @@ pub(super) fn versions(survey: &Survey, findings: &mut Findings) {
             "clients",
             format!(
                 "clients send requests that Klamm does not serve: {}",
-                some_of(unsupported)
+                first_names(unsupported)
             ),
             "upgrade those clients",
         ),

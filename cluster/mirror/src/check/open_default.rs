@@ -8,7 +8,7 @@ use klamm_admin_api::mirror::Verdict::{self, Differs, Unknown};
 use klamm_metadata::acl::{CLUSTER_NAME, PatternType, ResourceType};
 
 use super::{AclEntry, Findings, Login, Survey, is_kafka_authorizer};
-use crate::some_of;
+use crate::first_names;
 
 /// The setting that opens resources without ACLs to everybody.
 pub const OPEN_DEFAULT_SETTING: &str = "allow.everyone.if.no.acl.found";
@@ -48,7 +48,7 @@ pub(super) fn report(survey: &Survey, findings: &mut Findings) {
     if let Ok(Some(acls)) = &survey.acls {
         let resources = resources_without_acls(survey, acls);
         if !resources.is_empty() {
-            finding += &format!("; no ACL exists for {}", some_of(resources));
+            finding += &format!("; no ACL exists for {}", first_names(resources));
         }
     }
     findings.add(verdict, "logins", finding, REMEDY);

@@ -3,7 +3,7 @@
 use klamm_admin_api::mirror::Verdict::Differs;
 
 use super::{Findings, Login, SourceQuota, Survey};
-use crate::some_of;
+use crate::first_names;
 
 /// Each limit, with the work that it slows down.
 const LIMITS: [(&str, &str); 3] = [
@@ -52,7 +52,7 @@ pub(super) fn report(survey: &Survey, findings: &mut Findings) {
             findings.add(Differs, "quotas", finding, &remedy);
         }
         if user.is_none() && !of_other_users.is_empty() {
-            let limits = some_of(of_other_users.iter().map(Limit::describe));
+            let limits = first_names(of_other_users.iter().map(Limit::describe));
             let finding =
                 format!("{name} limits {work} if this login is one of these users: {limits}");
             findings.add(Differs, "quotas", finding, &remedy);

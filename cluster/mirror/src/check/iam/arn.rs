@@ -13,7 +13,7 @@ use klamm_metadata::acl::Permission;
 use super::actions::Kind;
 use super::document::Statement;
 use super::names::{WILDCARDS, matches, remainders};
-use crate::some_of;
+use crate::first_names;
 
 const ASK_FOR_CLUSTER: &str = "name the source with --iam-cluster ARN";
 
@@ -154,7 +154,7 @@ impl Cluster {
                 0 | 1 => Ok(values.first().unwrap_or(&"*").to_string()),
                 _ => Err(format!(
                     "the policies name several clusters ({}): {ASK_FOR_CLUSTER}",
-                    some_of(values)
+                    first_names(values)
                 )),
             }
         };

@@ -127,7 +127,7 @@ impl Recover {
         let report: ArchiveLocation = run_recovery_job(admin, &query)?;
         let archive = report.archive.as_deref().unwrap_or("the archive");
         note(&format!(
-            "{archive} now follows the disks; `klamm tier status` shows the progress"
+            "{archive} now follows the disks; `klamm archive status` shows the progress"
         ));
         if !self.accept_loss {
             note(

@@ -153,7 +153,7 @@ impl Create {
             false => format!(
                 "\n{topic} has a table, and its first rows are there in a few seconds{condition}.\n  \
                  klamm table ddl {topic} --engine {engine}    says how to query it; also for trino and spark\n  \
-                 klamm tier status {topic}    shows its rows, and what is in their way\n"
+                 klamm archive status {topic}    shows its rows, and what is in their way\n"
             ),
         }
     }

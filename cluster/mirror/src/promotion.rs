@@ -129,7 +129,7 @@ impl Conditions {
             _ => format!("id {id}"),
         });
         Some(format!(
-            "producers have written at the source in the last {:?} (--quiet): {}",
+            "producers have written at the source in the last {:?} (--idle-for): {}",
             self.quiet,
             first_names(names)
         ))

@@ -301,7 +301,7 @@ fn leaderless_advice(cluster: &Cluster<'_>, partitions: &[&Partition<'_>]) -> St
                 && cluster.snapshot.controller.is_some() =>
         {
             format!(
-                "start {}; if that is impossible and this lasts, a replica has lost power or files: hold an unclean election with `kafka-leader-election.sh`",
+                "start {}; if that is impossible and this lasts, a replica has lost power or files: hold an unclean election with `klamm topic elect-leaders --unclean`",
                 words::brokers(&away)
             )
         }

@@ -21,7 +21,7 @@ await_archive() {
         behind=$(archive_progress | jq -r --slurpfile first <(echo "$first") '
             INDEX(.name) as $now | [$first[0][] | select(.log_end > ($now[.name].archived // 0)) | .name] | join(", ")')
         [[ -n $behind ]] || return 0
-        ((SECONDS < deadline)) || fail "the archive still lacks records of $behind; klamm tier status says why"
+        ((SECONDS < deadline)) || fail "the archive still lacks records of $behind; klamm archive status says why"
         pause
     done
 }

@@ -56,5 +56,5 @@ def merges(cluster):
 
 
 def wait_for_trouble(cluster, topic, text):
-    """Waits until `klamm tier status` shows this text for a topic."""
+    """Waits until `klamm archive status` shows this text for a topic."""
     eventually(f"the status of {topic} says {text!r}", lambda: text in cluster.klamm("tier", "status", topic))

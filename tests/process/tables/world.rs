@@ -117,7 +117,7 @@ impl World {
         command.output().expect("it can be started")
     }
 
-    /// The partitions of a topic in the output of `klamm tier status`.
+    /// The partitions of a topic in the output of `klamm archive status`.
     pub(crate) fn partitions(&self, topic: &str) -> Vec<Value> {
         let status = self.klamm(&["tier", "status", "--output", "json"]);
         let status: Value = serde_json::from_str(&status).expect("JSON");

@@ -246,7 +246,7 @@ pub(super) fn quotas(survey: &Survey, findings: &mut Findings) {
                 "choose values with docs/quotas.md",
             ),
             "controller_mutation_rate" => ("does not exist in Klamm", "do without it"),
-            _ => ("is not copied", "set it with kafka-configs.sh"),
+            _ => ("is not copied", "set it with klamm quota set"),
         };
         findings.add(Differs, "quotas", format!("{name} {finding}"), remedy);
     }

@@ -30,7 +30,7 @@ struct Limit<'a> {
 pub(super) fn report(survey: &Survey, findings: &mut Findings) {
     let remedy = format!(
         "if that is too little, set a higher quota for the mirror's user together with the client \
-         id {}, using kafka-configs.sh",
+         id {}, using klamm quota set or kafka-configs.sh",
         survey.client_id
     );
     let user = match &survey.login {

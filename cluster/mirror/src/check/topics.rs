@@ -237,7 +237,7 @@ fn report_hanging_transactions(survey: &Survey, findings: &mut Findings) {
         "topics",
         hanging,
         "a transaction has been open for over 15 minutes, and prevents promotion",
-        "abort it with kafka-transactions.sh",
+        "abort it with klamm transaction abort or kafka-transactions.sh",
     );
     report_failures(
         survey,

@@ -36,7 +36,7 @@ fn a_topic_is_ready_once_it_has_caught_up_and_nobody_uses_the_source() {
     );
     assert_eq!(
         check(&[], |report| report.foreign = vec![(7, 9_000), (-1, 0)]),
-        "producers have written at the source in the last 10s (--quiet): one without an id, id 7"
+        "producers have written at the source in the last 10s (--idle-for): one without an id, id 7"
     );
     assert_eq!(
         check(&[], |report| report.watched_ms = 3_000),

@@ -21,12 +21,12 @@ pub(super) enum ErasureError {
     #[error("erasing needs a finalized upgrade: run `klamm cluster version --finalize`")]
     UpgradeNotFinalized,
     #[error(
-        "{0} does not get its newest records into the archive and the table: end open transactions, and see `klamm tier status`"
+        "{0} does not get its newest records into the archive and the table: end open transactions, and see `klamm archive status`"
     )]
     Behind(String),
     #[error(
         "the records of {0} before offset {1} are only on the disks, and would be lost: delete them with \
-         `kafka-delete-records.sh`, or wait for the local retention"
+         `klamm topic delete-records`, or wait for the local retention"
     )]
     OnlyOnDisks(String, Offset),
     #[error("several deleted topics had this name: choose one with --deleted-id ids={0:?}")]

@@ -114,8 +114,15 @@ impl Session<'_> {
     /// Lists topics through the listener that requires a client certificate, which `properties` name.
     fn with_certificate(&self, properties: &[String]) -> Result<(), String> {
         let properties = [&self.tls(), properties].concat();
-        let listed = self.run(&self.kafka.tls_address(), &properties, "topic list", "")?;
-        expect(&listed, DONE).map(drop)
+        self.list_with_both_clients(&self.kafka.tls_address(), &properties)
+    }
+
+    /// Topics are listed by librdkafka, and quotas by the client of mirrors.
+    fn list_with_both_clients(&self, address: &str, properties: &[String]) -> Result<(), String> {
+        for command in ["topic list", "quota list"] {
+            expect(&self.run(address, properties, command, "")?, DONE)?;
+        }
+        Ok(())
     }
 
     /// Runs `klamm` as a valid user.
@@ -229,13 +236,9 @@ fn wrong_password(session: &Session<'_>) -> Result<(), String> {
 fn every_mechanism(session: &Session<'_>) -> Result<(), String> {
     for mechanism in ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] {
         let properties = Session::login(mechanism, PASSWORD, &session.certificates.authority());
-        let listed = session.run(
-            &session.kafka.login_address(),
-            &properties,
-            "topic list",
-            "",
-        )?;
-        expect(&listed, DONE).map_err(|message| format!("{mechanism}: {message}"))?;
+        session
+            .list_with_both_clients(&session.kafka.login_address(), &properties)
+            .map_err(|message| format!("{mechanism}: {message}"))?;
     }
     Ok(())
 }

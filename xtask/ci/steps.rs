@@ -286,7 +286,7 @@ const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broke
 const ARCHIVE_IN_PYTHON: &str = "python3 tests/archive directory. releases. openapi. \
     finalizing. switching. iceberg. compacted.";
 
-const MIRRORS_OF_KLAMM: &str = "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands in_use lowered revoked";
+const MIRRORS_OF_KLAMM: &str = "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands in_use lowered revoked tasks_at_klamm";
 
 const PIPELINE_IN_PYTHON: &str =
     "python3 tests/pipeline records. aws.boto3 security. functions. follows_its_device";

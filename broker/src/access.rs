@@ -79,7 +79,8 @@ impl Rights {
     /// Whether the client may perform an operation that it has asked for. A refusal is reported.
     pub(crate) fn allow(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.decide(|authorizer| {
-            let (principal, address) = (self.principal(), self.address());
+            let principal = self.principal();
+            let address = self.address();
             let verdict = authorizer.decide(principal, address, operation, resource);
             if !verdict.is_allowed {
                 self.report(operation, resource, verdict.rule);
@@ -108,7 +109,8 @@ impl Rights {
     /// Whether to show the client a resource that it has not named. Nothing is reported.
     pub(crate) fn shows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.decide(|authorizer| {
-            let (principal, address) = (self.principal(), self.address());
+            let principal = self.principal();
+            let address = self.address();
             authorizer.decide(principal, address, operation, resource)
         })
     }
@@ -116,7 +118,8 @@ impl Rights {
     /// Whether the client may perform an operation on some resource of a type.
     pub(crate) fn allow_any(&self, operation: Operation, resource_type: ResourceType) -> bool {
         self.decide(|authorizer| {
-            let (principal, address) = (self.principal(), self.address());
+            let principal = self.principal();
+            let address = self.address();
             authorizer.decide_any(principal, address, operation, resource_type)
         })
     }
@@ -256,7 +259,8 @@ mod tests {
 
     #[test]
     fn operations_are_those_that_the_client_may_perform() {
-        let (read, describe) = (1 << 3, 1 << 8);
+        let read = 1 << 3;
+        let describe = 1 << 8;
         let operations = |resource| rights(true).operations(resource);
         assert_eq!(operations(Resource::topic("t")), read | describe);
         assert_eq!(operations(Resource::topic("u")), 0);
@@ -265,7 +269,8 @@ mod tests {
 
     #[test]
     fn nothing_is_refused_if_refusals_are_only_reported() {
-        let (rights, cluster) = (rights(false), Resource::CLUSTER);
+        let rights = rights(false);
+        let cluster = Resource::CLUSTER;
         assert!(rights.allow(Operation::Alter, cluster));
         assert!(rights.shows(Operation::Describe, cluster));
         assert!(rights.allow_any(Operation::Write, ResourceType::Topic));

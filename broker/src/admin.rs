@@ -114,7 +114,8 @@ pub(crate) fn start(
         .build()?;
     let thread = std::thread::Builder::new().name("klamm-admin".to_owned());
     thread.spawn(move || {
-        let (port, tasks) = (Rc::new(port), LocalSet::new());
+        let port = Rc::new(port);
+        let tasks = LocalSet::new();
         if let Some(listener) = listener {
             tasks.spawn_local(serve(listener, port.clone()));
         }

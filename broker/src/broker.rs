@@ -156,7 +156,8 @@ impl Broker {
 
     /// The numbers of the open ports that are not for Kafka clients.
     pub(crate) fn own_ports(&self) -> Vec<u16> {
-        let (web, devices) = (self.web_ports.borrow(), self.device_ports.borrow());
+        let web = self.web_ports.borrow();
+        let devices = self.device_ports.borrow();
         let urls = web.iter().map(|(_, url)| url).chain(&*devices);
         urls.filter_map(|url| url.rsplit_once(':')?.1.parse().ok())
             .collect()

@@ -173,7 +173,8 @@ fn cleanable(
 ) -> Option<CleanableRange> {
     let mut driver = partition.driver_mut();
     let mut bound = driver.decided_offset();
-    let (state, has_table) = (driver.archive(), partition.config().table.is_enabled);
+    let state = driver.archive();
+    let has_table = partition.config().table.is_enabled;
     if driver.log().config().keeps_until_archived {
         bound = bound.min(state.map_or(Offset::ZERO, |state| state.end()));
     }

@@ -124,7 +124,8 @@ impl Controller {
 
     /// Reads the next committed records that are not applied yet, if there are any.
     pub(crate) fn next_changes(&self) -> Result<Option<Changes>, LoadError> {
-        let (applied, end) = (self.applied.get(), self.shard.metadata_end());
+        let applied = self.applied.get();
+        let end = self.shard.metadata_end();
         if applied < self.partition.driver().log_start_offset() {
             return read_snapshot(&self.partition, end, &self.shard.image());
         }
@@ -158,7 +159,8 @@ impl Controller {
 
     /// The controller, if it is this broker or a reachable one.
     pub(crate) fn reachable(&self) -> Option<BrokerId> {
-        let (own, peers) = (self.shard.node_id, &self.shard.peers);
+        let own = self.shard.node_id;
+        let peers = &self.shard.peers;
         // This broker may be the last known controller, with no successor yet.
         let other = peers
             .controller()

@@ -182,7 +182,8 @@ impl Coordinators {
     /// The committed offsets of the groups that have their active coordinator here, and the progress of
     /// share groups.
     pub(crate) async fn committed_offsets(&self) -> Vec<GroupOffsets> {
-        let (mut all, id_of) = (Vec::new(), topic_ids(&self.shard));
+        let mut all = Vec::new();
+        let id_of = topic_ids(&self.shard);
         for partition in self.groups.all() {
             partition.peek(|groups| {
                 all.extend(groups.committed_offsets(&id_of));

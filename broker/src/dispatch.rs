@@ -129,7 +129,8 @@ impl Dispatcher {
         frame: Bytes,
         slot: ReplySlot,
     ) {
-        let (broker, forwarding) = (self.broker.clone(), self.forwarding.clone());
+        let broker = self.broker.clone();
+        let forwarding = self.forwarding.clone();
         tasks::spawn(async move {
             let forwarded = forwarding.forward(&broker.shard, &client, frame, slot);
             if let Some(slot) = forwarded.await {

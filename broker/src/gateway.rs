@@ -104,7 +104,8 @@ impl Host for BrokerHost {
 }
 
 fn cluster(shard: &Shard) -> ClusterState {
-    let (image, own) = (shard.image(), shard.node_id);
+    let image = shard.image();
+    let own = shard.node_id;
     let others = image
         .brokers()
         .map(|registered| registered.id)

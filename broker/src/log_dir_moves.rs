@@ -210,7 +210,8 @@ async fn begin_copy(
         }
         let from = shard.log_dirs.find(id).ok_or(NotMoved::Gone)?;
         let dirs = shard.log_dirs.shared();
-        let (partition, to) = (id.clone(), active_move.to);
+        let partition = id.clone();
+        let to = active_move.to;
         let begin = move || dirs[to].begin_move(&partition, topic_id, &dirs[from]);
         match shard.background.run(begin).await {
             // A move that was cancelled a moment ago is still being cleaned up.
@@ -379,7 +380,8 @@ async fn switch_dir(
     let dirs = shard.log_dirs.shared();
     let moved = match stop_and_sync(shard, partition).await {
         Ok(left) => {
-            let (old, new) = (dirs[from].clone(), dirs[active_move.to].clone());
+            let old = dirs[from].clone();
+            let new = dirs[active_move.to].clone();
             take_over(shard, copy, left, old, new).await
         }
         Err(error) => {

@@ -133,7 +133,8 @@ impl Operations {
     /// How long all brokers have supported a higher level of `klamm.version` than the cluster's, as
     /// far as this process has seen it.
     pub(crate) fn upgraded_for(&self) -> Option<Duration> {
-        let (image, now) = (self.shard.image(), self.shard.clock.now());
+        let image = self.shard.image();
+        let now = self.shard.clock.now();
         let is_upgraded = image.common_level() > image.level();
         let since = is_upgraded.then(|| self.upgraded_at.get().unwrap_or(now));
         self.upgraded_at.set(since);

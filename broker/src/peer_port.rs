@@ -53,7 +53,8 @@ pub(crate) async fn accept(broker: Rc<Broker>, listener: Listener, clients: Clie
     loop {
         match listener.accept().await {
             Ok((stream, peer)) => {
-                let (broker, clients) = (broker.clone(), clients.clone());
+                let broker = broker.clone();
+                let clients = clients.clone();
                 let rejections = rejections.clone();
                 tasks::spawn(async move {
                     let end = serve(&broker, stream, peer, clients, &rejections).await;

@@ -461,7 +461,8 @@ async fn list_deleted(
 ) -> Result<DeletedTopics, RecoveryError> {
     let _deletion_lock = recovery.snapshots.deletion_lock.lock().await;
     let archive = archive_with_markers(recovery).await?;
-    let (store, founder) = (archive.store.clone(), archive.founder.clone());
+    let store = archive.store.clone();
+    let founder = archive.founder.clone();
     let retention = recovery.shard.config().archive.deleted_retention;
     let defaults = recovery.shard.config().topic_defaults.clone();
     let lookup =
@@ -487,7 +488,8 @@ async fn undelete(
 
     // 1. Find the topic, and clean up the table files that were being written when it was deleted.
     let archive = archive_with_markers(recovery).await?;
-    let (store, founder) = (archive.store.clone(), archive.founder.clone());
+    let store = archive.store.clone();
+    let founder = archive.founder.clone();
     let defaults = recovery.shard.config().topic_defaults.clone();
     let lookup = archive.run(async move {
         let survey = survey_deleted(&store, &founder, &selector, &defaults).await?;

@@ -473,7 +473,8 @@ fn begin_serving(
     started: StartedBroker,
     tls: impl Iterator<Item = Option<(Arc<TlsListener>, Rc<Handshakes>)>>,
 ) -> Vec<JoinHandle<()>> {
-    let (broker, shard) = (&started.broker, &started.broker.shard);
+    let broker = &started.broker;
+    let shard = &started.broker.shard;
     if !shard.peers.is_alone() {
         // The other brokers report the leaders once they are reached. Until then, responses that
         // need them wait.

@@ -165,7 +165,8 @@ impl ShareQueues {
     }
 
     fn with_group_config<T>(&self, group: &GroupId, read: impl FnOnce(GroupConfig<'_>) -> T) -> T {
-        let (image, config) = (self.shard.image(), self.shard.config());
+        let image = self.shard.image();
+        let config = self.shard.config();
         read(
             config
                 .groups

@@ -232,6 +232,7 @@ fn expire_producers(shard: &Rc<Shard>) {
 }
 
 fn sample_latencies(broker: &Rc<Broker>) {
-    let (counters, now) = (broker.shard.counters(), broker.shard.clock.wall());
+    let counters = broker.shard.counters();
+    let now = broker.shard.clock.wall();
     broker.latencies.borrow_mut().sample(counters, now);
 }

@@ -108,7 +108,8 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
     let config = partition.config();
     let driver = partition.driver();
     let state = driver.archive();
-    let (log_start, committed) = (driver.log_start_offset(), driver.decided_offset());
+    let log_start = driver.log_start_offset();
+    let committed = driver.decided_offset();
     let end = state.map_or(log_start, |state| state.end());
     let waits_for = log_task(partition).waits_for(archiver.shard.clock.now());
     let interval = archiver.shard.config().archive.interval;

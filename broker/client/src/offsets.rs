@@ -59,8 +59,8 @@ impl Pool {
                 .flat_map(|response| response.topics);
             for found in topics.flat_map(|topic| topic.partitions) {
                 if found.error_code != 0 {
-                    let (partition, error) =
-                        (found.partition_index, code_of(found.error_code).message());
+                    let partition = found.partition_index;
+                    let error = code_of(found.error_code).message();
                     return Err(format!("{topic}-{partition}: {error}"));
                 }
                 offsets

@@ -96,7 +96,8 @@ impl Producer {
             linger,
             config,
         });
-        let (sending, closing) = (producer.clone(), producer.clone());
+        let sending = producer.clone();
+        let closing = producer.clone();
         tasks::spawn(sending.run());
         tasks::spawn(async move { closing.pool.close_idle().await });
         producer

@@ -98,7 +98,8 @@ pub(crate) fn batch_of<'a>(
         headers.clear();
         let record_headers = record.headers.iter();
         headers.extend(record_headers.map(|(name, value)| (&**name, value.as_deref())));
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         builder.append(record.timestamp, key, value, &headers);
     }
     builder.build().to_bytes()

@@ -392,7 +392,8 @@ impl LogDirs {
         // Shared with the threads, because the caller may be cancelled.
         let running = Arc::new(self.deleting.clone().read_owned().await);
         let delete = |(dir, partitions): (&Arc<LogDir>, Vec<_>)| {
-            let (dir, running) = (Arc::clone(dir), Arc::clone(&running));
+            let dir = Arc::clone(dir);
+            let running = Arc::clone(&running);
             background.start_work(move || {
                 let _running = running;
                 let results = dir.delete_logs(&partitions);

@@ -454,7 +454,8 @@ impl Shard {
 
     /// Applies the current settings and links of their topics to partitions.
     pub fn reconfigure<'a>(&self, partitions: impl Iterator<Item = &'a Rc<Partition>>) {
-        let (config, image) = (self.config(), self.image());
+        let config = self.config();
+        let image = self.image();
         let now = self.clock.now();
         let mut known: Option<(&str, Rc<TopicConfig>)> = None;
         let mut changed = Vec::new();

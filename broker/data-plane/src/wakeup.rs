@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn signals_wake_the_task_once_and_are_kept_until_it_looks() {
-        let (wakeup, count) = (Wakeup::default(), Arc::new(WakeCount::default()));
+        let wakeup = Wakeup::default();
+        let count = Arc::new(WakeCount::default());
         let waker = Waker::from(count.clone());
         let context = &mut Context::from_waker(&waker);
         wakeup.set();

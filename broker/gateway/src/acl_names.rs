@@ -50,7 +50,8 @@ pub fn check_operation(resource: ResourceType, operation: Operation) -> Result<(
     if resource.operations().contains(&operation) {
         return Ok(());
     }
-    let (resource, operation) = (resource.name(), operation.name());
+    let resource = resource.name();
+    let operation = operation.name();
     Err(format!(
         "the resource {resource} has no operation {operation}"
     ))

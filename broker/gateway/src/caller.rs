@@ -55,10 +55,8 @@ const SESSION_ENDED: &str = "the session has ended: sign in again";
 
 impl RequestContext {
     pub(crate) async fn identify(self, headers: &HeaderMap) -> Result<Caller, ApiError> {
-        let (token, is_browser) = (
-            Cookie::for_request(headers).token(headers),
-            proxy::is_browser(headers),
-        );
+        let token = Cookie::for_request(headers).token(headers);
+        let is_browser = proxy::is_browser(headers);
         // Without accounts, the header is ignored. But a password on an unprotected connection still goes to
         // `log_in`, whose error says that others may have read it.
         if let Some(header) = headers.get(AUTHORIZATION)

@@ -56,7 +56,8 @@ pub(crate) async fn start(
         bytes: parameters.number("max_bytes")?.unwrap_or(u64::MAX),
     };
     let isolation = isolation(&mut parameters)?;
-    let (has_events, is_download) = (parameters.flag("events")?, parameters.flag("download")?);
+    let has_events = parameters.flag("events")?;
+    let is_download = parameters.flag("download")?;
     let topic = caller.kafka.topic(topic).await?;
     let cursor = cursor(&mut parameters, &topic)?;
     let is_newest_first = is_newest_first(&mut parameters, &cursor)?;
@@ -140,8 +141,10 @@ fn cursor(parameters: &mut Parameters, topic: &Topic) -> Result<Cursor, ApiError
         let position = parameters.text(name);
         position.map(|text| parse_position(name, &text)).transpose()
     };
-    let (from, until) = (position("from")?, position("until")?);
-    let (partitions, follows) = (parameters.text("partition"), parameters.flag("follow")?);
+    let from = position("from")?;
+    let until = position("until")?;
+    let partitions = parameters.text("partition");
+    let follows = parameters.flag("follow")?;
     if follows && until.is_some() {
         return Err(malformed("follow=true has no end: leave out until"));
     }
@@ -193,11 +196,13 @@ async fn check_permission(caller: &Caller, topic: &Topic) -> Result<(), ApiError
     if caller.may(Operation::Read, Resource::topic(&topic.name)) {
         return Ok(());
     }
-    let (kafka, own) = (&caller.kafka, caller.cluster().own);
+    let kafka = &caller.kafka;
+    let own = caller.cluster().own;
     // This fetch is expected to be refused. It is sent so that the audit log records the attempt.
     let refused = kafka.fetch(own, &topic.name, &[(0, 0)], Isolation::Committed);
     refused.await?;
-    let (user, name) = (&caller.principal, &topic.name);
+    let user = &caller.principal;
+    let name = &topic.name;
     let text = format!("{user} needs the permission Read on the topic {name}");
     Err(ApiError::Denied(text))
 }

@@ -173,7 +173,8 @@ impl Server {
             open.remove(unidentified.unwrap_or(0));
         }
         let has_user = Rc::new(Cell::new(false));
-        let (server, task_has_user) = (self.clone(), has_user.clone());
+        let server = self.clone();
+        let task_has_user = has_user.clone();
         // Not spawned with `tasks`: a panic here must not end the process.
         let task = AbortOnDrop(tokio::task::spawn_local(async move {
             if let Err(error) = server.serve(stream, &task_has_user).await {

@@ -65,7 +65,8 @@ mod tests {
     #[test]
     fn a_session_ends_after_eight_hours_or_with_its_token() {
         let check = |expires_at, end| {
-            let (session, image) = (session("alice", 0, expires_at), MetadataImage::default());
+            let session = session("alice", 0, expires_at);
+            let image = MetadataImage::default();
             assert!(session.is_valid(&image, Timestamp(end - 1)));
             assert!(!session.is_valid(&image, Timestamp(end)));
         };

@@ -85,7 +85,8 @@ pub async fn accept_offering(
     tls: Option<&TlsListener>,
     protocols: &[&str],
 ) -> Result<AcceptedConnection, ConnectionError> {
-    let (local, client) = (stream.local_addr()?, stream.peer_addr()?);
+    let local = stream.local_addr()?;
+    let client = stream.peer_addr()?;
     stream.set_nodelay(true)?;
     let mut peer = Peer {
         address: SocketAddr::new(client.ip().to_canonical(), client.port()),

@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn only_trusted_proxies_speak_for_their_clients() {
-        let (proxy, far) = ("10.0.1.5", "192.0.2.7");
+        let proxy = "10.0.1.5";
+        let far = "192.0.2.7";
         check(proxy, &[far], "https", Some((far, true)));
         check(proxy, &["192.0.2.7:5000"], "http", Some((far, false)));
         check("10.0.2.5", &[far], "https", Some(("10.0.2.5", false)));

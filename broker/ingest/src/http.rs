@@ -88,7 +88,9 @@ pub(crate) async fn serve(intake: &Rc<Intake>, connection: AcceptedConnection) {
     };
     let idle_timer = Rc::new(IdleTimer::new());
     let service = service_fn(|request| {
-        let (intake, peer, idle_timer) = (intake.clone(), peer.clone(), idle_timer.clone());
+        let intake = intake.clone();
+        let peer = peer.clone();
+        let idle_timer = idle_timer.clone();
         Box::pin(async move {
             Ok::<_, Infallible>(match peer {
                 Some(peer) => respond(intake, &peer, idle_timer, request).await,

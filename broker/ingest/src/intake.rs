@@ -391,7 +391,8 @@ impl View {
                 acls: self.cluster.image.acls(),
                 settings: &config.settings,
             };
-            let (user, address) = (&device.client.principal, device.client.address.ip());
+            let user = &device.client.principal;
+            let address = device.client.address.ip();
             authorizer
                 .decide(user, address, Operation::Write, Resource::topic(topic))
                 .is_allowed

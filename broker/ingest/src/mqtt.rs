@@ -248,7 +248,8 @@ impl ConnectOptions {
 /// is closed, so the log is the only place to find out.
 fn warn(intake: &Intake, device: &Device, kind: &str, problem: &dyn Display) {
     if let Some(times) = intake.warning_due(kind) {
-        let (client, user) = (device.client.address, &device.client.principal);
+        let client = device.client.address;
+        let user = &device.client.principal;
         tracing::warn!(%client, %user, client_id = device.client_id(), times, "MQTT client: {problem}");
     }
 }

@@ -73,10 +73,8 @@ pub(crate) async fn on_socket_thread<T: Send + 'static>(
 ) -> io::Result<T> {
     static THREAD: LazyLock<io::Result<Handle>> = LazyLock::new(|| {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let (handle, thread) = (
-            runtime.handle().clone(),
-            std::thread::Builder::new().name("klamm-mirror".to_owned()),
-        );
+        let handle = runtime.handle().clone();
+        let thread = std::thread::Builder::new().name("klamm-mirror".to_owned());
         thread.spawn(move || runtime.block_on(std::future::pending::<()>()))?;
         Ok(handle)
     });

@@ -218,10 +218,8 @@ impl BrokerConfig {
                     )
                 }),
         );
-        let (batch, request) = (
-            self.topic_defaults.max_message_bytes as usize,
-            self.network.request_max_bytes,
-        );
+        let batch = self.topic_defaults.max_message_bytes as usize;
+        let request = self.network.request_max_bytes;
         if batch > request {
             warnings.push(format!(
                 "no batch as large as message.max.bytes fits into a request message.max.bytes={batch} socket.request.max.bytes={request}"

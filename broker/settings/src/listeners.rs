@@ -112,7 +112,8 @@ impl ListenerSettings<'_> {
             if unspecified && self.advertised.is_some() {
                 return Err(SettingsConflict::AdvertisedEveryAddress(told.name.clone()));
             }
-            let (advertised_host, advertised_port) = (told.host.clone(), told.port);
+            let advertised_host = told.host.clone();
+            let advertised_port = told.port;
             let advertised_host = if unspecified {
                 String::new()
             } else {
@@ -218,7 +219,8 @@ mod tests {
 
     fn resolve(listeners: &str, advertised: Option<&str>) -> Result<Vec<String>, String> {
         let list = |text: &str| text.split(',').map(str::to_owned).collect::<Vec<_>>();
-        let (listeners, advertised) = (list(listeners), advertised.map(list));
+        let listeners = list(listeners);
+        let advertised = advertised.map(list);
         let settings = ListenerSettings {
             listeners: &listeners,
             advertised: advertised.as_deref(),

@@ -107,7 +107,8 @@ impl Resolver<'_> {
         if let (Some(node), Some(broker)) = (fixed.get("node.id"), fixed.get("broker.id"))
             && node.trim() != broker.trim()
         {
-            let (node, broker) = (node.clone(), broker.clone());
+            let node = node.clone();
+            let broker = broker.clone();
             return Err(SettingsConflict::TwoNodeIds { node, broker });
         }
         let node_id = self.optional("node.id").map(|value| BrokerId(int(&value)));

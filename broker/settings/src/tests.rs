@@ -102,11 +102,9 @@ fn without_settings_the_broker_only_serves_this_machine() {
 fn settings_in_smaller_units_override_those_in_larger_ones() {
     let retention =
         |pairs: &[(&str, &str)]| load(pairs).expect("valid").topic_defaults.retention_ms;
-    let (hours, minutes, ms) = (
-        ("log.retention.hours", "1"),
-        ("log.retention.minutes", "2"),
-        ("log.retention.ms", "3"),
-    );
+    let hours = ("log.retention.hours", "1");
+    let minutes = ("log.retention.minutes", "2");
+    let ms = ("log.retention.ms", "3");
     assert_eq!(retention(&[hours]), Some(3_600_000));
     assert_eq!(retention(&[hours, minutes]), Some(120_000));
     assert_eq!(retention(&[hours, minutes, ms]), Some(3));
@@ -265,7 +263,8 @@ fn runtime_changes_override_given_settings_and_those_of_one_broker_override_clus
     let mut image = MetadataImage::default();
     let mut set = |broker: &str, key: &str, value: &str| {
         let resource = ConfigResource::new(ResourceKind::Broker, broker);
-        let (key, value) = (key.to_owned(), Some(value.to_owned()));
+        let key = key.to_owned();
+        let value = Some(value.to_owned());
         image
             .apply(&MetadataRecord::Config {
                 resource,

@@ -209,7 +209,8 @@ impl Rights {
         let rule = match &self.restrictions {
             Some(restrictions) => {
                 let authorizer = restrictions.authorizer();
-                let (principal, address) = (self.principal(), self.address());
+                let principal = self.principal();
+                let address = self.address();
                 let verdict = authorizer.decide(principal, address, operation, resource);
                 verdict.rule.to_string()
             }

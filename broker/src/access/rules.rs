@@ -113,7 +113,8 @@ impl Rights {
         if self.allow(operation, Resource::CLUSTER) {
             return None;
         }
-        let (principal, api) = (self.principal(), request.api_key());
+        let principal = self.principal();
+        let api = request.api_key();
         let text = format!("{principal} needs {operation:?} on the cluster for {api}");
         let error = ErrorCode::ClusterAuthorizationFailed;
         Some(refusable.refuse(error.code(), Some(text_of(&text))))
@@ -124,7 +125,8 @@ impl Rights {
     /// more than the ACLs say.
     pub(crate) fn holds_on_cluster(&self, operation: Operation) -> bool {
         self.restrictions.as_ref().is_none_or(|restrictions| {
-            let (principal, address) = (self.principal(), self.address());
+            let principal = self.principal();
+            let address = self.address();
             let authorizer = restrictions.authorizer();
             let verdict = authorizer.decide(principal, address, operation, Resource::CLUSTER);
             verdict.is_allowed

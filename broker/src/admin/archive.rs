@@ -59,7 +59,9 @@ pub(super) async fn recover(call: Call<'_>) -> Outcome {
 fn order(query: &str) -> Option<Order> {
     let mut given = Some(Parameters::literal(query)).filter(Parameters::have_values)?;
     let mut flag = |name| given.flag(name).ok();
-    let (dry_run, is_fresh, is_list) = (flag("trial")?, flag("fresh")?, flag("deleted")?);
+    let dry_run = flag("trial")?;
+    let is_fresh = flag("fresh")?;
+    let is_list = flag("deleted")?;
     if flag("keep_disks")? {
         let accepts_loss = flag("accept_loss")?;
         let is_alone = !dry_run && !is_fresh && !is_list && given.end().is_ok();
@@ -183,7 +185,9 @@ pub(super) async fn define(call: Call<'_>) -> Outcome {
     } else {
         Side::Rows
     };
-    let (has_latest, topic, origin) = (is_set("latest"), call.name.clone(), call.origin.clone());
+    let has_latest = is_set("latest");
+    let topic = call.name.clone();
+    let origin = call.origin.clone();
     let defined = call.ask(async move |broker| {
         let catalog_url = format!(
             "{}/iceberg",

@@ -70,9 +70,11 @@ fn answer_with(Response { verdict, body }: Response) -> response::Response {
 async fn respond(mut call: Call<'_>, route: ClusterRoute) -> Result<Response, Rejection> {
     let body = call.read_body(BODY_BYTES_MAX).await;
     let body = body.map_err(|_| malformed("the body is incomplete, or longer than 4 MiB"))?;
-    let (subject, client) = (call.subject, call.client);
+    let subject = call.subject;
+    let client = call.client;
     // The data plane cannot be queried during startup or while it hangs. It can be queried during a shutdown.
-    let (health, now) = (&subject.health, subject.clock.now());
+    let health = &subject.health;
+    let now = subject.clock.now();
     let unknown =
         |why: HealthProblem| Rejection::new(Code::NotReported, format!("{why}; ask another"));
     if !health.phase().serves() && health.phase() != Phase::Stopping {

@@ -32,7 +32,8 @@ pub(super) async fn of_others<T: DeserializeOwned + Send + 'static>(
         body: Default::default(),
     }));
     let answers = call.ask(async move |broker| {
-        let (shard, image) = (&broker.shard, broker.shard.image());
+        let shard = &broker.shard;
+        let image = broker.shard.image();
         let others = image
             .brokers()
             .map(|broker| broker.id)
@@ -45,7 +46,8 @@ pub(super) async fn of_others<T: DeserializeOwned + Send + 'static>(
         };
         join_all(others.map(ask)).await
     });
-    let (mut parts, mut unreachable) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut unreachable = Vec::new();
     for (broker, answer) in answers.await? {
         let reason = match answer {
             Ok(Some(Answer::Admin(response))) => match serde_json::from_slice(&response.body) {

@@ -43,7 +43,8 @@ pub(super) async fn create(mut call: Call<'_>) -> Outcome {
 /// `POST /mirrors/NAME/ACTION`.
 pub(super) async fn change(mut call: Call<'_>) -> Outcome {
     let (name, action) = call.name.rsplit_once('/').unwrap_or_default();
-    let (name, mut action) = (name.to_owned(), action.to_owned());
+    let name = name.to_owned();
+    let mut action = action.to_owned();
     let changed = match action.as_str() {
         "set" => {
             let options = body(&mut call).await?;
@@ -55,7 +56,8 @@ pub(super) async fn change(mut call: Call<'_>) -> Outcome {
                 .await?
         }
         _ => {
-            let (command, word): (MirrorCommand, _) = (body(&mut call).await?, action.clone());
+            let command: MirrorCommand = body(&mut call).await?;
+            let word = action.clone();
             let flags = [
                 (command.force, " by force"),
                 (command.dry_run, " as a dry run"),
@@ -119,13 +121,11 @@ async fn respond(
     changed: Result<MirrorChange, MirrorError>,
 ) -> Outcome {
     let changed = changed.map_err(failure)?;
-    let (client, change) = (
-        call.client.clone(),
-        format!(
-            "mirror {} {action} {}",
-            changed.name,
-            first_names(&changed.topics)
-        ),
+    let client = call.client.clone();
+    let change = format!(
+        "mirror {} {action} {}",
+        changed.name,
+        first_names(&changed.topics)
     );
     call.ask(async move |broker| client.report_change(&broker, change.trim_end().to_owned()))
         .await?;

@@ -59,7 +59,9 @@ pub(super) async fn list(call: Call<'_>) -> Outcome {
 pub(super) async fn create(mut call: Call<'_>) -> Outcome {
     let body = call.read_body(BODY_BYTES_MAX).await?;
     let (new, from) = parse(&body, &call.client).map_err(malformed)?;
-    let (client, name, options) = (call.client.clone(), new.name.clone(), new.options.clone());
+    let client = call.client.clone();
+    let name = new.name.clone();
+    let options = new.options.clone();
     let checked = call.ask(async move |broker| {
         let mut needed = vec![
             Permission::Topic(Operation::Read, options.topic.clone()),
@@ -82,7 +84,8 @@ pub(super) async fn create(mut call: Call<'_>) -> Outcome {
     });
     checked.await??;
     let starts = offsets(&call, &new.options.topic, from).await?;
-    let (name, change) = (new.name.clone(), format!("of {}", new.options.topic));
+    let name = new.name.clone();
+    let change = format!("of {}", new.options.topic);
     let creating =
         async move |broker: Rc<Broker>| changes::create(&broker.controller, new, starts).await;
     let push = call.ask(creating).await?.map_err(failure)?;
@@ -155,7 +158,8 @@ pub(super) async fn change(call: Call<'_>) -> Outcome {
     };
     let words = (name.to_owned(), action.to_owned());
     let changed = call.ask(async move |broker| {
-        let (controller, (name, action)) = (&broker.controller, words);
+        let controller = &broker.controller;
+        let (name, action) = words;
         match action.as_str() {
             "redrive" => changes::redrive(controller, &name, ends).await,
             "rotate" => changes::rotate(controller, &name).await,
@@ -174,7 +178,8 @@ pub(super) async fn change(call: Call<'_>) -> Outcome {
 
 /// The ends of the dead-letter topic, which the subscription's user has to be allowed to read.
 async fn dead_letter_ends(call: &Call<'_>, name: &str) -> Result<Vec<i64>, Failure> {
-    let (mut client, name) = (call.client.clone(), name.to_owned());
+    let mut client = call.client.clone();
+    let name = name.to_owned();
     let topic = call.ask(async move |broker| {
         let push = changes::find(&broker.controller, &name).map_err(failure)?;
         let options = definition_of(&push).map_err(failure)?.options;
@@ -194,10 +199,8 @@ async fn dead_letter_ends(call: &Call<'_>, name: &str) -> Result<Vec<i64>, Failu
 }
 
 async fn offsets(call: &Call<'_>, topic: &str, spec: OffsetSpec) -> Result<Vec<i64>, Failure> {
-    let (topic, own) = (
-        TopicName::new(topic).map_err(malformed)?,
-        call.ask(async |broker| broker.shard.node_id).await?,
-    );
+    let topic = TopicName::new(topic).map_err(malformed)?;
+    let own = call.ask(async |broker| broker.shard.node_id).await?;
     let pool = Pool::new(Rc::new(call.subject.data_plane.clone()), "klamm-push", 1);
     let client = ForwardedClient::broker();
     let mut problem = "the leaders do not respond".to_owned();
@@ -227,10 +230,8 @@ async fn respond(
     push: &PushImage,
     amend: impl FnOnce(&mut Push),
 ) -> Outcome {
-    let (client, change) = (
-        call.client.clone(),
-        format!("push subscription {name} {change}"),
-    );
+    let client = call.client.clone();
+    let change = format!("push subscription {name} {change}");
     let name = name.to_owned();
     let push = push.clone();
     let describing = call.ask(async move |broker| {

@@ -241,7 +241,8 @@ pub(super) async fn set_log_level(mut call: Call<'_>) -> Outcome {
     let body = call.read_body(BODY_BYTES_MAX).await?;
     let level = str::from_utf8(&body).map_err(|_| malformed("the log level is not valid UTF-8"))?;
     let level = call.subject.log.set_level(level).map_err(malformed)?;
-    let (client, change) = (call.client.clone(), format!("log level {level}"));
+    let client = call.client.clone();
+    let change = format!("log level {level}");
     let reported = call.ask(async move |broker| client.report_change(&broker, change));
     // The level has changed even if the data plane hangs.
     tokio::time::timeout(SURVEY_LIMIT, reported).await.ok();

@@ -29,7 +29,8 @@ pub(crate) async fn follow_quietly(broker: &Broker, inspect: impl Fn(&Changes)) 
 }
 
 fn catch_up(broker: &Broker, inspect: &impl Fn(&Changes)) -> Result<(), LoadError> {
-    let (shard, controller) = (&broker.shard, &broker.controller);
+    let shard = &broker.shard;
+    let controller = &broker.controller;
     let mut image = MetadataImage::clone(&shard.image());
     let mut last = None;
     while let Some(changes) = controller.next_changes()? {

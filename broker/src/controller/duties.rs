@@ -39,7 +39,8 @@ fn keep_quorum(controller: &Rc<Controller>) {
         if !driver.can_change_members() || forced::is_unfinished(controller) {
             return;
         }
-        let (image, alive) = (controller.shard.image(), controller.shard.peers.alive());
+        let image = controller.shard.image();
+        let alive = controller.shard.peers.alive();
         let now = controller.shard.clock.now();
         let patience = cluster.voter_replacement_after;
         let is_gone = |broker| {
@@ -362,7 +363,8 @@ mod tests {
         let check = |current, registered: &[VoterState], expected| {
             assert_eq!(wanted_members(&current, registered, 3), expected);
         };
-        let (one, two) = (voter(1, true, true), voter(2, true, true));
+        let one = voter(1, true, true);
+        let two = voter(2, true, true);
         let late = voter(3, true, false);
         check(members(&[1], &[]), &[one], None);
         check(
@@ -397,7 +399,8 @@ mod tests {
             is_draining: true,
             ..well(number)
         };
-        let (late, away) = (|n| voter(n, true, false), |n| voter(n, false, false));
+        let late = |n| voter(n, true, false);
+        let away = |n| voter(n, false, false);
         let check = |registered: &[VoterState], expected| {
             let learners: Vec<_> = (4..=registered.len() as u64).collect();
             let current = members(&[1, 2, 3], &learners);
@@ -461,7 +464,8 @@ mod tests {
         assert_eq!(wanted_members(&crowded, &six, 3), Some(spread.clone()));
 
         let mut one_gone = six;
-        (one_gone[4].may_vote, one_gone[4].is_gone) = (false, true);
+        one_gone[4].may_vote = false;
+        one_gone[4].is_gone = true;
         let replaced = members(&[1, 3, 6], &[2, 4, 5]);
         assert_eq!(wanted_members(&spread, &one_gone, 3), Some(replaced));
     }

@@ -121,10 +121,8 @@ pub(super) async fn remove_lost_brokers(
     if !is_unfinished(controller) {
         return Ok(());
     }
-    let (image, members) = (
-        controller.shard.image(),
-        controller.partition.driver().members().clone(),
-    );
+    let image = controller.shard.image();
+    let members = controller.partition.driver().members().clone();
     let registered = image.brokers().map(|broker| broker.id);
     let lost = registered.filter(|id| members.all().all(|member| member != metadata_replica(*id)));
     let mut records: Vec<_> = lost

@@ -81,7 +81,8 @@ impl Changes {
             image.clone_from(replacement);
         }
         for (record, offset) in self.records.iter().zip(&self.offsets) {
-            let (offset, applied) = (*offset, image.apply(record));
+            let offset = *offset;
+            let applied = image.apply(record);
             applied.map_err(|error| LoadError::OutOfPlace { offset, error })?;
         }
         Ok(())

@@ -87,7 +87,8 @@ fn is_due(controller: &Controller) -> bool {
 async fn write(controller: &Controller) -> Result<(), ErrorCode> {
     let shard = &controller.shard;
     let (_changing, epoch) = begin_change(controller).await?;
-    let (image, part_bytes) = (shard.image(), part_bytes(controller) as usize);
+    let image = shard.image();
+    let part_bytes = part_bytes(controller) as usize;
     let parts = shard
         .background
         .run(move || image.snapshot(part_bytes))
@@ -118,7 +119,8 @@ fn obsolete_before(controller: &Controller) -> Option<Offset> {
 }
 
 async fn drop_history(controller: &Controller) {
-    let (shard, partition) = (&controller.shard, &controller.partition);
+    let shard = &controller.shard;
+    let partition = &controller.partition;
     let Some(before) = obsolete_before(controller) else {
         return;
     };

@@ -92,7 +92,8 @@ impl<M: Machine> CoordinatorHandle<M> {
 
     /// Whether the coordinator is still active.
     pub(super) fn is_active(&self) -> bool {
-        let (served, acks) = (self.served.upgrade(), self.acks.upgrade());
+        let served = self.served.upgrade();
+        let acks = self.acks.upgrade();
         served.is_some_and(|served| acks.is_some_and(|acks| served.is_current(&acks)))
     }
 }

@@ -115,7 +115,8 @@ impl ControllerConnections {
             requests,
             waiting: RefCell::new(Some(VecDeque::new())),
         });
-        let (served, shard) = (forwarder.clone(), shard.clone());
+        let served = forwarder.clone();
+        let shard = shard.clone();
         tasks::spawn(async move {
             tokio::select! {
                 biased;

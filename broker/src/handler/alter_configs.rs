@@ -15,7 +15,8 @@ use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: AlterConfigsRequest) {
-    let (controller, rights) = (call.broker.controller.clone(), call.rights.clone());
+    let controller = call.broker.controller.clone();
+    let rights = call.rights.clone();
     call.reply_later(async move {
         let resources = request.resources.iter().map(|resource| {
             let changes = resource.configs.iter().map(|config| {

@@ -23,7 +23,8 @@ use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: AlterUserScramCredentialsRequest) {
-    let (controller, rights) = (call.broker.controller.clone(), call.rights.clone());
+    let controller = call.broker.controller.clone();
+    let rights = call.rights.clone();
     call.reply_later(async move {
         let deletions = request.deletions.iter().map(|deletion| ScramDeletion {
             user: deletion.name.to_string(),
@@ -35,7 +36,8 @@ pub(crate) fn handle(call: Call, request: AlterUserScramCredentialsRequest) {
             credential: credential(upsertion),
         });
         let mut upsertions: Vec<_> = upsertions.collect();
-        let (config, address) = (controller.shard.config(), rights.client.address.ip());
+        let config = controller.shard.config();
+        let address = rights.client.address.ip();
         let decided = change(&controller, |decider| {
             let kept = administrators::last_among(&deletions, &config, decider.image, address);
             deletions.retain(|deletion| !kept.contains(&deletion.user));
@@ -116,7 +118,8 @@ fn credential(
     let mechanism = mechanism.ok_or(Refusal::UnknownScramMechanism)?;
     let iterations = u32::try_from(upsertion.iterations);
     let iterations = iterations.map_err(|_| Refusal::TooFewIterations)?;
-    let (salt, password) = (upsertion.salt.to_vec(), &upsertion.salted_password);
+    let salt = upsertion.salt.to_vec();
+    let password = &upsertion.salted_password;
     match from_salted_password(mechanism, salt, password, iterations) {
         Ok(credential) => Ok((mechanism, credential)),
         Err(UnacceptableCredential::TooFewIterations) => Err(Refusal::TooFewIterations),

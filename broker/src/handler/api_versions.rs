@@ -40,10 +40,8 @@ pub(crate) fn handle(call: Call, request: &ApiVersionsRequest) {
     let error = check(&call, request);
     if error.is_none() {
         let connection = call.slot.connection();
-        let (name, version) = (
-            &request.client_software_name,
-            &request.client_software_version,
-        );
+        let name = &request.client_software_name;
+        let version = &request.client_software_version;
         connection.client.set_software(name, version);
     }
     let levels = call.broker.shard.image().feature_levels();

@@ -30,7 +30,8 @@ pub(crate) fn handle(call: Call, request: ConsumerGroupHeartbeatRequest) {
         return call.reply(refused(failure));
     }
     let mut heartbeat = heartbeat_of(&call, request);
-    let (coordinators, now) = (&call.broker.coordinators, call.broker.shard.checked_wall());
+    let coordinators = &call.broker.coordinators;
+    let now = call.broker.shard.checked_wall();
     let pattern = coordinators.read(&heartbeat.member.group_id, |coordinator| {
         coordinator.pattern_to_resolve(&heartbeat, now)
     });
@@ -86,7 +87,8 @@ fn heartbeat_of(call: &Call, request: ConsumerGroupHeartbeatRequest) -> Box<Cons
 /// Finds the topics that match a regular expression, and that the client may describe.
 async fn resolve(call: &Call, pattern: String) -> Result<ResolvedPattern, InvalidPattern> {
     let shard = &call.broker.shard;
-    let (image, expression) = (shard.image(), pattern.clone());
+    let image = shard.image();
+    let expression = pattern.clone();
     let catalog_version = call.broker.coordinators.catalog_version();
     let search = shard.background.run(move || {
         let compiled = TopicPattern::new(&expression)?;

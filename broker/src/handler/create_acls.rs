@@ -16,7 +16,8 @@ pub(crate) fn handle(call: Call, request: CreateAclsRequest) {
         let (code, text) = authorizer::missing();
         return call.reply(request.refuse(code, text));
     }
-    let (controller, rights) = (call.broker.controller.clone(), call.rights.clone());
+    let controller = call.broker.controller.clone();
+    let rights = call.rights.clone();
     call.reply_later(async move {
         let acls: Vec<_> = request.creations.iter().map(new_acl).collect();
         let decided = change(&controller, |decider| decider.create_acls(&acls));

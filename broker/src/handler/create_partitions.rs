@@ -17,7 +17,8 @@ use crate::controller::requests::await_leaders;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: CreatePartitionsRequest) {
-    let (controller, rights) = (call.broker.controller.clone(), call.rights.clone());
+    let controller = call.broker.controller.clone();
+    let rights = call.rights.clone();
     call.reply_later(async move {
         let topics = request.topics.iter().map(wanted).collect();
         let (topics, denied) = permissions::divide(

@@ -20,7 +20,8 @@ use crate::controller::{Controller, change_topics};
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: CreateTopicsRequest) {
-    let (controller, rights) = (call.broker.controller.clone(), call.rights.clone());
+    let controller = call.broker.controller.clone();
+    let rights = call.rights.clone();
     call.reply_later(async move {
         let topics = request.topics.iter().map(wanted).collect();
         let (topics, denied) = permissions::divide(
@@ -68,7 +69,8 @@ pub(crate) fn handle(call: Call, request: CreateTopicsRequest) {
 }
 
 fn warn(controller: &Controller, topics: &[NewTopic], outcomes: &CreateReply) {
-    let (warnings, now) = (&controller.warnings, controller.shard.clock.now());
+    let warnings = &controller.warnings;
+    let now = controller.shard.clock.now();
     warnings.of_refusals(outcomes, now);
     of_two_replicas(outcomes);
     for topic in topics {

@@ -20,7 +20,8 @@ pub(crate) fn handle(call: Call, request: DeleteAclsRequest) {
         let (code, text) = authorizer::missing();
         return call.reply(request.refuse(code, text));
     }
-    let (controller, rights) = (call.broker.controller.clone(), call.rights.clone());
+    let controller = call.broker.controller.clone();
+    let rights = call.rights.clone();
     call.reply_later(async move {
         let filters: Vec<_> = request.filters.iter().map(filter).collect();
         let decided = change(&controller, |decider| decider.delete_acls(&filters));

@@ -22,7 +22,8 @@ const IDS_FROM: i16 = 6;
 const DELETION_DISABLED_FROM: i16 = 3;
 
 pub(crate) fn handle(call: Call, request: DeleteTopicsRequest) {
-    let (controller, version) = (call.broker.controller.clone(), call.version());
+    let controller = call.broker.controller.clone();
+    let version = call.version();
     let rights = call.rights.clone();
     call.reply_later(async move {
         let topics = wanted(&request, version);

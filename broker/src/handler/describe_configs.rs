@@ -18,14 +18,16 @@ use crate::broker::Broker;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: &DescribeConfigsRequest) {
-    let (image, config) = (call.broker.shard.image(), call.broker.shard.config());
+    let image = call.broker.shard.image();
+    let config = call.broker.shard.config();
     let describer = Describer {
         image: &image,
         broker: call.broker.shard.node_id,
         layers: config.layers(&image),
     };
     let results = request.resources.iter().map(|resource| {
-        let (kind, name) = (resource.resource_type, &resource.resource_name);
+        let kind = resource.resource_type;
+        let name = &resource.resource_name;
         if ResourceKind::from_wire(kind) == Some(ResourceKind::Topic) && **name == *PORTS {
             return ports(&call.broker, resource);
         }

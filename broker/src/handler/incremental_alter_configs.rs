@@ -12,7 +12,8 @@ use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: IncrementalAlterConfigsRequest) {
-    let (broker, rights) = (call.broker.clone(), call.rights.clone());
+    let broker = call.broker.clone();
+    let rights = call.rights.clone();
     call.reply_later(async move {
         let (loggers, others): (Vec<_>, Vec<_>) = request
             .resources

@@ -116,7 +116,8 @@ fn topics(
     request: &MetadataRequest,
     asked: &MetadataQuery,
 ) -> Vec<MetadataResponseTopic> {
-    let (shard, rights) = (&call.broker.shard, &call.rights);
+    let shard = &call.broker.shard;
+    let rights = &call.rights;
     let with_operations = |topic: MetadataResponseTopic| match &topic.name {
         Some(name) if request.include_topic_authorized_operations => {
             let operations = rights.operations(Resource::topic(name));

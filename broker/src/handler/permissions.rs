@@ -24,7 +24,8 @@ pub(super) fn divide<T, K: Ord>(
     for item in &items {
         *times.entry(key(item)).or_insert(0) += 1;
     }
-    let (mut accepted, mut denied) = (Vec::new(), Vec::new());
+    let mut accepted = Vec::new();
+    let mut denied = Vec::new();
     for item in items {
         let checked = match times[&key(&item)] {
             1 => check(&item),

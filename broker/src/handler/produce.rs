@@ -71,7 +71,8 @@ pub(crate) fn handle(call: Call, request: ProduceRequest) {
         Ok(transaction) => transaction,
         Err(error) => return refuse(call, &request, error),
     };
-    let (acks, timeout_ms) = (Acks::of_wire(request.acks), request.timeout_ms);
+    let acks = Acks::of_wire(request.acks);
+    let timeout_ms = request.timeout_ms;
     if acks == Some(Acks::Zero) {
         call.exempt_time();
     }

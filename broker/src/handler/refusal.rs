@@ -85,7 +85,8 @@ pub(crate) fn warn_without_effect<C>(
     resources: &[AlterResource<C>],
     set_by: impl Fn(&C) -> Option<&str>,
 ) {
-    let (config, now) = (controller.shard.config(), controller.shard.clock.now());
+    let config = controller.shard.config();
+    let now = controller.shard.clock.now();
     for resource in done(resources, altered) {
         for name in resource.changes.iter().filter_map(&set_by) {
             if resource.kind == ResourceKind::Topic as i8 {

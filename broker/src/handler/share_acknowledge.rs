@@ -303,7 +303,8 @@ pub(super) struct CurrentLeaders {
 impl CurrentLeaders {
     /// Looks up the leaders, after waiting for running [elections](succession).
     pub(super) async fn find(call: &Call, misdirected: Vec<PartitionKey>) -> Self {
-        let (shard, mut hints) = (&call.broker.shard, LeaderHints::default());
+        let shard = &call.broker.shard;
+        let mut hints = LeaderHints::default();
         let is_electing = || {
             misdirected
                 .iter()

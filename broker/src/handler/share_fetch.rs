@@ -211,7 +211,8 @@ impl ShareFetch {
             match &delivered {
                 Ok(delivery) if delivery.acquired.is_empty() => continue,
                 Ok(delivery) => {
-                    let (records, bytes) = (delivery.records(), delivery.bytes());
+                    let records = delivery.records();
+                    let bytes = delivery.bytes();
                     self.records_left -= records;
                     self.bytes_left = self.bytes_left.saturating_sub(bytes);
                     queue
@@ -246,10 +247,8 @@ impl ShareFetch {
     /// Counts the delivered records for metrics, the memory budget and quotas.
     fn account(&self, call: &mut Call) {
         let deliveries = self.found.values().flatten();
-        let (records, bytes) = (
-            deliveries.clone().map(Delivery::records),
-            deliveries.clone().map(Delivery::bytes),
-        );
+        let records = deliveries.clone().map(Delivery::records);
+        let bytes = deliveries.clone().map(Delivery::bytes);
         let bytes: usize = bytes.sum();
         call.broker
             .shard

@@ -92,10 +92,8 @@ fn described_topics(
     group: &RequestedGroup,
     ends: &EndOffsets,
 ) -> Result<Vec<TopicOffsets>, Failure> {
-    let (states, image) = (
-        states(call, &group.group_id, Operation::Describe)?,
-        call.broker.shard.image(),
-    );
+    let states = states(call, &group.group_id, Operation::Describe)?;
+    let image = call.broker.shard.image();
     let requested: Vec<(&str, Vec<i32>)> = match &group.topics {
         Some(topics) => topics
             .iter()
@@ -119,10 +117,8 @@ fn described_topics(
             .filter(|_| denial.is_none())
             .map_or(TopicId::ZERO, |topic| topic.id);
         let partitions = numbers.into_iter().map(|number| {
-            let (state, end) = (
-                states.get(&(topic_id, number)),
-                ends.get(&(topic_id, PartitionIndex(number))),
-            );
+            let state = states.get(&(topic_id, number));
+            let end = ends.get(&(topic_id, PartitionIndex(number)));
             let progress = state.and_then(SharePartitionState::progress);
             PartitionOffsets {
                 partition_index: number,
@@ -158,11 +154,13 @@ pub(crate) fn alter(call: Call, request: AlterShareGroupOffsetsRequest) {
     if let Err(failure) = groups::check_group(&call, &request.group_id, Operation::Read) {
         return call.reply(refused(failure));
     }
-    let (mut starts, mut topics) = (Vec::new(), Vec::new());
+    let mut starts = Vec::new();
+    let mut topics = Vec::new();
     for topic in request.topics {
         let found = readable_topic(&call, &topic.topic_name);
         let partitions = topic.partitions.iter().map(|partition| {
-            let (number, start) = (partition.partition_index, partition.start_offset);
+            let number = partition.partition_index;
+            let start = partition.start_offset;
             let key = found.and_then(|(id, count)| match (0..count).contains(&number) {
                 true if start < UNKNOWN => Err(ErrorCode::InvalidRequest),
                 true => Ok((id, number)),
@@ -204,7 +202,8 @@ pub(crate) fn delete(call: Call, request: DeleteShareGroupOffsetsRequest) {
         Ok(states) => states,
         Err(failure) => return call.reply(refused(failure)),
     };
-    let (mut ids, mut topics) = (Vec::new(), Vec::new());
+    let mut ids = Vec::new();
+    let mut topics = Vec::new();
     for topic in request.topics {
         let found = readable_topic(&call, &topic.topic_name)
             .map_err(groups::explained)

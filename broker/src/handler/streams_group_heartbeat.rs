@@ -215,10 +215,8 @@ async fn create(call: &Call, topics: Vec<InternalTopic>) -> Result<(), String> {
             ..NewTopic::with_defaults(&name)
         };
         // A change of the metadata must not be dropped halfway.
-        let (controller, (sender, created)) = (
-            call.broker.controller.clone(),
-            tokio::sync::oneshot::channel(),
-        );
+        let controller = call.broker.controller.clone();
+        let (sender, created) = tokio::sync::oneshot::channel();
         tasks::spawn(async move { drop(sender.send(create_topic(&controller, topic).await)) });
         if let Ok(Err(refusal)) = created.await {
             return Err(format!("topic {name} cannot be created: {refusal}"));

@@ -11,10 +11,8 @@ use crate::controller::requests;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: &UnregisterBrokerRequest) {
-    let (controller, broker) = (
-        call.broker.controller.clone(),
-        BrokerId(request.broker_id.0),
-    );
+    let controller = call.broker.controller.clone();
+    let broker = BrokerId(request.broker_id.0);
     call.reply_later(async move {
         let is_news = !controller.shard.image().is_removed(broker);
         // The controller's reply may never arrive: if this broker is removed, another may become

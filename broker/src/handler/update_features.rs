@@ -18,7 +18,8 @@ const UPGRADE: i8 = 1;
 const UNSAFE_DOWNGRADE: i8 = 3;
 
 pub(crate) fn handle(call: Call, request: UpdateFeaturesRequest) {
-    let (controller, version) = (call.broker.controller.clone(), call.version());
+    let controller = call.broker.controller.clone();
+    let version = call.version();
     call.reply_later(async move {
         let updates: Vec<_> = request
             .feature_updates

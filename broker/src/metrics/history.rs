@@ -37,7 +37,8 @@ impl History {
         let since = |broker| (broker, *self.down_since.get(&broker).unwrap_or(&now));
         self.down_since = down.into_iter().map(since).collect();
         if losses > self.losses {
-            (self.losses, self.last_loss_at) = (losses, Some(now));
+            self.losses = losses;
+            self.last_loss_at = Some(now);
         }
     }
 

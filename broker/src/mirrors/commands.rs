@@ -168,7 +168,8 @@ impl CommandHandler<'_> {
 
     /// Moves groups here, even if they have members at the source.
     async fn take(&mut self) -> Result<(), MirrorError> {
-        let (shard, name) = (self.mirror.shard(), &self.mirror.name);
+        let shard = self.mirror.shard();
+        let name = &self.mirror.name;
         if self.command.groups.is_empty() {
             return Err(MirrorError::Request("name the groups".to_owned()));
         }

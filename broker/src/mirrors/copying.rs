@@ -424,11 +424,9 @@ impl Round<'_> {
         at_source: &SourceTopic,
         settings: &SourceSettings,
     ) -> Result<(), MirrorError> {
-        let (context, name, partition_count) = (
-            &self.mirror.context,
-            linked.name(),
-            linked.link.partitions.len(),
-        );
+        let context = &self.mirror.context;
+        let name = linked.name();
+        let partition_count = linked.link.partitions.len();
         if settings.has_size_fence() && linked.link.fence_state == FenceState::Absent {
             self.problems.push(format!(
                 "topic {name}: the source is fenced, and takes no writes: see `klamm mirror unfence`"

@@ -118,7 +118,8 @@ impl Mirrors {
         }
         // A promotion sets its fence only when this count is back at zero.
         led.state.borrow_mut().writers.forwarding += 1;
-        let (now, lane_index) = (mirror.shard().clock.now(), connection as usize % LANES);
+        let now = mirror.shard().clock.now();
+        let lane_index = connection as usize % LANES;
         let lane = &mirror.lanes.0[lane_index];
         lane.queue.borrow_mut().push_back(ForwardedBatch {
             led,
@@ -178,7 +179,8 @@ impl Mirrors {
 
 /// Sends the batches of a lane until it is empty.
 async fn run(mirror: Rc<Mirror>, lane_index: usize) {
-    let (lane, clock) = (&mirror.lanes.0[lane_index], mirror.shard().clock);
+    let lane = &mirror.lanes.0[lane_index];
+    let clock = mirror.shard().clock;
     while !lane.queue.borrow().is_empty() {
         let sendable = take_sendable(&mirror, lane);
         if sendable.is_empty() {
@@ -217,7 +219,9 @@ async fn run(mirror: Rc<Mirror>, lane_index: usize) {
 /// Takes the first batch of each partition, unless it is waiting for a retry. Fails the batches that must not be
 /// sent any more.
 fn take_sendable(mirror: &Mirror, lane: &Lane) -> Vec<ForwardedBatch> {
-    let (mut sendable, mut seen, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+    let mut sendable = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut bytes = 0;
     let now = mirror.shard().clock.now();
     for queued in lane.queue.take() {
         let group = queued.led.partition.group();

@@ -377,7 +377,9 @@ pub(super) async fn refresh(mirror: &Mirror) -> Option<String> {
 
 /// Decides about all groups that the source or the metadata knows.
 async fn copy_all(mirror: &Rc<Mirror>) {
-    let (context, compiled, image) = (&mirror.context, mirror.compiled(), mirror.shard().image());
+    let context = &mirror.context;
+    let compiled = mirror.compiled();
+    let image = mirror.shard().image();
     let is_coordinated_here = |id: &str| context.coordinators.read(id, |_| ()).is_ok();
     let mut ids = BTreeSet::from_iter(image.mirrored_groups(&mirror.name).map(|(id, _)| id));
     for id in ids.iter().filter(|id| is_coordinated_here(id)) {

@@ -367,8 +367,10 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
 
 /// Starts to fetch or export the partitions that have no task. Returns the time until the next retry is due.
 fn start_due_tasks(mirror: &Rc<Mirror>, partitions: &[Rc<LedPartition>]) -> Duration {
-    let (now, source) = (mirror.shard().clock.now(), mirror.source());
-    let (mut sleep_time, mut to_fetch) = (SLEEP_MAX, Vec::new());
+    let now = mirror.shard().clock.now();
+    let source = mirror.source();
+    let mut sleep_time = SLEEP_MAX;
+    let mut to_fetch = Vec::new();
     for led in partitions
         .iter()
         .filter(|led| led.has_fresh_metadata.get() && !led.is_busy.get() && !led.is_stopped())

@@ -70,14 +70,12 @@ impl Mirrors {
         )
         .await;
         let shard = &self.context.shard;
-        let (image, conditions) = (
-            shard.image(),
-            Conditions {
-                quiet: QUIET_TIME_DEFAULT,
-                fence: Fence::Size,
-                now: shard.clock.wall(),
-            },
-        );
+        let image = shard.image();
+        let conditions = Conditions {
+            quiet: QUIET_TIME_DEFAULT,
+            fence: Fence::Size,
+            now: shard.clock.wall(),
+        };
         let mirrors = selected.iter().zip(&reports).map(|(mirror, reports)| {
             StatusInputs {
                 name: &mirror.name,
@@ -172,7 +170,8 @@ pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], kind: ReportK
         ANSWER_TIMEOUT
     };
     // The time is read before the question, so that a slow answer cannot make a copy look more recent than it is.
-    let (mut reports, now) = (Reports::default(), mirror.shard().clock.wall().millis());
+    let mut reports = Reports::default();
+    let now = mirror.shard().clock.wall().millis();
     for (broker, report) in
         ask_all::<BrokerReport>(mirror, &Question::Report(topics.to_vec(), kind), limit).await
     {

@@ -42,7 +42,8 @@ impl Mirrors {
 }
 
 fn survey(mirror: &Mirror) -> MirrorSurvey {
-    let (image, now) = (mirror.shard().image(), mirror.shard().clock.wall());
+    let image = mirror.shard().image();
+    let now = mirror.shard().clock.wall();
     let age = |millis: i64| (now.millis() - millis).max(0) as f64 / 1_000.0;
     let mut survey = MirrorSurvey {
         name: mirror.name.clone(),

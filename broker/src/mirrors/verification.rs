@@ -59,7 +59,8 @@ async fn compare(
     led: &LedPartition,
     result: &mut MirrorVerification,
 ) -> Result<(), String> {
-    let (source, partition) = (mirror.source()?, &led.partition);
+    let source = mirror.source()?;
+    let partition = &led.partition;
     let promoted = partition
         .link()
         .and_then(|link| link.partition(partition.id().partition).copied())

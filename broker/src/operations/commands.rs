@@ -43,7 +43,8 @@ impl From<ErrorCode> for CommandError {
 
 /// Passes a command to the controller, which may be this broker, and returns its response.
 pub(crate) async fn submit(operations: &Rc<Operations>, request: Value) -> Response {
-    let (shard, controller) = (&operations.shard, &operations.controller);
+    let shard = &operations.shard;
+    let controller = &operations.controller;
     let bytes = Bytes::from(request.to_string());
     let is_own_removal = match Command::parse(request) {
         Ok(command) => matches!(command, Command::Remove { broker, .. } if broker == shard.node_id),
@@ -125,7 +126,8 @@ async fn execute(operations: &Rc<Operations>, command: Command) -> Result<Respon
 
     // 3. Wake the planner, and respond with the new state.
     operations.round_wanted.notify_one();
-    let (snapshot, query) = (snapshot::take(operations, reports).await, command.result());
+    let snapshot = snapshot::take(operations, reports).await;
+    let query = command.result();
     Ok(shard.background.run(move || query.answer(&snapshot)).await)
 }
 
@@ -138,7 +140,8 @@ async fn commit(
 ) -> Result<CommandDecision, CommandError> {
     for _ in 0..ATTEMPTS_MAX {
         let snapshot = Arc::new(snapshot::take(operations, reports.clone()).await);
-        let (task_snapshot, command) = (snapshot.clone(), command.clone());
+        let task_snapshot = snapshot.clone();
+        let command = command.clone();
         let deciding = move || command.decide(&task_snapshot);
         let decision = operations
             .shard
@@ -173,7 +176,8 @@ async fn write_if_valid(
 pub(super) fn log(record: &MetadataRecord) {
     match record {
         MetadataRecord::BrokerDuty { id, order } => {
-            let (duty, reason) = (order.duty.name(), &order.reason);
+            let duty = order.duty.name();
+            let reason = &order.reason;
             tracing::info!(broker = id.0, duty, ?reason, "a broker has a new duty");
         }
         MetadataRecord::Balancing { is_active: true } => tracing::info!("balancing has started"),

@@ -204,7 +204,8 @@ async fn by_best_broker(
 /// Whether a partition's next leader may continue at the end of the archive. It must not after an earlier
 /// unclean election, because the archive may still have the records that were given up then.
 fn can_continue_from_archive(shard: &Shard, group: Group) -> bool {
-    let (config, image) = (shard.config(), shard.image());
+    let config = shard.config();
+    let image = shard.image();
     image.topic_by_id(group.topic_id).is_some_and(|topic| {
         let partition = topic.partition(group.partition);
         topic_config(&config, &image, topic.name.as_str())

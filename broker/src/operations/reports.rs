@@ -73,7 +73,8 @@ pub(crate) async fn own(operations: &Operations) -> Report {
             .into_iter()
             .map(|(group, bytes)| report_without_traffic(group, bytes)),
     );
-    let (mut total_bytes, mut free_bytes) = (0_u64, 0_u64);
+    let mut total_bytes = 0_u64;
+    let mut free_bytes = 0_u64;
     for space in shard.disks.spaces().flatten() {
         // Without the space that is reserved for the system.
         let usable_bytes = space.used_bytes.saturating_add(space.available_bytes);

@@ -49,7 +49,8 @@ async fn run_round(
     operations: &Rc<Operations>,
     announcements: &mut Announcements,
 ) -> Result<Duration, ErrorCode> {
-    let (shard, controller) = (&operations.shard, &operations.controller);
+    let shard = &operations.shard;
+    let controller = &operations.controller;
     // 1. Take a snapshot. The lock keeps commands out until the round's records are written.
     let reports = reports::collect(operations, reports::TIMEOUT).await;
     if !catch_up(controller).await {
@@ -59,7 +60,8 @@ async fn run_round(
     let snapshot = snapshot::take(operations, reports).await;
 
     // 2. Plan on a background thread, because a large cluster takes too long for the data plane.
-    let (mut updated_supervisor, now) = (supervisor.clone(), shard.clock.now());
+    let mut updated_supervisor = supervisor.clone();
+    let now = shard.clock.now();
     let planning = move || {
         let round = updated_supervisor.round(now, &snapshot);
         (updated_supervisor, snapshot, round)

@@ -64,7 +64,8 @@ async fn leaders(shard: &Shard, image: &MetadataImage) -> BTreeMap<PartitionKey,
 
 fn rules(shard: &Shard, image: &MetadataImage) -> Rules {
     let config = shard.config();
-    let (balance, cluster) = (&config.balance, config.cluster.as_ref());
+    let balance = &config.balance;
+    let cluster = config.cluster.as_ref();
     Rules {
         mode: balance.mode.unwrap_or_else(|| image.default_balance_mode()),
         balance_after: balance.delay,

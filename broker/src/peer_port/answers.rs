@@ -18,7 +18,8 @@ use crate::sharing;
 
 /// Answers a request. This can take a while, since some wait for the cluster.
 pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
-    let (shard, controller) = (&broker.shard, &broker.controller);
+    let shard = &broker.shard;
+    let controller = &broker.controller;
     if let Request::HandOver { group, to } = request {
         return match shard.hand_over(group, to) {
             true => Answer::Done,

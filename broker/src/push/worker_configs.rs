@@ -41,7 +41,8 @@ impl WorkerConfigs {
 
     /// The current configuration, as JSON; `None` if no subscription runs.
     pub(super) fn current(&mut self) -> Result<Option<String>, String> {
-        let (image, now) = (self.shard.image(), self.shard.clock.now());
+        let image = self.shard.image();
+        let now = self.shard.clock.now();
         self.properties
             .retain(|_, cached| now.since(cached.created_at) < CERTIFICATE_TIME);
         let mut subscriptions = BTreeMap::new();

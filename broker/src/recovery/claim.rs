@@ -26,7 +26,8 @@ use crate::controller;
 
 /// Writes the claim if this is the controller, and the claim is missing or due to be renewed.
 pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &OpenArchive) {
-    let (shard, image) = (&recovery.shard, recovery.shard.image());
+    let shard = &recovery.shard;
+    let image = recovery.shard.image();
     let is_due = image.archive_generation().is_none()
         || shard.peers.is_alone() && !recovery.has_claimed.get();
     if !is_due || !shard.is_controller() || image.level() < SNAPSHOTS_LEVEL {
@@ -128,7 +129,8 @@ async fn raise(
     generation_min: u64,
     policy: ConflictPolicy,
 ) -> Result<(), RecoveryError> {
-    let (shard, archiver) = (&recovery.shard, &recovery.archiver);
+    let shard = &recovery.shard;
+    let archiver = &recovery.archiver;
     let mark = archiver.read_mark(store).await?;
     let in_mark = mark.map_or(0, |mark| mark.generation);
     let in_metadata = shard.image().archive_generation().unwrap_or(0);
@@ -152,7 +154,8 @@ async fn raise(
     if !is_alone {
         return Ok(());
     }
-    let (store, cluster_id) = (store.clone(), shard.cluster_id());
+    let store = store.clone();
+    let cluster_id = shard.cluster_id();
     let raising = async move { raise_generation(&*store, &cluster_id, generation).await };
     Ok(archiver.run(raising).await?)
 }
@@ -163,7 +166,8 @@ pub(super) async fn keep_disks(
     recovery: &Rc<Recovery>,
     accepts_loss: bool,
 ) -> Result<ArchiveLocation, RecoveryError> {
-    let (shard, archiver) = (&recovery.shard, &recovery.archiver);
+    let shard = &recovery.shard;
+    let archiver = &recovery.archiver;
     let place = archiver.place.as_ref().ok_or(RecoveryError::NoArchive)?;
     let image = shard.image();
     if !has_begun(&image) {

@@ -93,7 +93,8 @@ pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstac
 
 /// Checks the archive once, and records whether and why clients have to wait.
 async fn update_obstacle(recovery: &Rc<Recovery>) {
-    let (archiver, cluster_id) = (&recovery.archiver, recovery.shard.cluster_id());
+    let archiver = &recovery.archiver;
+    let cluster_id = recovery.shard.cluster_id();
     let found = match archiver.connect().await {
         Ok(Some(store)) => {
             archiver

@@ -38,7 +38,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Compares the disks with the archive, and makes clients wait if the archive is newer.
 pub(crate) async fn check(recovery: &Rc<Recovery>) {
-    let (shard, archiver) = (&recovery.shard, &recovery.archiver);
+    let shard = &recovery.shard;
+    let archiver = &recovery.archiver;
     let mut partitions = shard.partitions();
     partitions
         .retain(|partition| partition.holder_count() == 1 && partition.config().remote.is_enabled);
@@ -99,8 +100,9 @@ async fn find_behind(
             topic: partition.id().topic.clone(),
             group: partition.group(),
         };
-        let (archiver, store, partition) =
-            (recovery.archiver.clone(), store.clone(), partition.clone());
+        let archiver = recovery.archiver.clone();
+        let store = store.clone();
+        let partition = partition.clone();
         lookups.spawn_local(async move {
             let lookup =
                 archiver.run(async move { PartitionArchive::survivor(&*store, &owner).await });

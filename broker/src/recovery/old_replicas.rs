@@ -151,7 +151,8 @@ pub(crate) async fn skip_to_archive_end(recovery: &Rc<Recovery>, groups: &[Group
 }
 
 async fn skip_all(recovery: &Rc<Recovery>, groups: &[Group]) -> Result<(), RecoveryError> {
-    let (shard, archiver) = (&recovery.shard, &recovery.archiver);
+    let shard = &recovery.shard;
+    let archiver = &recovery.archiver;
     let store = connect_store(recovery).await?;
     let survey = survey_topics(recovery, &store).await?;
     for &group in groups {
@@ -182,7 +183,8 @@ async fn skip_all(recovery: &Rc<Recovery>, groups: &[Group]) -> Result<(), Recov
         let Some(partition) = withheld.or_else(|| shard.hosted(group).filter(is_older)) else {
             continue;
         };
-        let (unfinished, task_store) = (topic.unfinished.of_partition(group), store.clone());
+        let unfinished = topic.unfinished.of_partition(group);
+        let task_store = store.clone();
         archiver
             .run(async move { unfinished.clean_up(&*task_store).await })
             .await?;
@@ -217,7 +219,8 @@ pub(super) async fn replace_log(
     topic: &SurveyedTopic,
     partition: &Rc<Partition>,
 ) -> Result<(), RecoveryError> {
-    let (shard, id) = (&recovery.shard, partition.id());
+    let shard = &recovery.shard;
+    let id = partition.id();
     // 1. Prepare the new log first. If the archive cannot be reached, the partition stays as it is.
     let found = topic.partitions[id.partition.0.unsigned_abs() as usize].clone();
     let manifest = restore::manifest(recovery, store, partition.group(), found).await?;

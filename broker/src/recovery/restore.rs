@@ -136,7 +136,8 @@ async fn create_logs(
     let mut creations = Vec::new();
     for ((topic, index, surveyed), state) in partitions.into_iter().zip(states) {
         let partition = TopicPartition::new(topic.name.clone(), index);
-        let (dir, topic_id) = (recovery.shard.log_dirs.place(&partition), topic.id);
+        let dir = recovery.shard.log_dirs.place(&partition);
+        let topic_id = topic.id;
         let linked = topic.link.as_ref().and_then(|link| link.partition(index));
         let above_source = linked.map_or(Term::ZERO, |linked| {
             Term::new(linked.term.get() + EPOCHS_SKIPPED as u64)
@@ -164,7 +165,8 @@ async fn prepare_archives(
     let permits = Arc::new(Semaphore::new(CONCURRENT_LOOKUPS_MAX));
     let mut tasks = JoinSet::new();
     for (number, (group, surveyed)) in partitions.into_iter().enumerate() {
-        let (store, permits) = (store.clone(), permits.clone());
+        let store = store.clone();
+        let permits = permits.clone();
         tasks.spawn(async move {
             let _permit = permits.acquire().await;
             (number, prepare_archive(&*store, group, surveyed).await)
@@ -224,7 +226,9 @@ pub(super) async fn manifest(
     group: GroupId,
     surveyed: SurveyedPartition,
 ) -> Result<LogManifest, StoreError> {
-    let (store, next_offset, term) = (store.clone(), surveyed.next_offset, last_term(&surveyed));
+    let store = store.clone();
+    let next_offset = surveyed.next_offset;
+    let term = last_term(&surveyed);
     let state = recovery
         .archiver
         .run(async move { prepare_archive(&*store, group, surveyed).await });

@@ -58,8 +58,10 @@ pub(super) async fn find_rows(
     let mut lookups = JoinSet::new();
     for (number, topic) in topics.iter().enumerate() {
         let settings = defaults.with(&topic.configs).table;
-        let (name, id) = (topic.name.clone(), topic.id);
-        let (store, permits) = (store.clone(), permits.clone());
+        let name = topic.name.clone();
+        let id = topic.id;
+        let store = store.clone();
+        let permits = permits.clone();
         lookups.spawn(async move {
             let _permit = permits.acquire().await;
             (number, plans(&*store, &name, id, &settings).await)
@@ -67,7 +69,8 @@ pub(super) async fn find_rows(
     }
     while let Some(joined) = lookups.join_next().await {
         let (number, partition_plans) = joined.expect("nothing there panics");
-        let (topic, mut partition_plans) = (&mut topics[number], partition_plans?);
+        let topic = &mut topics[number];
+        let mut partition_plans = partition_plans?;
         if defaults.with(&topic.configs).table.is_iceberg {
             find_iceberg_ends(&**store, topic).await?;
             let is_counted = |index: i32| {

@@ -358,7 +358,8 @@ async fn write_progress(
             .iter()
             .map(|Moment { at, end }| json!([at.millis(), end.get()]));
         let moments: Vec<_> = moments.collect();
-        let (topic, index) = (partition.topic_id().to_string(), partition.id().partition.0);
+        let topic = partition.topic_id().to_string();
+        let index = partition.id().partition.0;
         (!moments.is_empty()).then(|| json!([topic, index, moments]))
     });
     let progress: Vec<_> = progress.collect();

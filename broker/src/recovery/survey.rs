@@ -395,7 +395,8 @@ async fn find_records(
                     partition: PartitionIndex(i32::try_from(index).unwrap_or(i32::MAX)),
                 },
             };
-            let (store, permits) = (store.clone(), permits.clone());
+            let store = store.clone();
+            let permits = permits.clone();
             lookups.spawn(async move {
                 let _permit = permits.acquire().await;
                 let found = PartitionArchive::survivor(&*store, &owner).await;

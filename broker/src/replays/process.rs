@@ -53,7 +53,8 @@ impl Process {
         &self,
         launch: Result<Launch, String>,
     ) -> impl Future<Output = ProcessResult> + Send + use<> {
-        let (heartbeat, reported) = (self.heartbeat.clone(), self.reported.clone());
+        let heartbeat = self.heartbeat.clone();
+        let reported = self.reported.clone();
         async move {
             match launch {
                 Ok(launch) => {

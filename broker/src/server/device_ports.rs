@@ -61,7 +61,8 @@ impl DevicePorts {
         host: BrokerHost,
         handshakes: Handle,
     ) -> io::Result<()> {
-        let (shard, config) = (&broker.shard, broker.shard.config());
+        let shard = &broker.shard;
+        let config = broker.shard.config();
         let mut urls = Vec::new();
         for (scheme, port) in [("http", &self.http), ("mqtt", &self.mqtt)] {
             let secure = if port.tls.is_some() { "s" } else { "" };

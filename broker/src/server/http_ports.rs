@@ -42,7 +42,8 @@ pub(super) fn serve(
     if listeners.is_empty() {
         return Ok(());
     }
-    let (settings, clock) = (broker.shard.config(), broker.shard.clock);
+    let settings = broker.shard.config();
+    let clock = broker.shard.clock;
     let addresses = listeners.iter().map(TcpListener::local_addr);
     let addresses = addresses.collect::<io::Result<Vec<_>>>()?;
     let is_exposed = addresses.iter().any(|address| !address.ip().is_loopback());

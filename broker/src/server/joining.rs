@@ -108,7 +108,8 @@ pub(crate) async fn join(
         promised: Cell::new(None),
         is_founding: Cell::new(false),
     });
-    let (mut reported, mut cluster_found) = (None, None);
+    let mut reported = None;
+    let mut cluster_found = None;
     loop {
         let round = async {
             let discovered = candidate.contact_seeds(config).await;

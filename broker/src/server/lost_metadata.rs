@@ -68,7 +68,8 @@ pub(super) fn check(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), super::
 
 /// The log directories that were last used together with `log_dirs`, but are not among them.
 fn missing_log_dirs(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<Vec<PathBuf>, LogDirError> {
-    let (mut present, mut known) = (Vec::new(), Vec::new());
+    let mut present = Vec::new();
+    let mut known = Vec::new();
     for path in log_dirs {
         present.extend(LogDir::identity_of(disk, path)?.map(|identity| identity.directory_id));
         known.extend(LogDir::siblings_of(disk, path)?);

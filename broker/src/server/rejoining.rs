@@ -19,7 +19,8 @@ pub fn run_or_rejoin(
     log: LogControl,
     hooks: BinaryHooks,
 ) -> Result<(), ServeError> {
-    let (disk, paths) = (FileDisk::new(), config.identity.log_dirs.clone());
+    let disk = FileDisk::new();
+    let paths = config.identity.log_dirs.clone();
     let metadata = metadata_partition().to_string();
     let disposable = [&[metadata.as_str()][..], &TEMPORARY_DIRECTORIES].concat();
     // Clearing takes two runs: a run that learns of its removal marks the directories below, and the next

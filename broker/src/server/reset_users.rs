@@ -67,7 +67,8 @@ pub(super) async fn watch(broker: Rc<Broker>) {
 
 /// Sets the passwords, and then deletes the file. After an error the file stays, and the next poll retries.
 async fn apply(broker: &Broker, file: &Path) -> Result<(), String> {
-    let (background, path) = (&broker.shard.background, file.to_owned());
+    let background = &broker.shard.background;
+    let path = file.to_owned();
     let passwords = background.run(move || read(&path)).await?;
     for NewPassword {
         user,

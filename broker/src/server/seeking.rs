@@ -39,7 +39,8 @@ pub(super) async fn greet_seeds(
                 host: address.ip().to_string(),
                 port: address.port(),
             };
-            let (greeting, encryption) = (greeting.clone(), encryption.clone());
+            let greeting = greeting.clone();
+            let encryption = encryption.clone();
             asking.spawn_local(async move {
                 let welcome = socket::connect(&address, &greeting, &encryption).await;
                 (address, welcome.map(|(_, welcome)| welcome))

@@ -423,7 +423,8 @@ mod tests {
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
         let threads = || Background::start("test", 1).unwrap();
         let (runtime, background) = threads();
-        let (clock, counters) = (Clock::start(), Arc::new(Counters::default()));
+        let clock = Clock::start();
+        let counters = Arc::new(Counters::default());
         let writer = |_| {
             let unused = DiskThreads {
                 writing: threads().1,
@@ -456,11 +457,13 @@ mod tests {
     /// With its cluster's id but without the metadata, a broker would wait for that cluster forever.
     #[test]
     fn a_crash_while_founding_leaves_a_whole_cluster_or_none() {
-        let (dirs, reversed) = (["/first", "/second"], ["/second", "/first"]);
+        let dirs = ["/first", "/second"];
+        let reversed = ["/second", "/first"];
         let own = [metadata_replica(BrokerId(1))];
         let undisturbed = MemDisk::new(1);
         assert_eq!(voters(&undisturbed, dirs, "new", true).unwrap(), own);
-        let (mut kept, mut discarded) = (0, 0);
+        let mut kept = 0;
+        let mut discarded = 0;
         for operation in 1..=undisturbed.operations() {
             for crash in [Crash::Kill, Crash::PowerLoss] {
                 let disk = MemDisk::new(operation);

@@ -28,10 +28,8 @@ const ENABLE_SETTING: &str = "errors.deadletterqueue.group.enable";
 
 /// Returns when no record waits for its letter, or the queue has ended.
 pub(super) async fn write_all(queue: &Queue) {
-    let (sharing, mut backoff) = (
-        &queue.sharing,
-        Backoff::new(Duration::from_secs(1), WRITE_TIMEOUT),
-    );
+    let sharing = &queue.sharing;
+    let mut backoff = Backoff::new(Duration::from_secs(1), WRITE_TIMEOUT);
     while queue.check().is_ok()
         && let Some(pending) = queue
             .change(|records| records.next_dead_letters())
@@ -107,7 +105,8 @@ async fn write(queue: &Queue, mut pending: PendingDeadLetters) -> Result<Range<O
 
 /// Checks or creates the dead-letter topic, and returns the partition for this queue's letters.
 async fn target_partition(queue: &Queue, name: &str) -> Result<Group, String> {
-    let (shard, config) = (&queue.sharing.shard, queue.sharing.shard.config());
+    let shard = &queue.sharing.shard;
+    let config = queue.sharing.shard.config();
     let prefix = &config.groups.share.dead_letter_prefix;
     if !name.starts_with(prefix) {
         return Err(format!(
@@ -189,7 +188,8 @@ fn decode(batches: Vec<read::Batch>, wanted: Range<Offset>) -> (Offset, Vec<Reco
         .filter_map(|batch| batch.records(INFLATED_BYTES_MAX).ok())
         .flatten()
         .flatten();
-    let (mut taken, mut bytes) = (Vec::new(), 0);
+    let mut taken = Vec::new();
+    let mut bytes = 0;
     for record in records.filter(|record| wanted.contains(&record.offset)) {
         bytes += record
             .key
@@ -206,21 +206,19 @@ fn decode(batches: Vec<read::Batch>, wanted: Range<Offset>) -> (Offset, Vec<Reco
 }
 
 fn build_batch(queue: &Queue, pending: &PendingDeadLetters, originals: &[Record]) -> Bytes {
-    let (source, now) = (queue.partition.id(), queue.sharing.shard.clock.wall());
-    let (partition, delivery_count) = (
-        source.partition.0.to_string(),
-        pending.delivery_count.to_string(),
-    );
+    let source = queue.partition.id();
+    let now = queue.sharing.shard.clock.wall();
+    let partition = source.partition.0.to_string();
+    let delivery_count = pending.delivery_count.to_string();
     let message = match pending.state {
         RecordState::Rejected => "Offset rejected by client.",
         _ => "Offset delivery count exceeded the threshold.",
     };
-    let (mut builder, mut originals) = (BatchBuilder::new(), originals.iter().peekable());
+    let mut builder = BatchBuilder::new();
+    let mut originals = originals.iter().peekable();
     for offset in pending.offsets.start.get()..pending.offsets.end.get() {
-        let (original, offset) = (
-            originals.next_if(|record| record.offset.get() == offset),
-            offset.to_string(),
-        );
+        let original = originals.next_if(|record| record.offset.get() == offset);
+        let offset = offset.to_string();
         let headers = [
             ("__dlq.errors.topic", source.topic.as_str()),
             ("__dlq.errors.partition", &partition),

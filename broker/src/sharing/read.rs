@@ -200,7 +200,8 @@ fn read_error_code(queue: &Queue, error: &ReadError) -> ErrorCode {
 
 /// Where a group begins that has no state yet (`share.auto.offset.reset`).
 pub(super) async fn first_offset(queue: &Queue) -> Result<Offset, ErrorCode> {
-    let (sharing, partition) = (&queue.sharing, &queue.partition);
+    let sharing = &queue.sharing;
+    let partition = &queue.partition;
     while partition.driver().is_high_watermark_behind() {
         tokio::time::sleep(HIGH_WATERMARK_PAUSE).await;
         queue.check()?;

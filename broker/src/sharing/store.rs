@@ -60,7 +60,8 @@ async fn attempt(
     queue: &Queue,
     state: Option<SharePartitionState>,
 ) -> Result<Option<SharePartitionState>, ErrorCode> {
-    let (sharing, group_id) = (&queue.sharing, queue.group.as_str());
+    let sharing = &queue.sharing;
+    let group_id = queue.group.as_str();
     let place = place_of(&sharing.shard, OFFSETS_TOPIC, group_id);
     let (topic_id, partition) = place.ok_or(ErrorCode::GroupIdNotFound)?;
     let code_of = |code| ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);

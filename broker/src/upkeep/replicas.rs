@@ -43,7 +43,8 @@ pub(crate) fn move_replicas(controller: &Rc<Controller>) {
 
 fn complete(controller: &Rc<Controller>, partition: &Rc<Partition>, members: Vec<u64>) {
     let controller = controller.clone();
-    let (id, group) = (partition.id().clone(), partition.group());
+    let id = partition.id().clone();
+    let group = partition.group();
     tasks::spawn(async move {
         let request = Request::Reassigned { group, members };
         if let Err(refused) = requests::ask(&controller, request).await {
@@ -90,7 +91,8 @@ pub(crate) fn restore_preferred_leaders(shard: &Rc<Shard>) {
         return;
     };
     let delay = cluster.settled_after;
-    let (image, now) = (shard.image(), shard.clock.now());
+    let image = shard.image();
+    let now = shard.clock.now();
     let successors = shard.partitions().into_iter().filter_map(|partition| {
         let topic = image.topic_by_id(partition.topic_id())?;
         let wanted = topic.partition(partition.id().partition)?;

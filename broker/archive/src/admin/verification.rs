@@ -81,7 +81,8 @@ async fn tables(
     });
     let ends: Vec<_> = ends.collect();
     let first = ends.first().map(|(partition, _)| partition);
-    let (mut plans, mut listed) = (BTreeMap::new(), BTreeMap::new());
+    let mut plans = BTreeMap::new();
+    let mut listed = BTreeMap::new();
     match first.filter(|first| first.config().table.is_iceberg) {
         Some(first) => {
             let lake = archiver.lake_of(archive, first)?;
@@ -145,7 +146,8 @@ async fn verify_partition(
     let mut found = read.await?;
     let mut audit = None;
     if let Some(table) = table {
-        let (store, reader) = (archive.store.clone(), reader.clone());
+        let store = archive.store.clone();
+        let reader = reader.clone();
         let group = partition.group();
         let pieces = found.pieces;
         let verified =

@@ -238,7 +238,8 @@ impl Registry {
         let config = self.config.as_ref().ok_or(RegistryError::None)?;
         let servers = config.servers.iter().enumerate().cycle();
         let servers = servers.skip(self.current.load(Ordering::Relaxed));
-        let (mut failure, mut reasons) = (None, Vec::new());
+        let mut failure = None;
+        let mut reasons = Vec::new();
         for (index, server) in servers.take(config.servers.len()) {
             let asked = (self.client)(WebRequest {
                 url: format!("{}/{path}", server.url),
@@ -424,7 +425,8 @@ mod tests {
                     .get(&(SUBJECT.to_owned(), id))
                     .is_some_and(|known| known.is_recent(now))
             };
-            let (known, unknown) = (SchemaId::Number(1), SchemaId::Number(3));
+            let known = SchemaId::Number(1);
+            let unknown = SchemaId::Number(3);
             for id in [known, unknown] {
                 registry.schema(SUBJECT, id, Instant::START).unwrap();
                 assert!(is_known(id, Instant::START));

@@ -60,7 +60,8 @@ pub(crate) fn start_when_due(
     if !config.cleanup_policy.compact || !config.remote.is_enabled {
         return compaction_task(partition).forget_failure();
     }
-    let (now, settings) = (archiver.shard.clock.now(), archiver.shard.config());
+    let now = archiver.shard.clock.now();
+    let settings = archiver.shard.config();
     let is_due = compactable_end(partition).is_some_and(|compactable_end| {
         last(partition).is_none_or(|last| {
             let is_time = now.since(last.checked_at) >= settings.log.retention_check_interval;
@@ -78,10 +79,8 @@ async fn compact(
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), RevisionError> {
     let _permit = archiver.compaction_permits.acquire().await;
-    let (now, epoch) = (
-        archiver.shard.clock.now(),
-        partition.driver().leader_epoch(),
-    );
+    let now = archiver.shard.clock.now();
+    let epoch = partition.driver().leader_epoch();
     let compactable_end = compactable_end(partition);
     let reviser = Reviser::begin(archiver, archive, partition).await?;
     let (Some(compactable_end), Some(reviser)) = (compactable_end, reviser) else {
@@ -94,9 +93,11 @@ async fn compact(
         checked_at: now,
         goal: None,
     });
-    let (config, cleaner) = (partition.config(), archiver.shard.config().cleaner.clone());
+    let config = partition.config();
+    let cleaner = archiver.shard.config().cleaner.clone();
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let (wall, objects) = (archiver.shard.checked_wall(), &reviser.revision.objects);
+    let wall = archiver.shard.checked_wall();
+    let objects = &reviser.revision.objects;
     let count = objects.partition_point(|object| object.end() <= compactable_end);
     let is_overdue = now.since(before.at) >= Duration::from_millis(config.max_compaction_lag_ms);
     let mut after = LastCompaction {
@@ -190,7 +191,8 @@ impl BatchFilter for Filter {
 impl Compaction {
     async fn run(self) -> Result<Pass, RewriteError> {
         // 1. Take the objects that are old enough, with their aborted transactions.
-        let (mut objects, mut aborted) = (&self.revision.objects[..0], Vec::new());
+        let mut objects = &self.revision.objects[..0];
+        let mut aborted = Vec::new();
         for object in &self.revision.objects[..self.count] {
             let index = self.archive.index(object).await?;
             if self

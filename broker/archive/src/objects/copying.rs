@@ -81,7 +81,8 @@ pub(crate) async fn copy(
             made?.unwrap_or_else(|| Segment::without_records(name, previous.as_ref()))
         }
     };
-    let (store, objects) = (archive.store.clone(), objects.clone());
+    let store = archive.store.clone();
+    let objects = objects.clone();
     archive
         .run(async move { segment.write(&*store, &objects).await })
         .await
@@ -134,7 +135,8 @@ impl Segment {
             }
         })?;
         is_in_order?;
-        let (aborted, producers) = (records.aborted().to_vec(), records.producers().clone());
+        let aborted = records.aborted().to_vec();
+        let producers = records.producers().clone();
         Ok((index.bytes() > 0).then(|| Self {
             name,
             index: index.finish(name.end(), aborted, producers),

@@ -60,7 +60,8 @@ pub(crate) async fn matching_objects(
     partition: &Rc<ArchivedPartition>,
     state: ArchiveState,
 ) -> Result<Option<Arc<PartitionArchive>>, StepError> {
-    let (local, epoch) = (partition.local(), partition.driver().leader_epoch());
+    let local = partition.local();
+    let epoch = partition.driver().leader_epoch();
     let difference = match partition.archived_objects(archive, state.end()).await {
         Ok(objects) => match objects.extended_to() {
             Some((end, writer_epoch)) if !is_given_up(&partition.driver(), writer_epoch) => {
@@ -98,7 +99,8 @@ pub(crate) async fn matching_objects(
             .await;
         }
         Difference::Newer(_) => {
-            let (store, key) = (archive.store.clone(), layout::head_key(partition.group()));
+            let store = archive.store.clone();
+            let key = layout::head_key(partition.group());
             let deleted = archive.run(async move { store.delete(&key).await });
             deleted.await.map_err(ArchiveError::from)?;
         }

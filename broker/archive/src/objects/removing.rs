@@ -105,7 +105,8 @@ pub(crate) async fn clear(
 ) -> Result<bool, StepError> {
     let _guard = partition.local().revising.lock().await;
     confirm_location(archiver, archive).await?;
-    let (store, group) = (archive.store.clone(), partition.group());
+    let store = archive.store.clone();
+    let group = partition.group();
     let listed = archive.run(async move {
         // The head goes first: one that ends later than the group's state would mean that the disks are a
         // backup. Without a head, the objects are found with a listing.
@@ -161,7 +162,8 @@ pub(crate) fn delete_later(
     if keys.is_empty() {
         return;
     }
-    let (archiver, id) = (archiver.clone(), partition.id().clone());
+    let archiver = archiver.clone();
+    let id = partition.id().clone();
     tasks::spawn(async move {
         tokio::time::sleep(archiver.shard.config().archive.delete_delay).await;
         let Some(archive) = archiver.opened() else {

@@ -46,10 +46,8 @@ impl<'a> Reviser<'a> {
         partition: &'a Rc<ArchivedPartition>,
     ) -> Result<Option<Self>, RevisionError> {
         let guard = partition.local().revising.lock().await;
-        let (epoch, state) = (
-            partition.driver().leader_epoch(),
-            partition.driver().archive(),
-        );
+        let epoch = partition.driver().leader_epoch();
+        let state = partition.driver().archive();
         if !partition.driver().is_leader() {
             return Err(RevisionError::NotLeader);
         }

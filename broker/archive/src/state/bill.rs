@@ -82,7 +82,8 @@ impl HourlySamples {
         let samples = self.0.borrow();
         let (in_hours, hours) = match (samples.front(), samples.back()) {
             (Some(first), Some(last)) if first.at < last.at => {
-                let (before, after) = (counts_of(first), counts_of(last));
+                let before = counts_of(first);
+                let after = counts_of(last);
                 let counts = Verb::ALL.map(|verb| verb as usize);
                 let counts = counts.map(|verb| after[verb].saturating_sub(before[verb]));
                 (
@@ -120,7 +121,8 @@ mod tests {
 
     #[test]
     fn a_month_is_reckoned_from_whole_hours() {
-        let (hours, requests) = (HourlySamples::default(), Requests::default());
+        let hours = HourlySamples::default();
+        let requests = Requests::default();
         let check = |minutes, measured: f64, per_hour: f64| {
             hours.note(at(minutes), &requests);
             let bill = hours.bill(at(minutes), &requests);

@@ -86,7 +86,8 @@ mod tests {
             (state >> 33) % bound
         };
         let moments = Moments::default();
-        let (mut written, mut archived) = (Vec::new(), 0);
+        let mut written = Vec::new();
+        let mut archived = 0;
         for now in 0..200 {
             written.extend((0..below(3)).map(|_| now));
             let end = written.len();

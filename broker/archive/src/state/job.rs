@@ -137,7 +137,8 @@ mod tests {
     fn each_run_has_a_state_of_its_own_and_old_ones_are_forgotten() {
         let job = Job::default();
         assert_eq!(job.state(None), json!({ "state": "none" }));
-        let (first, second) = (job.add(), job.add());
+        let first = job.add();
+        let second = job.add();
         job.end(second, State::Failed("no".to_owned()));
         assert!(job.is_running());
         assert_eq!(job.state(Some(first))["state"], "running");

@@ -30,7 +30,8 @@ pub(crate) fn start_task<E: Display>(
     if status.is_backing_off(archiver.shard.clock.now()) || status.is_running.replace(true) {
         return;
     }
-    let (archiver, archive) = (archiver.clone(), archive.clone());
+    let archiver = archiver.clone();
+    let archive = archive.clone();
     let running = TaskGuard {
         partition: partition.clone(),
         status_of,

@@ -94,7 +94,8 @@ pub(crate) async fn check_shared(
         return Ok(());
     }
     let token = entropy::uuid();
-    let (key, target) = (layout::token_key(token), store.clone());
+    let key = layout::token_key(token);
+    let target = store.clone();
     let put = async move {
         target
             .put_if_absent(&key, Arc::new(Bytes::from_static(b"\n")))
@@ -106,7 +107,8 @@ pub(crate) async fn check_shared(
         Err(error) => return Err(error.into()),
     }
     let result = ask_for_token(shard, token).await;
-    let (key, target) = (layout::token_key(token), store.clone());
+    let key = layout::token_key(token);
+    let target = store.clone();
     // A token that stays does no harm.
     archiver
         .run(async move { target.delete(&key).await })

@@ -84,7 +84,8 @@ pub(crate) fn check_when_due(archiver: &Rc<Archiver>, archive: &Rc<OpenArchive>)
         return;
     }
     checked.set(Some(now));
-    let (archiver, archive) = (archiver.clone(), archive.clone());
+    let archiver = archiver.clone();
+    let archive = archive.clone();
     // The writers report a store that does not answer.
     tasks::spawn(async move { drop(confirm_location(&archiver, &archive).await) });
 }
@@ -95,10 +96,8 @@ const FOUNDING_PAUSE: Duration = Duration::from_millis(250);
 
 async fn open(archiver: Rc<Archiver>, place: ArchivePlace) {
     let clock = archiver.shard.clock;
-    let (mut backoff, founded_by) = (
-        Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX),
-        clock.now() + FOUNDING_TIME,
-    );
+    let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
+    let founded_by = clock.now() + FOUNDING_TIME;
     let opened = loop {
         match open_once(&archiver, &place).await {
             Ok(opened) => break opened,
@@ -147,8 +146,10 @@ async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArch
     {
         tracing::warn!("archive: {warning}");
     }
-    let (settings, place) = (shard.config(), place.clone());
-    let (read, runtime) = (store.clone(), archiver.runtime.clone());
+    let settings = shard.config();
+    let place = place.clone();
+    let read = store.clone();
+    let runtime = archiver.runtime.clone();
     let opening = shard.background.run(move || {
         let config = reader_config(&settings, &place);
         (

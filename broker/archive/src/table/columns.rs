@@ -124,7 +124,8 @@ pub(super) async fn of_version(
         Some(known) => Ok((*known).clone()),
         None if version == 0 => Ok(TableSchema::default()),
         None => {
-            let (store, topic_id) = (archive.store.clone(), partition.topic_id());
+            let store = archive.store.clone();
+            let topic_id = partition.topic_id();
             let key = layout::schema_key(topic_id, version);
             archive.run(async move { read(&*store, &key).await }).await
         }
@@ -137,7 +138,8 @@ pub(super) async fn add(
     partition: &Rc<ArchivedPartition>,
     schema: TableSchema,
 ) -> Result<u32, TableError> {
-    let (store, topic_id) = (archive.store.clone(), partition.topic_id());
+    let store = archive.store.clone();
+    let topic_id = partition.topic_id();
     let version = schema.version();
     let agreed = archive.run(async move {
         let key = layout::schema_key(topic_id, version);

@@ -103,7 +103,8 @@ pub(super) async fn change(
         }
         match write(archive, partition, stored.tag.clone(), &counts).await {
             Ok(tag) => {
-                (stored.tag, stored.counts) = (Some(tag), Some(counts));
+                stored.tag = Some(tag);
+                stored.counts = Some(counts);
                 cache.stored.replace(Some(stored));
                 return Ok(());
             }
@@ -173,10 +174,8 @@ async fn write(
     counts: &TableCounts,
 ) -> Result<ObjectTag, StoreError> {
     let key = layout::counts_key(partition.topic_id(), partition.id().partition);
-    let (store, text) = (
-        archive.store.clone(),
-        Bytes::from(counts.to_json().to_string()),
-    );
+    let store = archive.store.clone();
+    let text = Bytes::from(counts.to_json().to_string());
     let written = archive.run(async move {
         match tag {
             Some(tag) => store.put_if_match(&key, &tag, text).await,

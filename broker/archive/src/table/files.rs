@@ -212,7 +212,8 @@ impl PlanWriter<'_> {
             if !is_still_leader() {
                 return Ok(PlanOutput::Outdated);
             }
-            let (store, file) = (archive.store.clone(), file.clone());
+            let store = archive.store.clone();
+            let file = file.clone();
             archive.run(async move { put(&*store, file).await }).await?;
         }
         if !is_still_leader() {

@@ -25,7 +25,8 @@ pub(super) async fn first_file(
     prefix: &Prefix,
     topic_id: TopicId,
 ) -> Result<Option<Timestamp>, TableError> {
-    let (store, root) = (archive.store.clone(), prefix.root());
+    let store = archive.store.clone();
+    let root = prefix.root();
     let mut search = Search::new(prefix.clone(), topic_id);
     let found = archive.run(async move {
         let mut after = None;

@@ -151,7 +151,9 @@ impl PendingCommit {
         completion: impl Future<Output = bool>,
     ) -> Result<bool, TableError> {
         let Self { from, files } = self;
-        let (lake, index, progress) = (from.lake.clone(), partition.id().partition, from.progress);
+        let lake = from.lake.clone();
+        let index = partition.id().partition;
+        let progress = from.progress;
         let listed = archive.run(async move { lake.list_plan(index, progress, plan, files).await });
         let is_complete = listed.await? && completion.await;
         let progress = Progress::after(plan);

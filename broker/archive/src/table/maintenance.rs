@@ -38,7 +38,8 @@ pub(crate) fn start_when_due(
     archive: &Rc<OpenArchive>,
     partition: &Rc<ArchivedPartition>,
 ) {
-    let (config, now) = (partition.config(), archiver.shard.clock.now());
+    let config = partition.config();
+    let now = archiver.shard.clock.now();
     let settings = &config.table;
     let has_work = settings.is_iceberg || !settings.catalog.is_empty();
     if !has_work || !has_table(partition) || partition.id().partition != PartitionIndex(0) {
@@ -79,7 +80,8 @@ async fn run_round(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
-    let (config, began) = (partition.config(), archiver.shard.clock.now());
+    let config = partition.config();
+    let began = archiver.shard.clock.now();
     confirm_location(archiver, archive).await?;
     match config.table.is_iceberg {
         true => maintain_lake(archiver, archive, partition).await?,
@@ -105,9 +107,11 @@ async fn maintain_lake(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
-    let (state, counters) = (&partition.local().lake, archiver.shard.counters());
+    let state = &partition.local().lake;
+    let counters = archiver.shard.counters();
     while partition.driver().is_leader() && !partition.is_deleted() && has_table(partition) {
-        let (lake, config) = (archiver.lake_of(archive, partition)?, partition.config());
+        let lake = archiver.lake_of(archive, partition)?;
+        let config = partition.config();
         let LakeMaintenance {
             mut maintenance,
             roots,
@@ -151,15 +155,11 @@ async fn define_in_glue(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<(), TableError> {
-    let (defined, now) = (
-        &partition.local().lake.maintenance.defined,
-        archiver.shard.clock.now(),
-    );
-    let (topic, topic_id, config) = (
-        &partition.id().topic,
-        partition.topic_id(),
-        partition.config(),
-    );
+    let defined = &partition.local().lake.maintenance.defined;
+    let now = archiver.shard.clock.now();
+    let topic = &partition.id().topic;
+    let topic_id = partition.topic_id();
+    let config = partition.config();
     let version = columns::newest(archive, topic_id).await?.version();
     let is_known = defined.get().is_some_and(|last| {
         last.columns_version == version && now.since(last.at) < REDEFINITION_INTERVAL
@@ -181,7 +181,8 @@ async fn define_in_glue(
             side,
             EmptyLocation::Include,
         );
-        let (glue, input) = (glue.clone(), table.await?.glue_input()?);
+        let glue = glue.clone();
+        let input = table.await?.glue_input()?;
         archive
             .run(async move { glue.define(topic_id, input).await })
             .await?;

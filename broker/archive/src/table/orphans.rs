@@ -26,10 +26,8 @@ pub(super) async fn remove(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, TableError> {
-    let (epoch, table_end) = (
-        partition.driver().leader_epoch(),
-        table_end_offset(&partition.driver()),
-    );
+    let epoch = partition.driver().leader_epoch();
+    let table_end = table_end_offset(&partition.driver());
     // The counts save a listing of the whole table.
     if counts::stored_end(archive, partition).await? <= Some(table_end) {
         return Ok(true);
@@ -64,7 +62,8 @@ pub(super) async fn remove(
     }
     confirm_location(archiver, archive).await?;
     for file in plans.into_values().flat_map(|files| files.into_all()) {
-        let (store, moved) = (archive.store.clone(), file.clone());
+        let store = archive.store.clone();
+        let moved = file.clone();
         let place = archive.run(async move { move_to_lost(&*store, &moved).await });
         let place = place.await?;
         tracing::warn!(%file, moved_to = %place,

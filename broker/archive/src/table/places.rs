@@ -77,11 +77,9 @@ pub(super) async fn remember(
     if *known.borrow() == prefixes {
         return Ok(());
     }
-    let (store, topic_id, new) = (
-        archive.store.clone(),
-        partition.topic_id(),
-        prefixes.clone(),
-    );
+    let store = archive.store.clone();
+    let topic_id = partition.topic_id();
+    let new = prefixes.clone();
     let recorded = archive.run(async move { record(&*store, topic_id, &new).await });
     recorded.await?;
     known.replace(prefixes);

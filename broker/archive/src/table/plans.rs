@@ -49,8 +49,10 @@ pub(crate) async fn plans_of(
     let Some(partition) = partition else {
         return Ok(BTreeMap::new());
     };
-    let (topic, topic_id) = (partition.id().topic.clone(), partition.topic_id());
-    let (store, config) = (archive.store.clone(), partition.config());
+    let topic = partition.id().topic.clone();
+    let topic_id = partition.topic_id();
+    let store = archive.store.clone();
+    let config = partition.config();
     let settings = config.table.clone();
     let listed = archive.run(async move { plans(&*store, &topic, topic_id, &settings).await });
     listed.await
@@ -68,7 +70,8 @@ pub async fn plans(
     settings: &TableSettings,
 ) -> Result<BTreeMap<PartitionIndex, Plans>, StoreError> {
     let [rows, errors] = places::roots(store, topic, topic_id, settings).await?;
-    let (id, lake) = (topic_id.to_string(), klamm_lake::folder_of(topic, topic_id));
+    let id = topic_id.to_string();
+    let lake = klamm_lake::folder_of(topic, topic_id);
     let mut found: BTreeMap<PartitionIndex, Plans> = BTreeMap::new();
     for root in outermost(rows.iter().chain(&errors)) {
         for key in list_keys(store, root, |_| true).await? {

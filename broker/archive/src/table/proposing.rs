@@ -74,8 +74,10 @@ pub async fn propose(
     if let Some(other) = others.find(is_taken) {
         return Err(TableError::NameTaken(other.topic));
     }
-    let (registry, now) = (archiver.registry.clone(), archiver.shard.clock.now());
-    let (subject, count) = (format!("{topic}-value"), records.len() as u64);
+    let registry = archiver.registry.clone();
+    let now = archiver.shard.clock.now();
+    let subject = format!("{topic}-value");
+    let count = records.len() as u64;
     let proposed = archiver.runtime.spawn_blocking(move || {
         let ask = |id| registry.schema(&subject, id, now);
         Proposal::of(&records, registry.is_configured().then_some(&ask))

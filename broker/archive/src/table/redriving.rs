@@ -81,7 +81,8 @@ async fn redrive_in_folders(
     let topic = partition.config();
     let config = table_config(&topic.table)?;
     places::remember(archive, partition, &topic.table).await?;
-    let (mut redriven, mut left) = (0, 0);
+    let mut redriven = 0;
+    let mut left = 0;
     // The current plan may still become other files.
     for (plan, files) in plans.into_iter().filter(|(plan, _)| plan.end() <= end) {
         for (attempt, errors) in files.next_attempts() {
@@ -132,8 +133,11 @@ impl Attempt {
                 schema,
                 aborted: Vec::new(),
             };
-            let (registry, now) = (archiver.registry.clone(), archiver.shard.clock.now());
-            let (config, content, done) = (config.clone(), content.clone(), self.done.clone());
+            let registry = archiver.registry.clone();
+            let now = archiver.shard.clock.now();
+            let config = config.clone();
+            let content = content.clone();
+            let done = self.done.clone();
             let attempt = self.number;
             let tried = archive.run_blocking(move || {
                 redrive(&content, (&plan, attempt), &config, &done, |id| {
@@ -199,27 +203,24 @@ impl ErrorFile {
         // The rows are written before their errors are removed, so an interruption loses nothing. The next attempt
         // finds these rows, and skips their offsets.
         for file in &redriven.files {
-            let (store, file) = (archive.store.clone(), file.clone());
+            let store = archive.store.clone();
+            let file = file.clone();
             archive
                 .run(async move { files::put(&*store, file).await })
                 .await?;
         }
-        let (store, key, rest) = (
-            archive.store.clone(),
-            self.key.clone(),
-            redriven.rest.clone(),
-        );
+        let store = archive.store.clone();
+        let key = self.key.clone();
+        let rest = redriven.rest.clone();
         let replaced = archive.run(async move { store.put_if_match(&key, &tag, rest).await });
         replaced.await?;
         Ok(Some(redriven))
     }
 
     async fn read(&self, archive: &OpenArchive) -> Result<StoredErrors, TableError> {
-        let (store, key, redriven) = (
-            archive.store.clone(),
-            self.key.clone(),
-            self.plan_files.redriven.clone(),
-        );
+        let store = archive.store.clone();
+        let key = self.key.clone();
+        let redriven = self.plan_files.redriven.clone();
         let read = archive.run(async move {
             // Read the tag first: if the file changes after that, replacing it fails.
             let tag = store.head(&key).await?.tag;

@@ -148,10 +148,8 @@ impl World {
     }
 
     fn answer(&mut self, request: Request) {
-        let (arrives, returns) = (
-            self.below(100) >= self.losses,
-            self.below(100) >= self.losses,
-        );
+        let arrives = self.below(100) >= self.losses;
+        let returns = self.below(100) >= self.losses;
         match request {
             Request::ProducerId => {
                 self.ids += 1;

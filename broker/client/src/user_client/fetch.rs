@@ -83,7 +83,8 @@ impl UserClient {
         mut offset: i64,
         isolation: Isolation,
     ) -> Result<Option<Record>, ClientError> {
-        let (leader, name) = (partition.leader()?, partition.name());
+        let leader = partition.leader()?;
+        let name = partition.name();
         for _ in 0..ATTEMPTS_MAX {
             // One batch is enough, and the first one is returned whatever its size.
             let request = request(&partition.id.topic, &[(partition.number(), offset)], 1);
@@ -221,7 +222,8 @@ mod tests {
     const LOG: [&str; 7] = ["a", "b", "a-", "b+", "a", "a+", ""];
 
     fn fetched(aborted: &[(i64, i64)]) -> FetchedPartition {
-        let (mut batches, mut next) = (Vec::new(), Offset::ZERO);
+        let mut batches = Vec::new();
+        let mut next = Offset::ZERO;
         for entry in LOG {
             let producer = entry.bytes().next().map(|name| ProducerId(name.into()));
             let mut batch = match (producer, entry.get(1..).unwrap_or_default()) {
@@ -262,7 +264,8 @@ mod tests {
     }
 
     fn check(aborted: &[(i64, i64)], range: std::ops::Range<i64>, expected: (&[i64], i64)) {
-        let (mut next, mut offsets) = (range.start, Vec::new());
+        let mut next = range.start;
+        let mut offsets = Vec::new();
         let walked = fetched(aborted).walk(&mut next, |record| {
             if !range.contains(&record.offset.get()) {
                 return ControlFlow::Break(());

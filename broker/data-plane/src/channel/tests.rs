@@ -141,7 +141,9 @@ async fn send_pieces(writer: &Writer, mut queue: VecDeque<Piece>) {
 
 /// Receives frames as connections do. Also returns how often a worker has read.
 async fn receive_frames(reader: &mut Reader, count: usize) -> (Vec<Bytes>, usize) {
-    let (mut decoder, mut frames, mut by_workers) = (FrameDecoder::new(usize::MAX), Vec::new(), 0);
+    let mut decoder = FrameDecoder::new(usize::MAX);
+    let mut frames = Vec::new();
+    let mut by_workers = 0;
     while frames.len() < count {
         let arrival = poll_fn(|context| reader.poll_receive(context, &mut decoder)).await;
         match arrival.expect("it is valid") {

@@ -119,7 +119,8 @@ impl Writer {
             return Ok(None);
         };
         self.socket.check_has_room()?;
-        let (socket, pieces) = (socket.clone(), bulk::front(queue, bytes));
+        let socket = socket.clone();
+        let pieces = bulk::front(queue, bytes);
         let mut session = self.session.as_ref().map(|session| session.lend());
         let running = workers.start(move || {
             let written = bulk::write(&socket, session.as_mut(), pieces);

@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn steps_have_their_own_durations_and_are_kept_for_an_hour() {
-        let (counters, mut history) = (Counters::default(), History::default());
+        let counters = Counters::default();
+        let mut history = History::default();
         counters.fsync_times.observe_time(Duration::from_secs(1));
         for step in 1..=STEPS_MAX as i64 {
             counters.fsync_times.observe_time(Duration::from_millis(1));

@@ -39,7 +39,8 @@ impl AddressRates {
         }
         let (begun, count) = recent.entry(address).or_insert((now, 0));
         if now.since(*begun) >= WINDOW {
-            (*begun, *count) = (now, 0);
+            *begun = now;
+            *count = 0;
         }
         if f64::from(*count) < limit.get() {
             *count += 1;
@@ -72,7 +73,8 @@ mod tests {
 
     #[test]
     fn connections_beyond_the_limit_are_held_back_until_the_next_second() {
-        let (limited, other) = (IpAddr::from([10, 0, 0, 7]), IpAddr::from([10, 0, 0, 8]));
+        let limited = IpAddr::from([10, 0, 0, 7]);
+        let other = IpAddr::from([10, 0, 0, 8]);
         let rates = rates(&[(Some([10, 0, 0, 7]), 2.0)]);
         let at = |millis| Instant::START + Duration::from_millis(millis);
         assert_eq!(rates.count(limited, at(0)), None);

@@ -120,7 +120,8 @@ mod tests {
     #[test]
     fn one_request_at_a_time_may_exceed_the_budget() {
         let budget = RequestBudget::new(10);
-        let (first, second) = (budget.new_reader(), budget.new_reader());
+        let first = budget.new_reader();
+        let second = budget.new_reader();
         assert!(budget.may_overdraw(first) && budget.may_overdraw(first));
         assert!(!budget.may_overdraw(second));
         budget.settle(second);

@@ -139,7 +139,9 @@ impl Handshakes {
         stream: TcpStream,
         listener: &TlsListener,
     ) -> Result<(Channel, Principal), HandshakeError> {
-        let (config, time_max, delay) = (listener.config(), self.time_max, self.refusal_delay);
+        let config = listener.config();
+        let time_max = self.time_max;
+        let delay = self.refusal_delay;
         let shake = move |stream| async move {
             let accepting = TlsAcceptor::from(config).accept(stream).into_fallible();
             match timeout(time_max, accepting).await {

@@ -158,7 +158,8 @@ impl Acceptor {
         }
         if let Some(pause) = self.shared.address_rates.count(peer.ip(), now) {
             counters.refused(Refusal::AddressRate);
-            let (shared, name) = (self.shared.clone(), self.name.clone());
+            let shared = self.shared.clone();
+            let name = self.name.clone();
             tasks::spawn(async move {
                 tokio::time::sleep(pause).await;
                 drop(stream);
@@ -172,8 +173,11 @@ impl Acceptor {
         {
             tracing::debug!(client = %peer, %error, "cannot set TCP_NODELAY");
         }
-        let (shared, handler) = (self.shared.clone(), self.handler.clone());
-        let (security, listener, name) = (self.security.clone(), self.index, self.name.clone());
+        let shared = self.shared.clone();
+        let handler = self.handler.clone();
+        let security = self.security.clone();
+        let listener = self.index;
+        let name = self.name.clone();
         tasks::spawn(async move {
             if let Some((channel, session)) = security.admit(stream, peer, &shared).await {
                 let origin = Origin {

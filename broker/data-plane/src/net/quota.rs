@@ -233,7 +233,8 @@ mod tests {
 
     #[test]
     fn an_address_is_refused_beyond_its_own_limit() {
-        let (ordinary, special) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 9]));
+        let ordinary = IpAddr::from([10, 0, 0, 1]);
+        let special = IpAddr::from([10, 0, 0, 9]);
         let limits = ConnectionLimits {
             per_ip_max: 2,
             per_ip_overrides: BTreeMap::from([(special, 5)]),

@@ -93,7 +93,8 @@ mod tests {
     }
 
     fn heard(told: &[News]) -> Vec<News> {
-        let (waiters, log) = (Waiters::default(), Rc::new(Log::default()));
+        let waiters = Waiters::default();
+        let log = Rc::new(Log::default());
         waiters.add(log.clone());
         for news in told {
             waiters.tell(*news);

@@ -93,7 +93,8 @@ impl Encryption {
     /// `None` if this broker cannot encrypt.
     pub fn certificate_for(&self, user: &Principal) -> Option<ClientCertificate> {
         let tls = self.tls.as_ref()?;
-        let (seed, now) = (entropy::random_bytes(), self.clock.wall());
+        let seed = entropy::random_bytes();
+        let now = self.clock.wall();
         let authorities = &tls.authorities;
         Some(authorities.issue_to_client(&tls.cluster_id, user, &seed, now))
     }

@@ -103,7 +103,8 @@ impl Leaders {
         let led = self.known.iter();
         let led = led.filter(|(_, known)| known.leader.broker == broker);
         let led = led.flat_map(|(group, known)| {
-            let (group, epoch) = (*group, known.leader.epoch);
+            let group = *group;
+            let epoch = known.leader.epoch;
             let in_sync = known.in_sync.to_vec();
             let resignation = known
                 .has_resigned

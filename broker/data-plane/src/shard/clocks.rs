@@ -59,7 +59,8 @@ impl Clocks {
 
     /// How many milliseconds a reading of this broker's clock is ahead of the median.
     fn lead_ms(&self, wall: Timestamp, now: Instant) -> Option<i64> {
-        let (own, median) = (at_start(wall, now), self.median.get()?);
+        let own = at_start(wall, now);
+        let median = self.median.get()?;
         let lead = own.millis().saturating_sub(median.millis());
         (lead.saturating_abs() > TOLERANCE_MS).then_some(lead)
     }
@@ -122,7 +123,8 @@ pub async fn compare(shard: Rc<Shard>) {
         });
     }
     asking.join_all().await;
-    let (clocks, image) = (&shard.clocks, shard.image());
+    let clocks = &shard.clocks;
+    let image = shard.image();
     let is_registered = |broker: &BrokerId, _: &mut _| !image.is_removed(*broker);
     clocks.others.borrow_mut().retain(is_registered);
     clocks.update_median(at_start(shard.clock.wall(), shard.clock.now()));

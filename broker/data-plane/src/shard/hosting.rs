@@ -269,7 +269,8 @@ pub async fn forget_unwritten_entries(shard: Rc<Shard>) {
 
 /// Closes a partition, and opens it again as described in the metadata.
 pub(super) fn replace(shard: &Rc<Shard>, held: Rc<Partition>) {
-    let (closed, shard) = (close(shard, &held), shard.clone());
+    let closed = close(shard, &held);
+    let shard = shard.clone();
     tasks::spawn(async move {
         closed.await;
         reopen(&shard, held.id(), held.topic_id()).await;

@@ -17,9 +17,11 @@ pub fn review(shard: &Rc<Shard>) {
     let Some(cluster) = &config.cluster else {
         return;
     };
-    let (now, alive) = (shard.clock.now(), shard.peers.alive());
+    let now = shard.clock.now();
+    let alive = shard.peers.alive();
     let mut changed = Vec::new();
-    let (mut left, mut came) = (0, 0);
+    let mut left = 0;
+    let mut came = 0;
     // After a handover or a short election, clients should hear of the successor, not of a gap.
     let are_successors_late = !shard.peers.expects_leaders(now);
     for partition in shard.partitions() {

@@ -42,8 +42,10 @@ impl Shard {
         self: &Rc<Self>,
         manifest: LogManifest,
     ) -> Result<(), OpenPartitionError> {
-        let (id, topic_id) = (self.metadata.id().clone(), self.metadata.topic_id());
-        let (dir, end) = (self.log_dirs.shared_dir_of(&id), manifest.end().index);
+        let id = self.metadata.id().clone();
+        let topic_id = self.metadata.topic_id();
+        let dir = self.log_dirs.shared_dir_of(&id);
+        let end = manifest.end().index;
         let target = dir.clone();
         let created = self.background.run(move || {
             let mut copy = target.begin_copy(&id, topic_id, &manifest)?;

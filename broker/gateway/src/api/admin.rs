@@ -32,7 +32,8 @@ pub(super) async fn relay(
         target: target.trim_start_matches("/v1").to_owned(),
         body: read_body(body, BODY_BYTES_MAX).await?,
     };
-    let (own, host) = (caller.cluster().own, &caller.gateway().host);
+    let own = caller.cluster().own;
+    let host = &caller.gateway().host;
     let response = match route {
         AdminRoute::AllBrokers => return ask_all_brokers(caller, &request).await,
         AdminRoute::Own | AdminRoute::Table => {
@@ -62,7 +63,8 @@ pub(super) async fn relay(
 /// Sends a request to the controller, because only the controller changes replays, mirrors and subscriptions. A GET
 /// falls back to this broker, which can list them too.
 async fn ask_controller(caller: &Caller, request: AdminRequest) -> Result<AdminResponse, ApiError> {
-    let (cluster, host) = (caller.cluster(), &caller.gateway().host);
+    let cluster = caller.cluster();
+    let host = &caller.gateway().host;
     let ask = |time, broker| with_timeout(time, broker, host.ask_admin(broker, request.clone()));
     if request.method != Method::GET.as_str() {
         let no_controller =

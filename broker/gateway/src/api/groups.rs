@@ -182,7 +182,8 @@ impl Group {
     }
 
     fn new(described: Description, offsets: OffsetFetchResponseGroup) -> Self {
-        let (mut committed, mut oldest) = (BTreeMap::new(), BTreeMap::new());
+        let mut committed = BTreeMap::new();
+        let mut oldest = BTreeMap::new();
         for topic in offsets.topics {
             let name: Rc<str> = topic.name.as_str().into();
             for partition in topic

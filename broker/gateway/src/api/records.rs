@@ -111,7 +111,8 @@ pub(super) async fn download(
     field: RecordField,
 ) -> Result<Response, ApiError> {
     let topic = caller.kafka.topic(&target.name).await?;
-    let (partition, offset) = (topic.partition(target.partition)?, target.offset);
+    let partition = topic.partition(target.partition)?;
+    let offset = target.offset;
     let name = partition.name();
     let record = caller
         .kafka

@@ -25,7 +25,8 @@ pub(super) async fn serve(
     body: Incoming,
 ) -> Result<Response, ApiError> {
     let cookie = Cookie::for_request(headers);
-    let (gateway, has_tls) = (context.gateway.clone(), context.peer.has_tls);
+    let gateway = context.gateway.clone();
+    let has_tls = context.peer.has_tls;
     let old_token = cookie.token(headers);
     let (mut response, token) = match action {
         SessionAction::Show => match context.clone().identify(headers).await {
@@ -42,7 +43,8 @@ pub(super) async fn serve(
         SessionAction::SignIn => {
             let login = login(Fields::parse(&read_body(body, LOGIN_BYTES_MAX).await?)?)?;
             let session = context.log_in(login).await?;
-            let (token, now) = (entropy::random_bytes(), gateway.clock.wall());
+            let token = entropy::random_bytes();
+            let now = gateway.clock.wall();
             gateway.sessions.borrow_mut().insert(token, session, now);
             let caller = context.clone().with_session(token)?;
             (describe(&context, Some(&caller)), Some(token))
@@ -63,7 +65,8 @@ fn login(mut fields: Fields) -> Result<HttpLogin, ApiError> {
     let login = match fields.text("token")? {
         Some(token) => HttpLogin::with_token(token.trim()),
         None => {
-            let (user, password) = (fields.required("user")?, fields.required("password")?);
+            let user = fields.required("user")?;
+            let password = fields.required("password")?;
             HttpLogin::with_password(user.as_bytes(), password.as_bytes())
         }
     };

@@ -50,7 +50,8 @@ pub(super) async fn set(caller: &Caller, name: &str, body: Incoming) -> Result<V
         return Err(malformed("the password must not be empty"));
     }
     for mechanism in ScramMechanism::ALL {
-        let (user, password) = (text_of(name), password.clone());
+        let user = text_of(name);
+        let password = password.clone();
         let upsertion = in_background(move || {
             let salt = credential::salt(entropy::random_bytes());
             let password = password.as_bytes();

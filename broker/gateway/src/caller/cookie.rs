@@ -40,7 +40,8 @@ impl Cookie {
             Some(token) => (BASE64.encode(token), LIFETIME_SECONDS),
             None => (String::new(), 0),
         };
-        let (name, secure) = (&self.name, if has_tls { "; Secure" } else { "" });
+        let name = &self.name;
+        let secure = if has_tls { "; Secure" } else { "" };
         let header =
             format!("{name}={value}; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}");
         HeaderValue::try_from(header).expect("all parts are plain text")

@@ -53,7 +53,8 @@ fn parse_window(text: &str) -> Option<Window> {
         _ => text.parse().ok().map(Some),
     };
     let (from, until) = text.split_once("..")?;
-    let (from, until) = (limit(from)?, limit(until)?);
+    let from = limit(from)?;
+    let until = limit(until)?;
     Some(Window { from, until })
 }
 

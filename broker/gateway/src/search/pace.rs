@@ -23,7 +23,8 @@ pub(super) struct CpuUsage {
 impl CpuUsage {
     /// Runs `work` on this thread, and adds its times.
     pub(super) fn measure<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        let (cpu_time, queue_time) = (thread_cpu_time(), thread_queue_time());
+        let cpu_time = thread_cpu_time();
+        let queue_time = thread_queue_time();
         let result = work();
         self.cpu_time += thread_cpu_time().saturating_sub(cpu_time);
         self.queue_time += thread_queue_time().saturating_sub(queue_time);

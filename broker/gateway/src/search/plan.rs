@@ -101,11 +101,13 @@ impl Plan {
         let starts = resolve(|span| span.from).await?;
         let ends = resolve(|span| span.until.unwrap_or(SeekPosition::End)).await?;
         let likely = key.map(|key| likely_partitions(key, &topic));
-        let (mut ranges, mut skipped, mut problems) =
-            (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let mut ranges = BTreeMap::new();
+        let mut skipped = BTreeMap::new();
+        let mut problems = Vec::new();
         let mut deleted = 0;
         for (partition, span) in spans {
-            let (id, number) = (&partition.id, partition.number());
+            let id = &partition.id;
+            let number = partition.number();
             let found = (starts.get(id), ends.get(id), local_begins.get(id));
             let (Some(&next), Some(&end), Some(&local_begin)) = found else {
                 skipped.insert(number, span);
@@ -160,7 +162,8 @@ impl Plan {
 
     /// The cursor for the remaining ranges; `None` if there are none.
     pub(super) fn cursor(&self) -> Option<String> {
-        let (mut spans, window) = (self.skipped.clone(), self.window);
+        let mut spans = self.skipped.clone();
+        let window = self.window;
         let ranges = self.ranges.iter();
         spans.extend(ranges.map(|(number, range)| (*number, range.span())));
         (!spans.is_empty()).then(|| Cursor { spans, window }.to_string())
@@ -244,7 +247,8 @@ async fn held_offsets(
     high_watermarks: &BTreeMap<PartitionId, i64>,
 ) -> UnstableOffsets {
     let unstable = bounds.iter().filter_map(|(id, stable)| {
-        let (begin, end) = (stable.end, *high_watermarks.get(id)?);
+        let begin = stable.end;
+        let end = *high_watermarks.get(id)?;
         (begin < end).then(|| (id.clone(), Bounds { begin, end }))
     });
     let unstable: BTreeMap<_, _> = unstable.collect();

@@ -513,8 +513,10 @@ fn search_part(
     matches_max: u64,
     matcher: &mut Matcher,
 ) -> ScanResult {
-    let (partition, mut next) = (part.partition, range.next);
-    let (mut lines, mut offsets) = (Vec::new(), Vec::new());
+    let partition = part.partition;
+    let mut next = range.next;
+    let mut lines = Vec::new();
+    let mut offsets = Vec::new();
     let mut visited = 0;
     let walked = part.walk(&mut next, |record| {
         visited += 1;

@@ -115,7 +115,8 @@ pub(super) async fn decode(
     if !is_gzip(headers)? {
         return Ok(body);
     }
-    let (mut decoder, mut plain) = (MultiGzDecoder::new(body.reader()), Vec::new());
+    let mut decoder = MultiGzDecoder::new(body.reader());
+    let mut plain = Vec::new();
     loop {
         let step = decoder
             .by_ref()

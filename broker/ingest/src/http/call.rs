@@ -89,7 +89,8 @@ impl Call {
         body: Incoming,
         path_parameters: Vec<(&'static str, String)>,
     ) -> Self {
-        let (lease, is_identified) = (intake.buffer.lease(), Cell::new(false));
+        let lease = intake.buffer.lease();
+        let is_identified = Cell::new(false);
         Self {
             intake,
             peer,

@@ -41,7 +41,8 @@ impl Resolver<'_> {
             catalogs: self.catalogs()?,
             catalog_tls: ClientTls::from_settings(&|name| self.catalog_setting(name)).map_err(
                 |error| {
-                    let (setting, reason) = (error.setting, error.reason);
+                    let setting = error.setting;
+                    let reason = error.reason;
                     SettingsConflict::Catalog { setting, reason }
                 },
             )?,

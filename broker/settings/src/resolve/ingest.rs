@@ -46,10 +46,8 @@ impl Resolver<'_> {
     }
 
     pub(super) fn push(&self) -> Result<PushConfig, SettingsConflict> {
-        let (allow_entries, endpoint) = (
-            self.list("klamm.push.allow"),
-            self.text("klamm.push.lambda.endpoint"),
-        );
+        let allow_entries = self.list("klamm.push.allow");
+        let endpoint = self.text("klamm.push.lambda.endpoint");
         if !endpoint.is_empty() && !matches!(endpoint.parse(), Ok(Destination::Http { .. })) {
             return Err(SettingsConflict::LambdaEndpoint(endpoint));
         }

@@ -156,7 +156,8 @@ mod tests {
             assert_eq!(is_added, number < REFUSALS_MAX);
         }
         assert!(pending.add(Timestamp(0), denied("Topic:0")));
-        let (access, change) = (access("Topic:t"), "retention.ms".to_owned());
+        let access = access("Topic:t");
+        let change = "retention.ms".to_owned();
         let changed = entry(Some("alice"), Event::Changed { access, change });
         assert!(pending.add(Timestamp(0), changed));
         let lines = pending.take(Timestamp(1_000));

@@ -49,7 +49,8 @@ pub(crate) fn look(coordinators: &Rc<Coordinators>) {
     let transactions = &coordinators.transactions;
     let now = transactions.shard.clock.now();
     let mut before = transactions.settling.0.take();
-    let (mut open, mut due) = (BTreeMap::new(), Vec::new());
+    let mut open = BTreeMap::new();
+    let mut due = Vec::new();
     for partition in transactions.shard.partitions() {
         let driver = partition.driver();
         // The transactions of a mirror belong to the coordinators of its source.

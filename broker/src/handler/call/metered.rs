@@ -87,7 +87,8 @@ impl Call {
     /// Counts `bytes` of records that cannot be withheld, because they are locked for the client.
     pub(crate) fn note_acquired(&mut self, bytes: usize) {
         if let Some(call) = &mut self.0.metered {
-            let (quotas, now) = (&self.0.broker.quotas, self.0.broker.shard.clock.now());
+            let quotas = &self.0.broker.quotas;
+            let now = self.0.broker.shard.clock.now();
             let throttle = quotas.fetched(&call.metered, bytes, now);
             call.decided = Some((longer(throttle, quotas.answering(&call.metered, now)), now));
         }

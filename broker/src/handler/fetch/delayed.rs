@@ -203,7 +203,9 @@ impl DelayedFetch {
             let mut reads = JoinSet::new();
             for (number, wanted) in &wanted {
                 if let Ok(partition) = planned(*number).partition.clone() {
-                    let (broker, number, wanted) = (broker.clone(), *number, *wanted);
+                    let broker = broker.clone();
+                    let number = *number;
+                    let wanted = *wanted;
                     reads.spawn_local(tasks::abort_on_panic(async move {
                         (
                             number,

@@ -103,7 +103,8 @@ fn check_name(
     name: &messages::TopicName,
     creation: Creation,
 ) -> Result<Option<TopicName>, MetadataResponseTopic> {
-    let (rights, resource) = (&call.rights, Resource::topic(name));
+    let rights = &call.rights;
+    let resource = Resource::topic(name);
     let refused = |error: ErrorCode| {
         MetadataResponseTopic::default()
             .with_error_code(error.code())

@@ -94,8 +94,10 @@ pub(super) struct AdmittedBatch {
 impl AdmittedBatch {
     /// Stages or refuses a batch that has waited.
     pub(super) fn stage_late(self, origin: Result<AppendOrigin, PartitionReply>, now: Timestamp) {
-        let (pending, part) = (self.pending.clone(), self.part);
-        let (partition, header) = (self.partition.clone(), *self.validated.batch.header());
+        let pending = self.pending.clone();
+        let part = self.part;
+        let partition = self.partition.clone();
+        let header = *self.validated.batch.header();
         match origin.and_then(|origin| {
             self.stage(origin)
                 .map_err(|error| refused_at_staging(&partition, &error))
@@ -187,7 +189,8 @@ impl Admission {
         if !self.is_enlisted_although_refused(transaction, partition, &header, reply.error) {
             return admitted;
         }
-        let (reply, pending) = (reply.clone(), pending.clone());
+        let reply = reply.clone();
+        let pending = pending.clone();
         self.enlist(transaction, partition, move |enlisted| {
             pending.finish_late(part, enlisted.err().unwrap_or(reply));
         });
@@ -234,12 +237,14 @@ impl Admission {
         partition: &Partition,
         then: impl FnOnce(Result<(), PartitionReply>) + 'static,
     ) {
-        let (owned_transaction, hold) = (transaction.clone(), self.connection.hold());
+        let owned_transaction = transaction.clone();
+        let hold = self.connection.hold();
         let resume = move |enlisted: Result<(), TransactionError>| {
             then(enlisted.map_err(|error| PartitionReply::error(owned_transaction.refusal(error))));
             drop(hold);
         };
-        let (coordinators, client) = (&self.broker.coordinators, transaction.client());
+        let coordinators = &self.broker.coordinators;
+        let client = transaction.client();
         let partition = partition.id().clone();
         Enlistments::add(
             coordinators,
@@ -310,7 +315,8 @@ impl Admission {
             TransactionVersion::V1 => AppendOrigin::Verified,
             TransactionVersion::V2 => AppendOrigin::Enlisted,
         };
-        let (partition, now) = (staging.partition.clone(), self.now);
+        let partition = staging.partition.clone();
+        let now = self.now;
         self.enlist(transaction, &partition, move |enlisted| {
             staging.stage_late(enlisted.map(|()| origin), now);
         });

@@ -40,7 +40,8 @@ fn pass_on(mirrors: &Mirrors, connection: u64, batch: AdmittedBatch, now: Timest
     if batch.partition.driver().intake() == Intake::Own {
         return batch.stage_late(Ok(AppendOrigin::Client), now);
     }
-    let (partition, records) = (batch.partition.clone(), batch.validated.batch.clone());
+    let partition = batch.partition.clone();
+    let records = batch.validated.batch.clone();
     mirrors.forward(
         &partition,
         records,

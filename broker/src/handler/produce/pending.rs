@@ -142,7 +142,8 @@ impl PendingProduce {
 
     /// Sends the response once all parts are done or the client's timeout has passed.
     pub(super) fn await_acknowledgement(self: Rc<Self>, call: Call, timeout_ms: i32) {
-        let (shard, arrived) = (call.broker.shard.clone(), call.arrived());
+        let shard = call.broker.shard.clone();
+        let arrived = call.arrived();
         self.call.replace(Some(call));
         if self.waiting.get() == 0 {
             return self.answer();

@@ -103,7 +103,8 @@ impl Validator {
             Some((records, self.rules(&partition.config())))
         });
         let tasks: Vec<_> = tasks.collect();
-        let (clock, now) = (shard.clock, shard.clock.wall());
+        let clock = shard.clock;
+        let now = shard.clock.wall();
         shard.net.workers.start(move || {
             let mut verdict = |(records, rules)| self.validate(records, rules, now);
             clock.timed(|| {

@@ -133,7 +133,8 @@ impl CommandHandler<'_> {
     ) -> Result<(), MirrorError> {
         let reports =
             reports::gather(self.mirror, &topic_names(topics), ReportKind::FreshGroups).await;
-        let (shard, compiled) = (self.mirror.shard(), self.mirror.compiled());
+        let shard = self.mirror.shard();
+        let compiled = self.mirror.compiled();
         let conditions = Conditions {
             quiet: self
                 .command

@@ -94,7 +94,9 @@ impl Round<'_> {
     /// Records when topics were complete, so that new leaders know whether compaction may have overtaken them.
     pub(super) async fn record_complete_times(&self) -> Result<(), MirrorError> {
         let shard = self.mirror.shard();
-        let (image, config, now) = (shard.image(), shard.config(), shard.clock.wall().millis());
+        let image = shard.image();
+        let config = shard.config();
+        let now = shard.clock.wall().millis();
         let is_due = |linked: &LinkedTopic, complete_at: i64| {
             let topic = topic_config(&config, &image, linked.topic.name.as_str());
             let limit = if topic.cleanup_policy.compact {

@@ -41,27 +41,22 @@ impl Export<'_> {
 
     /// The end of the last batch that both sides have, before any on which they disagree.
     async fn common_end(&self) -> Result<Offset, CopyError> {
-        let (key, partition) = (&self.led.key, &self.led.partition);
+        let key = &self.led.key;
+        let partition = &self.led.partition;
         if self.is_missing_at_source().await? {
             return Ok(partition.driver().earliest_offset());
         }
-        let (start, end) = (
-            self.source.offset(key, OffsetSpec::LogStart).await?,
-            self.source.offset(key, OffsetSpec::HighWatermark).await?,
-        );
+        let start = self.source.offset(key, OffsetSpec::LogStart).await?;
+        let end = self.source.offset(key, OffsetSpec::HighWatermark).await?;
         if partition.driver().is_high_watermark_behind() {
             return Err(CopyError::local(
                 "the new leader does not know its high watermark yet",
             ));
         }
-        let (earliest, own_end) = (
-            partition.driver().earliest_offset(),
-            partition.driver().high_watermark(),
-        );
-        let (offsets, is_compacted) = (
-            start.max(earliest)..end.min(own_end),
-            partition.config().cleanup_policy.compact,
-        );
+        let earliest = partition.driver().earliest_offset();
+        let own_end = partition.driver().high_watermark();
+        let offsets = start.max(earliest)..end.min(own_end);
+        let is_compacted = partition.config().cleanup_policy.compact;
         let mut here = Reader::new(
             Side::Here(&self.mirror.context, partition),
             offsets.clone(),
@@ -104,10 +99,8 @@ impl Export<'_> {
 
     /// The partition that takes the saved records. Its topic is created on first use.
     async fn unmirrored_partition(&self) -> Result<Group, CopyError> {
-        let (shard, name) = (
-            self.mirror.shard(),
-            format!("{}.unmirrored", self.led.topic()),
-        );
+        let shard = self.mirror.shard();
+        let name = format!("{}.unmirrored", self.led.topic());
         if shard.image().topic(&name).is_none() {
             let settings = [
                 ("retention.ms", "-1"),

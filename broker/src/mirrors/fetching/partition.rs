@@ -365,8 +365,10 @@ impl FollowedPartition {
         mut end: Offset,
         batches: Vec<RecordBatch>,
     ) -> Result<Option<Offset>, CopyError> {
-        let (shard, led) = (mirror.shard(), &self.led);
-        let (mut batches, now) = (batches.into_iter().peekable(), shard.clock.now());
+        let shard = mirror.shard();
+        let led = &self.led;
+        let mut batches = batches.into_iter().peekable();
+        let now = shard.clock.now();
         loop {
             if !self.is_wanted() || led.partition.driver().staged_offset() != end {
                 return Ok(None);
@@ -406,7 +408,8 @@ impl FollowedPartition {
 
     /// Deletes the records that the source has deleted.
     fn follow_log_start(&self, mirror: &Rc<Mirror>, source_start: Offset) {
-        let (partition, now) = (&self.led.partition, mirror.shard().clock.now());
+        let partition = &self.led.partition;
+        let now = mirror.shard().clock.now();
         let before = source_start.min(partition.driver().high_watermark());
         let is_due = self
             .led
@@ -416,7 +419,8 @@ impl FollowedPartition {
             .is_none_or(|at| now.since(at) >= TRIM_INTERVAL);
         if before > partition.driver().earliest_offset() && is_due && !self.keeps_history(mirror) {
             self.led.state.borrow_mut().trimmed_at = Some(now);
-            let (archiver, partition) = (mirror.context.archiver.clone(), partition.clone());
+            let archiver = mirror.context.archiver.clone();
+            let partition = partition.clone();
             // After a failure, a later response starts the deletion again.
             tasks::spawn(async move {
                 delete_before(&archiver, &partition, before).await.ok();

@@ -103,7 +103,8 @@ pub(crate) async fn register_late(broker: &Broker, health: &Health) -> Result<()
 }
 
 async fn register(broker: &Broker) -> Result<(), ServeError> {
-    let (controller, shard) = (&broker.controller, &broker.shard);
+    let controller = &broker.controller;
+    let shard = &broker.shard;
     let request = Request::Register(registration(shard));
     let mut reported = None;
     while let Err(refused) = controller::requests::ask(controller, request.clone()).await {

@@ -271,12 +271,10 @@ impl<'a> RecordSearch<'a> {
             .iter()
             .filter(|object| self.objects.contains(&object.name))
         {
-            let (objects, revision, old, record_filter) = (
-                reviser.objects.clone(),
-                reviser.revision.clone(),
-                [object.clone()],
-                self.record_filter(),
-            );
+            let objects = reviser.objects.clone();
+            let revision = reviser.revision.clone();
+            let old = [object.clone()];
+            let record_filter = self.record_filter();
             let object_bytes = self.archiver.memory().rewritten_object_bytes() as u64;
             let rewritten = self.archive.run(async move {
                 objects
@@ -291,7 +289,8 @@ impl<'a> RecordSearch<'a> {
 
     /// Makes the archive and the table flush early, and waits until they reach `end` and `table_end`.
     async fn await_archived(&self, end: Offset, table_end: Offset) -> Result<(), ErasureError> {
-        let (partition, clock) = (self.partition, self.archiver.shard.clock);
+        let partition = self.partition;
+        let clock = self.archiver.shard.clock;
         partition.local().flush_until.set(Some(end));
         let deadline = clock.now() + WAIT_MAX;
         loop {

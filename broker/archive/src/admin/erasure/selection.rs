@@ -120,7 +120,8 @@ impl Selection {
             return Some(FilteredBatch::default());
         }
         let inflated = batch.inflated_record_bytes(INFLATED_BYTES_MAX).ok()?;
-        let (mut erased, mut kept) = (Vec::new(), Vec::new());
+        let mut erased = Vec::new();
+        let mut kept = Vec::new();
         for record in batch.facts(&inflated) {
             let record = record.ok()?;
             let offset = batch.base_offset().plus(record.offset_delta.into());

@@ -66,7 +66,8 @@ async fn load_pieces(
     owner: &ArchiveOwner,
     mut rest: Range<Offset>,
 ) -> Result<ObjectFindings, StoreError> {
-    let (mut pieces, mut damages) = (Vec::new(), Vec::new());
+    let mut pieces = Vec::new();
+    let mut damages = Vec::new();
     while rest.start < rest.end {
         match PartitionArchive::load(store.clone(), owner.clone(), rest.clone()).await {
             Ok(objects) => {

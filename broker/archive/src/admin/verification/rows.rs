@@ -108,7 +108,9 @@ async fn read_table(
     plans: Plans,
     end: Offset,
 ) -> Result<TableFindings, VerificationError> {
-    let (mut audit, mut damages, mut holes) = (Audit::default(), Vec::new(), Vec::new());
+    let mut audit = Audit::default();
+    let mut damages = Vec::new();
+    let mut holes = Vec::new();
     // Earlier files may have been deleted on purpose.
     let mut next = plans.keys().next().map_or(end, ObjectName::base);
     for (plan, files) in plans.into_iter().filter(|(plan, _)| plan.end() <= end) {

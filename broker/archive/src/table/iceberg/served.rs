@@ -29,7 +29,8 @@ pub struct ServedTable {
 /// The tables of all topics with `klamm.table.format=iceberg`. If several topics would give the same name,
 /// such as `a.b` and `a_b`, none gets it: a query must never find the rows of another topic.
 pub fn served_tables(archiver: &Archiver) -> Vec<ServedTable> {
-    let (image, config) = (archiver.shard.image(), archiver.shard.config());
+    let image = archiver.shard.image();
+    let config = archiver.shard.config();
     let topics = image.topics().filter(|topic| {
         topic_config(&config, &image, topic.name.as_str())
             .table

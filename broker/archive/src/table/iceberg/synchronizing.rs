@@ -37,10 +37,8 @@ pub(in crate::table) async fn synchronize(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, TableError> {
-    let (epoch, table_end) = (
-        partition.driver().leader_epoch(),
-        table_end_offset(&partition.driver()),
-    );
+    let epoch = partition.driver().leader_epoch();
+    let table_end = table_end_offset(&partition.driver());
     let state = partition
         .driver()
         .archive()
@@ -56,7 +54,8 @@ pub(in crate::table) async fn synchronize(
         state,
     };
     confirm_location(archiver, archive).await?;
-    let (lake, index) = (step.lake.clone(), partition.id().partition);
+    let lake = step.lake.clone();
+    let index = partition.id().partition;
     let is_setting_text = partition.config().table.has_text_keys;
     let version = archive
         .run(async move { lake.rows.current().await })
@@ -159,10 +158,8 @@ impl Synchronization<'_> {
 
     /// Lists the files that complete plans have left in folders.
     async fn import(&self, mut listed: Option<Progress>) -> Result<ImportOutcome, TableError> {
-        let (from, end) = (
-            listed.map_or(Offset::ZERO, |listed| listed.end),
-            self.state.table_end(),
-        );
+        let from = listed.map_or(Offset::ZERO, |listed| listed.end);
+        let end = self.state.table_end();
         if from >= end || self.state.table_plan_number() == 0 {
             return Ok(ImportOutcome::Position(listed));
         }
@@ -177,7 +174,8 @@ impl Synchronization<'_> {
         while let Some((plan, files)) = plans.pop_first() {
             keys.extend(files.into_all());
             if keys.len() >= IMPORTED_FILES || plans.is_empty() {
-                let (lake, keys) = (self.lake.clone(), std::mem::take(&mut keys));
+                let lake = self.lake.clone();
+                let keys = std::mem::take(&mut keys);
                 if !self
                     .archive
                     .run(async move { lake.import(index, listed, plan, keys).await })
@@ -193,7 +191,8 @@ impl Synchronization<'_> {
 
     /// Makes sure that no plan so far can be listed any more, and plans the current one again.
     async fn close_plan(&self, listed: Option<Progress>) -> Result<bool, TableError> {
-        let (plan_number, end) = (self.state.table_plan_number(), self.state.table_end());
+        let plan_number = self.state.table_plan_number();
+        let end = self.state.table_end();
         // Plans without a commit, such as those that found new columns, need not be closed.
         let is_closed = |progress: &Progress| {
             progress.end == end
@@ -216,7 +215,8 @@ impl Synchronization<'_> {
                 return Ok(false);
             }
         }
-        let (lake, epoch) = (self.lake.clone(), self.epoch);
+        let lake = self.lake.clone();
+        let epoch = self.epoch;
         self.partition.local().lake.position.replace(Some(Position {
             lake,
             epoch,
@@ -226,7 +226,8 @@ impl Synchronization<'_> {
     }
 
     async fn reset(&self, from: Option<Progress>, to: Progress) -> Result<bool, TableError> {
-        let (lake, index) = (self.lake.clone(), self.partition.id().partition);
+        let lake = self.lake.clone();
+        let index = self.partition.id().partition;
         Ok(self
             .archive
             .run(async move { lake.reset(index, from, to).await })

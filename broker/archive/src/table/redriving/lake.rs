@@ -54,7 +54,8 @@ impl PartitionErrors<'_> {
     /// Retries each file, and counts the new rows in `redriven`. Returns the number of errors that are left,
     /// or `None` if a file was merged meanwhile.
     async fn pass(&self, redriven: &mut u64) -> Result<Option<u64>, TableError> {
-        let (lake, index) = (self.lake.clone(), self.partition.id().partition);
+        let lake = self.lake.clone();
+        let index = self.partition.id().partition;
         let found = self.archive.run(async move {
             let version = lake.errors.current().await?;
             let is_own = |live: &LiveFile| live.file().may_have(index, Offset::ZERO);
@@ -83,13 +84,17 @@ impl PartitionErrors<'_> {
             redriven: 0,
             left: 0,
         };
-        let (archiver, archive, partition) = (self.archiver, self.archive, self.partition);
+        let archiver = self.archiver;
+        let archive = self.archive;
+        let partition = self.partition;
         let index = partition.id().partition;
         if file.file().partition() != Some(index) {
             let feature = "errors of several partitions in one file".to_owned();
             return Err(LakeError::Unsupported(feature).into());
         }
-        let (lake, known, read) = (self.lake.clone(), version.clone(), file.clone());
+        let lake = self.lake.clone();
+        let known = version.clone();
+        let read = file.clone();
         let content = archive.run(async move { lake.errors.rows_of(&known, &read).await });
         let Some(content) = content.await? else {
             return Ok(Some(NO_ERRORS));
@@ -107,8 +112,10 @@ impl PartitionErrors<'_> {
         let Some(done) = converted.await? else {
             return Ok(Some(NO_ERRORS));
         };
-        let (lake, version) = (self.lake.clone(), version.clone());
-        let (redriven, left) = (done.rows, done.errors);
+        let lake = self.lake.clone();
+        let version = version.clone();
+        let redriven = done.rows;
+        let left = done.errors;
         let rest = (left > 0).then_some(done.rest);
         let replace = async move { lake.redrive(index, &version, file, done.files, rest).await };
         let is_done = redriven == 0 || archive.run(replace).await?;

@@ -303,7 +303,8 @@ impl ConnectionTask {
     /// Whether reading has to stop because the memory for requests is used up. Also tells the
     /// deadlines whether a request is arriving, and how long it may take.
     fn is_starved(&mut self) -> bool {
-        let (budget, deadlines) = (&self.connection.shared.budget, &mut self.deadlines);
+        let budget = &self.connection.shared.budget;
+        let deadlines = &mut self.deadlines;
         let is_arriving = self.decoder.pending_bytes() > 0 && !self.connection.paused.get();
         // The next request may have begun right after the one that was just completed.
         if std::mem::take(&mut self.completed_request) || !is_arriving {

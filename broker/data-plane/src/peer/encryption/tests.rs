@@ -107,7 +107,8 @@ fn meet(connecting: &PeerSecurity, accepting: &PeerSecurity) -> Result<bool, Str
 #[test]
 fn connections_are_encrypted_if_both_brokers_can_and_refused_if_only_one_insists() {
     let open = PeerSecurity::Open;
-    let (accept, require) = (accept(), require(SECRET));
+    let accept = accept();
+    let require = require(SECRET);
     let refused = || Err(Mistrust::Unencrypted.to_string());
     assert_eq!(meet(&open, &open), Ok(false));
     assert_eq!(meet(&open, &accept), Ok(false));

@@ -51,7 +51,8 @@ pub(super) fn put_topic(out: &mut BytesMut, topic: &NewTopic) {
 
 pub(super) fn take_topic(bytes: &mut Bytes) -> Result<NewTopic, WireError> {
     let mut topic = NewTopic::with_defaults(&take_text(bytes)?);
-    (topic.num_partitions, topic.replication_factor) = (bytes.try_get_i32()?, bytes.try_get_i16()?);
+    topic.num_partitions = bytes.try_get_i32()?;
+    topic.replication_factor = bytes.try_get_i16()?;
     while !bytes.is_empty() {
         let mut text = || {
             bytes

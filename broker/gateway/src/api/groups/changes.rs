@@ -22,7 +22,8 @@ use crate::selection::{check_not_a_timestamp, parse_position, select_partitions}
 pub(crate) async fn reset(caller: &Caller, name: &str, body: Incoming) -> Result<Value, ApiError> {
     let mut fields = Fields::read(body).await?;
     let kafka = &caller.kafka;
-    let (choices, executes) = (fields.list("topics")?, fields.flag("execute")?);
+    let choices = fields.list("topics")?;
+    let executes = fields.flag("execute")?;
     let position = parse_position("to", &fields.required("to")?)?;
     fields.end()?;
     let coordinator = coordinator(caller, name).await?;

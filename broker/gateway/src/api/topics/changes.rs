@@ -139,7 +139,8 @@ pub(crate) async fn configure(
     target: &Target,
     body: Incoming,
 ) -> Result<Value, ApiError> {
-    let (name, is_preview) = (&target.name, target.is_preview);
+    let name = &target.name;
+    let is_preview = target.is_preview;
     let changes = Fields::read(body).await?.into_texts()?;
     let configs = changes.iter().map(|(name, value)| {
         AlterableConfig::default()

@@ -39,7 +39,8 @@ pub(super) struct Signer {
 impl Signer {
     /// Finds the owner of the request's access key.
     pub(super) async fn look_up(call: &Call, operation: Operation) -> Result<Self, Exception> {
-        let (intake, fail) = (&call.intake, |refusal| operation.exception(refusal));
+        let intake = &call.intake;
+        let fail = |refusal| operation.exception(refusal);
         let view = intake.view().await.map_err(fail)?;
         // An SDK always signs its requests, so a cluster without accounts has to ignore the signature.
         if !view.has_accounts || !call.head.headers.contains_key(AUTHORIZATION) {

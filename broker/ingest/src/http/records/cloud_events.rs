@@ -47,7 +47,8 @@ pub(super) fn parse_document(document: &[u8], timestamp: Timestamp) -> Result<Ne
     }
     let mut fields = json::fields(document)?;
     fields.retain(|_, value| value.get() != "null");
-    let (data, encoded) = (fields.remove("data"), fields.remove("data_base64"));
+    let data = fields.remove("data");
+    let encoded = fields.remove("data_base64");
     let attributes = fields
         .into_iter()
         .map(|(name, value)| Ok((name, json::payload(value)?.unwrap_or_default().into())));

@@ -249,7 +249,8 @@ async fn write_batch(call: &mut Call) -> Result<Response, Refusal> {
     let now = call.now();
     let ParsedBatch { entries, records } = parse(body, move |body| parse_batch(&body, now)).await?;
     let mut outcomes = call.write(&device, &topic, records).await?.into_iter();
-    let (mut successes, mut failures) = (Vec::new(), Vec::new());
+    let mut successes = Vec::new();
+    let mut failures = Vec::new();
     for ParsedEntry { id, summary } in entries {
         let (outcome, summary) = match summary {
             Ok(summary) => (

@@ -295,7 +295,8 @@ impl Log {
         let segments = self.segments.iter().rev();
         let after = segments.take_while(|segment| segment.end_offset() > offset);
         let part = |segment: &Segment| {
-            let (base, end) = (segment.base_offset(), segment.end_offset());
+            let base = segment.base_offset();
+            let end = segment.end_offset();
             let records = end.since(base.max(offset)) as f64 / end.since(base) as f64;
             (segment.length() as f64 * records) as u64
         };

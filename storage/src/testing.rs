@@ -225,7 +225,8 @@ pub(crate) type Holes = Vec<(i64, i64)>;
 
 /// Every readable record, and the ranges of offsets that cannot be read.
 pub(crate) fn read_around(log: &mut Log) -> (Records, Holes) {
-    let (mut records, mut holes) = (Vec::new(), Vec::new());
+    let mut records = Vec::new();
+    let mut holes = Vec::new();
     let mut next = log.log_start_offset();
     let end = log.log_end_offset();
     while next < end {

@@ -278,7 +278,8 @@ impl<K: Kind> ModernGroup<K> {
     ) -> Result<(), Refusal> {
         let holder = instance_id.and_then(|id| self.members.static_member(id));
         let is_known = holder.or_else(|| self.members.id_of(member_id)).is_some();
-        let (max, kind) = (K::max_size(config), K::TYPE.as_str());
+        let max = K::max_size(config);
+        let kind = K::TYPE.as_str();
         if is_known || self.members.len() < max {
             return Ok(());
         }

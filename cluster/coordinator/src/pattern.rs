@@ -59,7 +59,8 @@ impl Translator<'_> {
             rest: expression.chars().peekable(),
             output: String::new(),
         };
-        let (mut depth, mut was_repetition) = (0_usize, false);
+        let mut depth = 0_usize;
+        let mut was_repetition = false;
         // In RE2, a repetition after `(?i)` applies to what comes before the flags.
         let mut flags = String::new();
         while let Some(next) = translator.rest.next() {

@@ -205,7 +205,8 @@ pub enum StreamsStatusCode {
 
 impl StreamsStatusCode {
     pub(crate) fn with(self, detail: impl Into<String>) -> StreamsStatus {
-        let (code, detail) = (self, detail.into());
+        let code = self;
+        let detail = detail.into();
         StreamsStatus { code, detail }
     }
 }

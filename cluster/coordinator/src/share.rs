@@ -61,7 +61,8 @@ impl Kind for ShareKind {
         member: &Member<Partition>,
         _owned: Option<&Partitions>,
     ) -> MemberAssignment<Partition> {
-        let (topics, epoch) = (&member.profile().topics, group.target_epoch());
+        let topics = &member.profile().topics;
+        let epoch = group.target_epoch();
         let is_subscribed = |topic| {
             catalog
                 .topic_name(topic)

@@ -133,7 +133,8 @@ impl Kind for StreamsKind {
     }
 
     fn refresh_topics(group: &mut StreamsGroup, context: &mut GroupContext<'_>) -> TopicSummary {
-        let (catalog, id) = (&**context.catalog, group.id().clone());
+        let catalog = &**context.catalog;
+        let id = group.id().clone();
         let streams = &mut group.kind;
         streams.layout = Some(Layout::new(&streams.topology, catalog));
         streams.standby_replicas = catalog.standby_replicas(id.as_str());
@@ -191,7 +192,8 @@ impl Kind for StreamsKind {
     }
 
     fn profile_dropped(group: &mut StreamsGroup, _: &mut GroupContext<'_>, old: &MemberProfile) {
-        let (streams, members) = (&mut group.kind, &group.members);
+        let streams = &mut group.kind;
+        let members = &group.members;
         if old
             .streams
             .as_ref()

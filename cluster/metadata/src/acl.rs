@@ -143,7 +143,8 @@ impl ResourceType {
     /// may perform.
     pub const fn all_operations(self) -> i32 {
         let operations = self.operations();
-        let (mut bits, mut next) = (0, 0);
+        let mut bits = 0;
+        let mut next = 0;
         while next < operations.len() {
             bits |= operations[next].bit();
             next += 1;

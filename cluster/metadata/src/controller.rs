@@ -219,7 +219,8 @@ impl Controller<'_> {
 
     /// The reason why a replication factor of `asked` is not possible.
     fn too_few_brokers(&self, asked: i16, placement: &Placement) -> Refusal {
-        let (alive, registered) = (placement.alive_count(), self.image.broker_count());
+        let alive = placement.alive_count();
+        let registered = self.image.broker_count();
         let open = self.image.open_broker_count();
         if usize::try_from(asked).is_ok_and(|asked| open < asked && asked <= registered) {
             return Refusal::TooFewOpen { asked, open };

@@ -136,7 +136,8 @@ impl Describer<'_> {
             return Ok(self.all_brokers());
         }
         if name != self.broker.0.to_string() {
-            let (expected, received) = (self.broker.0, name.to_owned());
+            let expected = self.broker.0;
+            let received = name.to_owned();
             return Err(Refusal::OtherBroker { expected, received });
         }
         let rows = self
@@ -226,7 +227,9 @@ impl Describer<'_> {
                 value: value.clone(),
                 source,
             };
-            let (name, read_only, synonyms) = (name.clone(), !row.is_dynamic(), vec![synonym]);
+            let name = name.clone();
+            let read_only = !row.is_dynamic();
+            let synonyms = vec![synonym];
             ConfigEntry {
                 row,
                 name,

@@ -116,7 +116,8 @@ impl GroupDefaults {
         group.check_texts()?;
         for (session, heartbeat) in SESSIONS {
             let is_own = configs.contains_key(session) || configs.contains_key(heartbeat);
-            let (timeout, interval) = (group.number(session), group.number(heartbeat));
+            let timeout = group.number(session);
+            let interval = group.number(heartbeat);
             if is_own && timeout <= interval {
                 let problem = Problem::TooSmall(format!("{}, above {heartbeat}", interval + 1));
                 return Err(invalid(session, timeout, problem));
@@ -182,7 +183,8 @@ impl<'a> GroupConfig<'a> {
         } else {
             return Ok(());
         };
-        let (value, problem) = (self.text(name).to_owned(), Problem::Not(wanted));
+        let value = self.text(name).to_owned();
+        let problem = Problem::Not(wanted);
         Err(ConfigError::Invalid {
             name,
             value,

@@ -449,7 +449,8 @@ impl MetadataImage {
                 self.client_quotas.set_address(*address, *limit);
             }
             MetadataRecord::ProducerIds { next } => {
-                let (from, to) = (self.next_producer_id, next.0);
+                let from = self.next_producer_id;
+                let to = next.0;
                 if to < from {
                     return Err(MisplacedRecord::ProducerIdsGoBack { from, to });
                 }
@@ -561,14 +562,16 @@ impl MetadataImage {
         match position.filter(|position| *position <= topic.partitions.len()) {
             Some(position) if position < topic.partitions.len() => {
                 if !partition.follows(&topic.partitions[position]) {
-                    let (topic, partition) = (topic.name.clone(), index.0);
+                    let topic = topic.name.clone();
+                    let partition = index.0;
                     return Err(MisplacedRecord::ReplicaIdsAgain { topic, partition });
                 }
                 Arc::make_mut(topic).partitions[position] = partition;
             }
             Some(_) => Arc::make_mut(topic).partitions.push(partition),
             None => {
-                let (topic, partition) = (topic.name.clone(), index.0);
+                let topic = topic.name.clone();
+                let partition = index.0;
                 return Err(MisplacedRecord::Gap { topic, partition });
             }
         }

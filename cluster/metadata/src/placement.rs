@@ -267,7 +267,8 @@ mod tests {
     }
 
     fn spread(counts: impl Iterator<Item = usize> + Clone) -> usize {
-        let (least, most) = (counts.clone().min(), counts.max());
+        let least = counts.clone().min();
+        let most = counts.max();
         most.unwrap_or(0) - least.unwrap_or(0)
     }
 
@@ -276,13 +277,15 @@ mod tests {
         let mut dice = ChaCha8Rng::seed_from_u64(1);
         let mut below = |end: usize| dice.next_u32() as usize % end;
         for round in 0..400 {
-            let (brokers, racks) = (1 + below(9), 1 + below(5));
+            let brokers = 1 + below(9);
+            let racks = 1 + below(5);
             let rack = |number: usize| (number > 0).then(|| format!("rack {number}"));
             let racks: Racks = (0..brokers)
                 .map(|id| (BrokerId(id as i32), rack(below(racks))))
                 .collect();
             let rack_count = racks.values().collect::<BTreeSet<_>>().len();
-            let (factor, count) = (1 + below(brokers), 1 + below(60));
+            let factor = 1 + below(brokers);
+            let count = 1 + below(60);
             let placed = placement(&racks).place(below(100), below(10), count, factor);
             assert_eq!(placed.len(), count);
             let mut led: BTreeMap<_, usize> = racks.keys().map(|id| (*id, 0)).collect();
@@ -319,7 +322,9 @@ mod tests {
         let mut dice = ChaCha8Rng::seed_from_u64(2);
         let mut below = |end: usize| dice.next_u32() as usize % end;
         for round in 0..400 {
-            let (brokers, machines, racks) = (1 + below(16), 1 + below(6), below(4));
+            let brokers = 1 + below(16);
+            let machines = 1 + below(6);
+            let racks = below(4);
             let site = |machine: usize| Site {
                 rack: machine.checked_rem(racks).map(|rack| NAMES[rack]),
                 machine: Some(NAMES[machine]),

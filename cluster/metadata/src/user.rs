@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn users_have_one_credential_for_each_mechanism_until_it_is_removed() {
-        let (sha256, sha512) = (ScramMechanism::Sha256, ScramMechanism::Sha512);
+        let sha256 = ScramMechanism::Sha256;
+        let sha512 = ScramMechanism::Sha512;
         let mut users = UserImage::default();
         users.set("alice", sha256, Some(credential(4_096)));
         users.set("alice", sha512, Some(credential(8_192)));

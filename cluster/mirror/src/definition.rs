@@ -199,7 +199,8 @@ pub fn check_name(name: &str) -> Result<(), String> {
 #[test]
 fn patterns_match_whole_names_and_never_internal_topics() {
     let selector = |topics: &str| {
-        let (topics, exclude) = (vec![topics.to_owned()], vec![".*-test".to_owned()]);
+        let topics = vec![topics.to_owned()];
+        let exclude = vec![".*-test".to_owned()];
         Definition {
             topics,
             exclude,
@@ -207,7 +208,8 @@ fn patterns_match_whole_names_and_never_internal_topics() {
         }
         .selector()
     };
-    let (named, all) = (selector("orders|pay.*").unwrap(), selector(".*").unwrap());
+    let named = selector("orders|pay.*").unwrap();
+    let all = selector(".*").unwrap();
     assert!(named.has_topic("orders") && named.has_topic("payments"));
     assert!(
         !named.has_topic("orders2") && !named.has_topic("repay") && !named.has_topic("pay-test")

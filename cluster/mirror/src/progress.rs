@@ -173,7 +173,8 @@ mod tests {
 
     #[test]
     fn a_partition_that_never_catches_up_is_as_old_as_the_end_that_it_has_reached() {
-        let (mut progress, at) = (Progress::default(), Offset::new);
+        let mut progress = Progress::default();
+        let at = Offset::new;
         assert_eq!(progress.note(at(0)..at(10), at(30), Timestamp(1)), 1.0);
         assert_eq!(progress.complete_at, None);
         assert_eq!(progress.note(at(10)..at(30), at(35), Timestamp(2)), 0.75);
@@ -186,7 +187,8 @@ mod tests {
 
     #[test]
     fn forwarded_batches_are_not_foreign_in_either_order() {
-        let (mut writers, now) = (WriterTracker::default(), Instant::START);
+        let mut writers = WriterTracker::default();
+        let now = Instant::START;
         writers.start_watching(Offset::new(10), now);
         writers.note_fetched(batch(8..10, 0).header(), now);
         writers.forwarding = 2;

@@ -401,7 +401,8 @@ fn not_ready(broker: &Broker<'_>) -> Option<Reason> {
 const NEARLY_FULL_PERCENT: u64 = 90;
 
 fn bad_disk(cluster: &Cluster<'_>, broker: &Broker<'_>) -> Option<Reason> {
-    let (report, id) = (broker.report()?, broker.id.0);
+    let report = broker.report()?;
+    let id = broker.id.0;
     let percent = 100 * report.used_bytes() / report.total_bytes.max(1);
     let limit = NEARLY_FULL_PERCENT.max(cluster.rules().disk_percent.into());
     let advice = "grow it, add a broker, or shorten the retention";

@@ -77,7 +77,8 @@ impl<'a> Progress<'a> {
     }
 
     fn summary(&self, includes: impl Fn(usize, &Partition<'_>) -> bool) -> MovesLeft {
-        let (mut replicas, mut unplaced_bytes) = (0, 0);
+        let mut replicas = 0;
+        let mut unplaced_bytes = 0;
         let mut by_receiver: BTreeMap<BrokerId, u64> = BTreeMap::new();
         let mut waiting = Vec::new();
         let partitions = self.cluster.partitions.iter().enumerate();

@@ -148,7 +148,8 @@ fn describe_broker(
     progress: &Progress<'_>,
     broker: &Broker<'_>,
 ) -> api::Broker {
-    let (id, snapshot) = (broker.id, cluster.snapshot);
+    let id = broker.id;
+    let snapshot = cluster.snapshot;
     let order = snapshot.image.duty_order(id);
     let listener = broker.image.listeners.first();
     let disks = broker.report().filter(|report| report.total_bytes > 0);

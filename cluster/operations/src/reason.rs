@@ -118,7 +118,8 @@ pub struct Reason {
 impl Reason {
     /// A problem whose beginning is unknown.
     pub fn new(code: Code, text: impl Into<String>) -> Self {
-        let (text, since) = (text.into(), None);
+        let text = text.into();
+        let since = None;
         Self { code, text, since }
     }
 

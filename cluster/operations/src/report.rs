@@ -151,8 +151,10 @@ impl Report {
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let bytes = &mut bytes;
         let condition = *Condition::ALL.get(usize::from(bytes.try_get_u8().ok()?))?;
-        let (total_bytes, free_bytes) = (take_amount(bytes)?, take_amount(bytes)?);
-        let (deleted_bytes, moved_bytes) = (take_amount(bytes)?, take_amount(bytes)?);
+        let total_bytes = take_amount(bytes)?;
+        let free_bytes = take_amount(bytes)?;
+        let deleted_bytes = take_amount(bytes)?;
+        let moved_bytes = take_amount(bytes)?;
         let length = usize::from(bytes.try_get_u8().ok()?);
         let version = String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()?;
         let count = bytes.try_get_u32().ok()?;
@@ -196,7 +198,8 @@ fn take_alarm(bytes: &mut &[u8]) -> Option<Alarm> {
         let length = usize::from(bytes.try_get_u16().ok()?);
         String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()
     };
-    let (name, text) = (text()?, text()?);
+    let name = text()?;
+    let text = text()?;
     // A later version may have more codes.
     let code = Code::ALL.iter().find(|code| code.name() == name);
     Some(Alarm {

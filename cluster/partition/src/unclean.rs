@@ -62,13 +62,15 @@ pub fn force(log: &mut Log, own: ReplicaId, learners: Vec<ReplicaId>) -> Result<
 
 /// Whether no records follow the configuration that the last unclean election began with.
 pub fn is_just_forced(log: &Log) -> bool {
-    let (mut elections, mut forced_at) = (0, None);
+    let mut elections = 0;
+    let mut forced_at = None;
     for meta in log.metas() {
         if let MetaKind::Membership(bytes) = &meta.kind
             && let Ok(members) = Members::decode(bytes)
             && members.unclean_elections > elections
         {
-            (elections, forced_at) = (members.unclean_elections, Some(meta.at_offset));
+            elections = members.unclean_elections;
+            forced_at = Some(meta.at_offset);
         }
     }
     forced_at == Some(log.log_end_offset())

@@ -140,7 +140,8 @@ impl AllowList {
             address,
             is_broker,
         } = target;
-        let (ip, port) = (canonical(address.ip()), address.port());
+        let ip = canonical(address.ip());
+        let port = address.port();
         let class = if is_broker {
             AddressClass::Sensitive
         } else {

@@ -158,7 +158,8 @@ impl Progress {
             .next()
             .map_or(self.next, |first| self.next.min(*first));
 
-        let (mut metadata, mut end) = (format!("{METADATA_PREFIX}{id}/{offset}/"), offset);
+        let mut metadata = format!("{METADATA_PREFIX}{id}/{offset}/");
+        let mut end = offset;
         for (number, run) in self.finished_runs().enumerate() {
             if metadata.len() > METADATA_BYTES_MAX {
                 break;

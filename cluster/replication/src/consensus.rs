@@ -165,12 +165,14 @@ impl Consensus {
     /// Replaces the random election timeout that raft-rs draws whenever its role or term changes. A
     /// new timeout is drawn then, and for each election.
     fn draw_election_timeout(&mut self, stood: bool) {
-        let (role, term) = (self.node.raft.state, self.node.raft.term);
+        let role = self.node.raft.state;
+        let term = self.node.raft.term;
         let election = &mut self.election;
         if stood || (role, term) != (election.role, election.term) {
             election.draws += 1;
             election.ticks = election::timeout_ticks(election.seed, election.draws);
-            (election.role, election.term) = (role, term);
+            election.role = role;
+            election.term = term;
         }
         let ticks = election.ticks;
         self.node.raft.set_randomized_election_timeout(ticks);

@@ -157,7 +157,8 @@ impl CandidateOrder {
             let newness = newcomers.iter().position(|newcomer| *newcomer == voter);
             (newness, voter)
         };
-        let (own, mut turn) = (place(own), Self::FIRST);
+        let own = place(own);
+        let mut turn = Self::FIRST;
         for earlier in voters.filter(|voter| *voter != gone).map(place) {
             turn.rank += usize::from(earlier < own);
             turn.is_behind |= earlier.0.is_none() && own.0.is_some();

@@ -185,7 +185,9 @@ impl std::fmt::Display for Effect {
 }
 
 fn write_meta(f: &mut std::fmt::Formatter<'_>, meta: &MetaEntry) -> std::fmt::Result {
-    let (index, term, offset) = (meta.index, meta.term.get(), meta.at_offset);
+    let index = meta.index;
+    let term = meta.term.get();
+    let offset = meta.at_offset;
     match &meta.kind {
         MetaKind::Noop => write!(f, " noop#{index}/{term}@{offset}"),
         MetaKind::Archive(state) => write!(f, " archive#{index}/{term}@{offset} {state}"),
@@ -200,7 +202,9 @@ fn write_meta(f: &mut std::fmt::Formatter<'_>, meta: &MetaEntry) -> std::fmt::Re
 }
 
 fn write_entry(f: &mut std::fmt::Formatter<'_>, entry: &DataEntry) -> std::fmt::Result {
-    let (first, last) = (entry.batch.base_offset(), entry.batch.last_offset());
-    let (index, term): (LogIndex, Term) = (entry.index, entry.term);
+    let first = entry.batch.base_offset();
+    let last = entry.batch.last_offset();
+    let index: LogIndex = entry.index;
+    let term: Term = entry.term;
     write!(f, " #{index}/{}@{first}..{last}", term.get())
 }

@@ -493,7 +493,8 @@ impl Replica {
         if hard_state.is_none() && metas.is_empty() {
             return;
         }
-        let (has_vote, has_entries) = (hard_state.is_some(), !metas.is_empty());
+        let has_vote = hard_state.is_some();
+        let has_entries = !metas.is_empty();
         let ticket = self.persistence.issue_ticket(has_vote, has_entries);
         if let Some(last) = metas.last() {
             self.write_queue.journaled(ticket, last.index);

@@ -82,7 +82,8 @@ impl RestoredState {
 
     /// Checks the state, and returns the table of terms.
     pub(crate) fn check(&self) -> Result<Terms, RestoreError> {
-        let (first_index, last_index) = (self.first_index, self.last.index);
+        let first_index = self.first_index;
+        let last_index = self.last.index;
         if first_index == LogIndex::ZERO || last_index.next() < first_index {
             return Err(RestoreError::EndBeforeStart {
                 first_index,
@@ -106,7 +107,8 @@ impl RestoredState {
             }
             before = index;
         }
-        let (journal, log) = (self.hard_state.term, terms.last_term());
+        let journal = self.hard_state.term;
+        let log = terms.last_term();
         if journal < log {
             return Err(RestoreError::JournalBehindLog { journal, log });
         }

@@ -130,7 +130,8 @@ impl Delays {
 
     /// `None` without delays, or if it is above all bounds.
     pub fn p99_ms(&self) -> Option<u64> {
-        let (all, mut below) = (self.count(), 0);
+        let all = self.count();
+        let mut below = 0;
         let mut buckets = DELAY_BOUNDS_MS.into_iter().zip(self.counts);
         let found = buckets.find(|(_, count)| {
             below += count;

@@ -142,7 +142,8 @@ impl RecordBatch {
     }
 
     fn verify_checksum(&self) -> Result<(), BatchError> {
-        let (stored, computed) = (self.header.checksum(), self.computed_checksum());
+        let stored = self.header.checksum();
+        let computed = self.computed_checksum();
         if stored == computed {
             Ok(())
         } else {

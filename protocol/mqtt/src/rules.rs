@@ -251,7 +251,8 @@ mod tests {
 
     fn check(topic: &str, expected: Result<(&str, Option<&str>), NoRoute>) {
         let rules = Rules(RULES.iter().map(|rule| rule.parse().unwrap()).collect());
-        let (user, client) = ("alice", "c7");
+        let user = "alice";
+        let client = "c7";
         let route = rules.route(topic, Publisher { user, client });
         let found = route
             .as_ref()

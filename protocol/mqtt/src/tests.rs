@@ -120,7 +120,9 @@ fn replies_have_the_form_of_their_version() {
         reply.write(version, bytes_max, &mut out);
         assert_eq!(out, expected, "{reply:?}");
     };
-    let (problem, v3, v5) = ((Reason::NotAuthorized, "no"), Version::V3, Version::V5);
+    let problem = (Reason::NotAuthorized, "no");
+    let v3 = Version::V3;
+    let v5 = Version::V5;
     check(Reply::Refuse(problem), v3, 99, b"\x20\x02\0\x05");
     check(
         Reply::Refuse(problem),

@@ -63,7 +63,8 @@ impl Cache {
         };
         let before = session.len();
         change(session);
-        let (after, is_too_large) = (session.len(), session.len() > SESSION_PARTITIONS_MAX);
+        let after = session.len();
+        let is_too_large = session.len() > SESSION_PARTITIONS_MAX;
         self.partitions = self.partitions - before + after;
         if is_too_large || self.partitions > self.partitions_max {
             self.remove(id);

@@ -328,7 +328,8 @@ fn incremental_responses_contain_as_much_as_full_ones() {
             for answer in topics.flat_map(|topic| &mut topic.partitions) {
                 let (high_watermark, start, error) = truth[answer.index as usize];
                 if error == ErrorCode::None {
-                    (answer.high_watermark, answer.log_start_offset) = (high_watermark, start);
+                    answer.high_watermark = high_watermark;
+                    answer.log_start_offset = start;
                 } else {
                     *answer = FetchablePartition::error(answer.index, error);
                 }
@@ -359,7 +360,8 @@ fn the_partitions_of_all_sessions_are_limited() {
         assert_eq!(told(&response), partitions, "every request gets a response");
         response.session_id
     };
-    let (first, second) = (open(at(1), &[0, 1]), open(at(1), &[0, 1, 2]));
+    let first = open(at(1), &[0, 1]);
+    let second = open(at(1), &[0, 1, 2]);
     assert!(first > 0 && second > 0);
     assert_eq!(open(at(2), &[0]), 0, "there is no room, and no old session");
     assert_eq!(

@@ -109,7 +109,8 @@ fn next(compaction: &mut Compaction) -> Result<Option<CleanedGroup>, AppendError
 /// All records that a consumer reads from the start.
 fn read_keyed(log: &mut Log) -> Vec<KeyedRecord> {
     let mut records = Vec::new();
-    let (mut next, end) = (log.log_start_offset(), log.log_end_offset());
+    let mut next = log.log_start_offset();
+    let end = log.log_end_offset();
     while next < end {
         let result = log.read(next, end, 600, true).unwrap();
         assert!(result.next_offset > next, "reading continues at {next}");
@@ -169,7 +170,8 @@ fn the_newest_record_of_each_key_keeps_its_offset() {
     write(&mut world.log, &["a", "c"], 1);
     world.log.sync().unwrap();
     let before = read_keyed(&mut world.log);
-    let (end, index) = (world.log.log_end_offset(), world.log.last_index());
+    let end = world.log.log_end_offset();
+    let index = world.log.last_index();
     assert!(compact(&mut world.log, &RULE, NOW) > 0);
 
     let after = read_keyed(&mut world.log);

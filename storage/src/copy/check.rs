@@ -101,7 +101,8 @@ impl<'a> CopyChecker<'a> {
         let written = self.open(segment)?.sparse(end);
         let anchor = self.manifest.anchor();
         let epochs = epochs_of(&self.manifest.group_state(), anchor.first_index);
-        let (mut position, mut expected) = (0, segment.base_offset);
+        let mut position = 0;
+        let mut expected = segment.base_offset;
         while position < segment.log_bytes {
             let batch = self.batch(&written, position, expected)?;
             let Some(batch) = batch else {

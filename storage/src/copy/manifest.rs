@@ -185,7 +185,8 @@ impl LogManifest {
     }
 
     fn check_anchor(&self) -> Result<(), &'static str> {
-        let (anchor, end) = (&self.anchor, &self.end);
+        let anchor = &self.anchor;
+        let end = &self.end;
         let whole_from = anchor.whole_from();
         if anchor.first_index.0 == 0 || anchor.first_index.0 - 1 > end.index.0 {
             return Err("it ends before its first entry");
@@ -214,7 +215,8 @@ impl LogManifest {
     }
 
     fn check_metas(&self) -> Result<(), &'static str> {
-        let (anchor, end) = (&self.anchor, &self.end);
+        let anchor = &self.anchor;
+        let end = &self.end;
         let mut term = anchor.prev_term;
         let mut offset = anchor.whole_from();
         let mut before = LogIndex(0);
@@ -248,7 +250,8 @@ impl LogManifest {
     }
 
     fn check_segments(&self) -> Result<(), &'static str> {
-        let (anchor, end) = (&self.anchor, &self.end);
+        let anchor = &self.anchor;
+        let end = &self.end;
         let whole_from = anchor.whole_from();
         let first = self.segments.first().map(|segment| segment.base_offset);
         if first != Some(anchor.first_offset) || self.segment(whole_from).is_none() {

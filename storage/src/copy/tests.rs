@@ -172,15 +172,14 @@ pub(crate) struct LogObservation {
 
 pub(crate) fn said(log: &mut Log) -> LogObservation {
     assert!(log.damages().is_empty(), "{:?}", log.damages());
-    let (start, whole, end) = (
-        log.log_start_offset(),
-        log.whole_from(),
-        log.log_end_offset(),
-    );
+    let start = log.log_start_offset();
+    let whole = log.whole_from();
+    let end = log.log_end_offset();
     let producers = log.producers().iter();
     let producers = producers.map(|(id, entry)| {
         let last = entry.last_batch().map(|batch| batch.last_offset);
-        let (epoch, sequence) = (entry.epoch().0, entry.last_sequence());
+        let epoch = entry.epoch().0;
+        let sequence = entry.last_sequence();
         (id.0, epoch, sequence, last, entry.transaction_start())
     });
     LogObservation {

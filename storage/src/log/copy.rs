@@ -120,7 +120,8 @@ impl Log {
     /// Begins to read bytes of a copy. Run the ticket on any thread, then pass the result to
     /// [`part_read`](Self::part_read).
     pub fn begin_read_part(&self, wanted: &WantedPart) -> Result<PartTicket, PartError> {
-        let (segment, position) = (wanted.segment, wanted.position);
+        let segment = wanted.segment;
+        let position = wanted.position;
         let base_offset = segment.base_offset;
         let size = segment.part_bytes(wanted.part);
         let Some(left) = size.and_then(|size| size.checked_sub(position)) else {
@@ -242,7 +243,8 @@ impl ManifestTicket {
     fn find_end(&mut self) -> Result<(), ManifestError> {
         let last = self.segments.len() - 1;
         let segment = self.segments[last];
-        let (mut position, mut expected) = (0, segment.base_offset);
+        let mut position = 0;
+        let mut expected = segment.base_offset;
         if let Some(mut index) = segment.base_index
             && index <= self.through.index
         {

@@ -222,12 +222,14 @@ impl Log {
             match self.content_at(at, written, position, expected)? {
                 Content::Batch(found) if index >= target => return Ok(Some((index, found))),
                 Content::Batch(found) => {
-                    (position, expected) = (found.end_position(), found.next_offset());
+                    position = found.end_position();
+                    expected = found.next_offset();
                     index = self.next_data_index(index);
                 }
                 // The number of entries in the damaged part is unknown; it is at least one.
                 Content::Hole(hole) => {
-                    (position, expected) = (hole.end_position, hole.next_offset);
+                    position = hole.end_position;
+                    expected = hole.next_offset;
                     index = self.next_data_index(index);
                 }
                 Content::End => return Ok(None),

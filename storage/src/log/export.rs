@@ -111,7 +111,8 @@ impl Log {
     /// within a batch, which is then exported completely. A compacted range may have no batch at all.
     pub fn begin_export(&mut self, range: Range<Offset>) -> Result<ExportTicket, ExportError> {
         self.online()?;
-        let (start, end) = (range.start, range.end);
+        let start = range.start;
+        let end = range.end;
         let is_there = self.stored_from() <= start && start < end && end <= self.log_end_offset();
         if !is_there {
             return Err(ExportError::NotThere { start, end });
@@ -293,7 +294,8 @@ impl OpenPiece {
                 begin = begin.or(Some(position));
                 *next = header.last_offset().plus(1);
             }
-            (position, expected) = (end, header.last_offset().plus(1));
+            position = end;
+            expected = header.last_offset().plus(1);
         }
         Ok(FilePiece {
             path,
@@ -348,7 +350,8 @@ impl Export {
             "reads stay within the export"
         );
         let mut bytes = vec![0; (range.end - range.start) as usize];
-        let (mut filled, mut skipped) = (0, 0);
+        let mut filled = 0;
+        let mut skipped = 0;
         for piece in &self.files {
             let from = range.start.saturating_sub(skipped).min(piece.size_bytes());
             let left = (bytes.len() - filled) as u64;

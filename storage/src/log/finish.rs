@@ -163,7 +163,8 @@ impl Log {
         };
         while self.segments[at].length() < length {
             let segment = &mut self.segments[at];
-            let (position, expected) = (segment.length(), segment.end_offset());
+            let position = segment.length();
+            let expected = segment.end_offset();
             if let Some(header) = written.header(position, expected)? {
                 let next = index.unwrap_or(self.raft.first_index());
                 segment.register_batch(&*disk, &header, next, self.config.index_interval_bytes)?;

@@ -198,7 +198,8 @@ impl Log {
         written: &WrittenBytes,
         found: LocatedBatch,
     ) -> Result<Option<LocatedBatch>, TryLoadError> {
-        let (mut position, mut expected) = (found.end_position(), found.next_offset());
+        let mut position = found.end_position();
+        let mut expected = found.next_offset();
         loop {
             match self.content_at(at, written, position, expected)? {
                 Content::Batch(found) => return Ok(Some(found)),

@@ -151,7 +151,8 @@ impl OpenLog {
         // have reappeared.
         for base in [first_offset, whole_from] {
             if let Err(at) = segments.binary_search_by_key(&base, Segment::base_offset) {
-                let (disk, now) = (&*place.disk, self.now);
+                let disk = &*place.disk;
+                let now = self.now;
                 let new = Segment::create(disk, directory, base, None, &place.mappings, now)?;
                 segments.insert(at, new);
             }

@@ -210,7 +210,8 @@ impl Log {
         max_bytes: usize,
     ) -> Result<(u64, Offset), TryReadError> {
         let limit = first.position.saturating_add(max_bytes as u64);
-        let (mut position, mut next) = (first.end_position(), first.next_offset());
+        let mut position = first.end_position();
+        let mut next = first.next_offset();
         let base = self.segments[at].base_offset();
         if let Some(cursor) = self.cursors.last_within(base, position..=limit, upper)
             && self.may_skip(at, written, position..cursor.0)
@@ -234,7 +235,8 @@ impl Log {
             {
                 break;
             }
-            (position, next) = (found.end_position(), found.next_offset());
+            position = found.end_position();
+            next = found.next_offset();
         }
         Ok((position, next))
     }
@@ -392,7 +394,8 @@ impl Log {
                     return Ok(Some(found));
                 }
                 Content::Batch(found) => {
-                    (position, expected) = (found.end_position(), found.next_offset());
+                    position = found.end_position();
+                    expected = found.next_offset();
                 }
                 Content::Hole(hole) if target < hole.next_offset => {
                     return Err(ReadError::Corrupt(damage(&self.segments[at], &hole)).into());

@@ -299,7 +299,8 @@ impl Log {
             self.report(at, &hole);
             self.segments[at].add_hole(hole);
             self.segments[at].skip_to(hole.end_position, hole.next_offset);
-            (position, expected) = (hole.end_position, hole.next_offset);
+            position = hole.end_position;
+            expected = hole.next_offset;
             index = index.map(|index| next_data_index(&self.raft.metas, index));
         };
         if has_markers || self.segments[at].transactions().exists() {

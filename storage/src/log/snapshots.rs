@@ -279,7 +279,8 @@ impl Log {
             match self.content_at(at, &written, position, expected)? {
                 Content::Batch(found) => {
                     self.producers.prefill(&found.header);
-                    (position, expected) = (found.end_position(), found.next_offset());
+                    position = found.end_position();
+                    expected = found.next_offset();
                 }
                 Content::Hole(hole) => (position, expected) = (hole.end_position, hole.next_offset),
                 Content::End => break,
@@ -321,7 +322,8 @@ impl Log {
                         if found.header.producer_id().0 >= 0 {
                             aborted.extend(self.replay(&written, &found)?);
                         }
-                        (position, next) = (found.end_position(), found.next_offset());
+                        position = found.end_position();
+                        next = found.next_offset();
                     }
                     Content::Hole(hole) => (position, next) = (hole.end_position, hole.next_offset),
                     Content::End => break,

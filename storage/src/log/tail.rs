@@ -82,7 +82,8 @@ impl Tail {
 
     /// Called when the log was truncated: the new end has yet to be written.
     pub(super) fn truncate(&mut self) {
-        (self.before, self.current) = (0, 0);
+        self.before = 0;
+        self.current = 0;
     }
 }
 
@@ -93,7 +94,8 @@ mod tests {
     #[test]
     fn a_log_has_no_recent_tail_after_others_have_appended_much() {
         let all = AppendedBytes::default();
-        let (mut ours, mut others) = (Tail::new(all.clone()), Tail::new(all));
+        let mut ours = Tail::new(all.clone());
+        let mut others = Tail::new(all);
         assert_eq!(ours.size_bytes(), 0);
         ours.appended(100);
         ours.appended(50);

@@ -116,7 +116,8 @@ fn long_reads_return_the_batches_that_short_ones_do() {
         let log = &mut world.log;
         for (from, upper) in [(0, 3000), (7, 2990), (1500, 1700), (2990, 3000)] {
             for max_bytes in [70_000, 150_000, 1 << 20] {
-                let (from, upper) = (Offset::new(from), Offset::new(upper));
+                let from = Offset::new(from);
+                let upper = Offset::new(upper);
                 let result = log.read(from, upper, max_bytes, true).unwrap();
                 assert!(result.records.len() <= max_bytes);
                 assert!(result.next_offset <= upper && result.base_offset == from);
@@ -371,7 +372,8 @@ fn entries_with_and_without_records_are_found_by_index() {
 fn a_clean_start_recovers_everything_without_reading_it() {
     let mut world = World::new(small_config());
     append_many(&mut world.log, 40);
-    let (end, last) = (world.log.log_end_offset(), world.log.last_index());
+    let end = world.log.log_end_offset();
+    let last = world.log.last_index();
     let segments = world.log.segment_count();
     let mut world = world.reopen_clean();
     assert_eq!(world.dir.boot().kind, crate::BootKind::Clean);

@@ -127,7 +127,8 @@ impl RollState {
     /// Creates a segment and allocates `bytes` for it.
     pub(super) fn create(&mut self, base_offset: Offset, bytes: u64) -> Result<Segment, DiskError> {
         let spare = self.spare.take();
-        let (disk, directory) = (&*self.place.disk, &self.place.directory);
+        let disk = &*self.place.disk;
+        let directory = &self.place.directory;
         let mappings = &self.place.mappings;
         Segment::create(disk, directory, base_offset, spare, mappings, self.now)
             .and_then(|mut segment| {

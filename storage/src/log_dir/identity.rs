@@ -105,11 +105,13 @@ fn check_owner(
         expected,
     };
     if found.cluster_id != expected.cluster_id {
-        let (found, expected) = (found.cluster_id.clone(), expected.cluster_id.clone());
+        let found = found.cluster_id.clone();
+        let expected = expected.cluster_id.clone();
         return Err(foreign("cluster", found, expected));
     }
     if found.node_id != expected.node_id {
-        let (found, expected) = (found.node_id.0, expected.node_id.0);
+        let found = found.node_id.0;
+        let expected = expected.node_id.0;
         return Err(foreign("broker", found.to_string(), expected.to_string()));
     }
     Ok(())

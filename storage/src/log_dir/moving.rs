@@ -120,7 +120,8 @@ impl LogDir {
             self.give_up(moved);
             return Err(error.into());
         }
-        let (topic_partition, topic_id) = (moved.topic_partition().clone(), moved.topic_id());
+        let topic_partition = moved.topic_partition().clone();
+        let topic_id = moved.topic_id();
         let directory = self.path.join(topic_partition.to_string());
         match self.disk.rename(moved.directory(), &directory) {
             // The directory was certainly not renamed.
@@ -141,7 +142,8 @@ impl LogDir {
     /// Performs steps 3 and 4.
     fn prepare(&self, moved: &mut LogMove, left: &LeftLog, from: &Self) -> Result<(), MoveError> {
         moved.copy_rest(&left.files)?;
-        let (topic_partition, topic_id) = (moved.topic_partition(), moved.topic_id());
+        let topic_partition = moved.topic_partition();
+        let topic_id = moved.topic_id();
         write_metadata(&*self.disk, moved.directory(), topic_id).map_err(MoveError::Target)?;
         // Make the entry of the copy itself durable, because it is about to be renamed.
         self.disk.sync_dir(&self.path).map_err(MoveError::Target)?;

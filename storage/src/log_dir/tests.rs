@@ -385,7 +385,8 @@ fn directories(disk: &MemDisk) -> Vec<String> {
 
 /// Copies a directory, as `cp -a` does.
 fn copy_directory(disk: &MemDisk, from: &str, to: &str) {
-    let (from, to) = (Path::new(ROOT).join(from), Path::new(ROOT).join(to));
+    let from = Path::new(ROOT).join(from);
+    let to = Path::new(ROOT).join(to);
     disk.create_dir_all(&to).unwrap();
     for entry in disk.list(&from).unwrap() {
         let bytes = disk::read_small(disk, &from.join(&entry.name), 1 << 20).unwrap();

@@ -88,7 +88,8 @@ fn a_power_loss_keeps_synced_data_and_any_part_of_the_rest() {
 
 #[test]
 fn a_name_that_was_not_synced_may_be_lost_and_a_rename_is_whole() {
-    let (mut old, mut new) = (0, 0);
+    let mut old = 0;
+    let mut new = 0;
     for seed in 0..50 {
         let disk = half_synced(seed);
         disk.rename(Path::new("/d/f"), Path::new("/d/g")).unwrap();

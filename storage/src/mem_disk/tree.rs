@@ -475,7 +475,8 @@ impl Content {
 
     fn lose_power(&mut self, random: &mut Random) {
         let (short, long) = {
-            let (a, b) = (self.durable.len(), self.bytes.len());
+            let a = self.durable.len();
+            let b = self.bytes.len();
             (a.min(b), a.max(b))
         };
         let length = match random.below(3) {

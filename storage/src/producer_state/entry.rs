@@ -138,7 +138,8 @@ impl ProducerEntry {
         if header.producer_epoch() != self.epoch || header.base_sequence() < 0 {
             return None;
         }
-        let (first, last) = (header.base_sequence(), header.last_sequence());
+        let first = header.base_sequence();
+        let last = header.last_sequence();
         let is_same =
             |batch: &&BatchRange| batch.last_sequence == last && batch.base_sequence() == first;
         let inherited = || {

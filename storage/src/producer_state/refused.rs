@@ -43,7 +43,8 @@ impl RefusedBatches {
 
     /// Refuses a batch that follows a refused one.
     pub(super) fn check(&self, header: &BatchHeader) -> Result<(), ProducerRefusal> {
-        let (epoch, sequence) = (header.producer_epoch(), header.base_sequence());
+        let epoch = header.producer_epoch();
+        let sequence = header.base_sequence();
         match self.0.get(&header.producer_id()) {
             Some(refused) if refused.epoch == epoch && refused.sequence < sequence => {
                 Err(ProducerRefusal::OutOfOrderSequence {

@@ -13,10 +13,8 @@ pub(super) fn assign(counts: &PartitionCounts, members: &[Subscriber<'_>]) -> Ve
     let mut targets = vec![Partitions::new(); members.len()];
     for (topic, indexes) in subscribers(members, order) {
         let mut partitions = (0..counts[&topic]).map(|number| (topic, number));
-        let (share, extras) = (
-            partitions.len() / indexes.len(),
-            partitions.len() % indexes.len(),
-        );
+        let share = partitions.len() / indexes.len();
+        let extras = partitions.len() % indexes.len();
         for (rank, index) in indexes.into_iter().enumerate() {
             let quota = share + usize::from(rank < extras);
             targets[index].extend(partitions.by_ref().take(quota));

@@ -171,14 +171,16 @@ impl Quota {
 
 impl Plan {
     fn new(threads: &[Thread], active: usize, standby: usize) -> Self {
-        let (mut indexes, mut processes) = (BTreeMap::new(), Vec::<Process>::new());
+        let mut indexes = BTreeMap::new();
+        let mut processes = Vec::<Process>::new();
         let process_of = threads.iter().enumerate().map(|(member, thread)| {
             let index = *indexes.entry(&thread.process_id).or_insert(processes.len());
             processes.resize_with(indexes.len(), Process::default);
             processes[index].members.push(member);
             index
         });
-        let (process_of, members) = (process_of.collect(), threads.len());
+        let process_of = process_of.collect();
+        let members = threads.len();
         Self {
             targets: vec![Tasks::new(); members],
             process_of,

@@ -6,7 +6,8 @@ use crate::record::modern::Partitions;
 pub(super) fn assign(PreviousTarget { mut kept, mut free }: PreviousTarget) -> Vec<Partitions> {
     let members = kept.len();
     let total = free.len() + kept.iter().map(Vec::len).sum::<usize>();
-    let (share, mut extras) = (total / members, total % members);
+    let share = total / members;
+    let mut extras = total % members;
     let mut quotas = Vec::with_capacity(members);
     for (index, partitions) in kept.iter_mut().enumerate() {
         // An extra partition goes to a member that has it already, unless too few members are left.

@@ -37,7 +37,8 @@ pub(crate) fn prepare_partition_assignor<K: Kind<Unit = Partition>>(
             target: member.target.clone(),
         }
     });
-    let (members, catalog) = (Vec::from_iter(members), context.catalog.clone());
+    let members = Vec::from_iter(members);
+    let catalog = context.catalog.clone();
     let partitions: usize = counts.values().map(|count| *count as usize).sum();
     let weight = members.len() * (1 + counts.len()) + partitions;
     let run = Box::new(move || {

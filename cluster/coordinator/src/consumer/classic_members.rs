@@ -164,7 +164,8 @@ impl ConsumerGroup {
         context: &mut GroupContext<'_>,
         heartbeat: &Heartbeat,
     ) -> Result<(), GroupError> {
-        let (instance_id, generation) = (heartbeat.instance_id.as_deref(), heartbeat.generation);
+        let instance_id = heartbeat.instance_id.as_deref();
+        let generation = heartbeat.generation;
         let member_id = self.find_classic(&heartbeat.member_id, instance_id, generation)?;
         self.restart_session(context, &member_id);
         self.update_epoch(context, MemberChange::None);

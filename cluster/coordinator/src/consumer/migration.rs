@@ -42,7 +42,8 @@ impl ConsumerGroup {
         if classic.protocol_type() != CONSUMER {
             return Err(refused("its members are not consumers"));
         }
-        let (epoch, catalog) = (Epoch(classic.generation()), &**context.catalog);
+        let epoch = Epoch(classic.generation());
+        let catalog = &**context.catalog;
         // Before its first generation, a classic group has the number that means "join" here.
         let mut group = Self::at(classic.id().clone(), epoch.max(Epoch::FIRST));
         for member in classic.migrating_members() {
@@ -98,7 +99,8 @@ impl ConsumerGroup {
         context.deadlines.cancel_group(self.id());
         self.mark_all_outdated(context);
         context.writes.mark_outdated(self.id(), Key::Classic);
-        let (id, generation) = (self.id().clone(), first.epoch().0);
+        let id = self.id().clone();
+        let generation = first.epoch().0;
         let mut classic = ClassicGroup::downgraded(context, id, generation, members);
         if self.state() != GroupState::Stable {
             classic.prepare_rebalance(context);

@@ -21,7 +21,8 @@ impl GroupCoordinator {
         effects: &mut Vec<Effect>,
     ) -> Result<Membership<Partition>, Refusal> {
         request.check(&self.shared.config)?;
-        let (id, epoch) = (GroupId::new(&request.member.group_id), request.member.epoch);
+        let id = GroupId::new(&request.member.group_id);
+        let epoch = request.member.epoch;
         if epoch == Epoch::JOIN {
             let new = match self.groups.get(&id) {
                 None => Some(ConsumerGroup::new(id.clone())),
@@ -54,7 +55,8 @@ impl GroupCoordinator {
         effects: &mut Vec<Effect>,
     ) -> Result<Membership<Partition>, Refusal> {
         request.check()?;
-        let (id, epoch) = (GroupId::new(&request.member.group_id), request.member.epoch);
+        let id = GroupId::new(&request.member.group_id);
+        let epoch = request.member.epoch;
         let is_new = epoch == Epoch::JOIN && !self.groups.contains_key(&id);
         if is_new {
             self.install(now, ShareGroup::new(id.clone()).into(), effects);
@@ -74,7 +76,8 @@ impl GroupCoordinator {
         effects: &mut Vec<Effect>,
     ) -> Result<StreamsMembership, Refusal> {
         request.check()?;
-        let (id, epoch) = (GroupId::new(&request.member.group_id), request.member.epoch);
+        let id = GroupId::new(&request.member.group_id);
+        let epoch = request.member.epoch;
         let is_replaced = |group: &Group| {
             (group.group_type(), group.state()) == (GroupType::Classic, GroupState::Empty)
         };

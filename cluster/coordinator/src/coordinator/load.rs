@@ -153,7 +153,8 @@ impl GroupCoordinator {
     /// If the log ends within a change of protocol, it has both types. The classic one is then
     /// complete, because it has only one record.
     fn restore_modern_group(&mut self, id: GroupId, group_type: GroupType, stored: StoredParts) {
-        let (mut unused, writes) = (stored.parts(), &mut self.shared.writes);
+        let mut unused = stored.parts();
+        let writes = &mut self.shared.writes;
         let other = self.groups.get(&id);
         if other.is_none_or(|group| {
             (group.group_type(), group.state()) == (GroupType::Classic, GroupState::Empty)

@@ -96,7 +96,8 @@ impl GroupCoordinator {
                     offsets.filter_map(|(index, slot)| Some((*index, committed(slot, id)?.offset)));
                 let offsets: Vec<_> = offsets.collect();
                 if !offsets.is_empty() {
-                    let (group, topic) = (group.to_string(), topic.to_string());
+                    let group = group.to_string();
+                    let topic = topic.to_string();
                     all.push(GroupOffsets {
                         group,
                         topic,
@@ -196,7 +197,8 @@ impl GroupCoordinator {
                     .topic_name(*topic)
                     .filter(|_| !offsets.is_empty())
                 {
-                    let (group, topic) = (group.to_string(), topic.to_owned());
+                    let group = group.to_string();
+                    let topic = topic.to_owned();
                     all.push(GroupOffsets {
                         group,
                         topic,

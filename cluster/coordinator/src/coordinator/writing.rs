@@ -115,7 +115,8 @@ fn in_order(mut records: Vec<(Key, LogRecord)>) -> Vec<(Key, LogRecord)> {
 }
 
 fn batches(records: Vec<(Key, LogRecord)>) -> Vec<Vec<(Key, LogRecord)>> {
-    let (mut batches, mut room) = (Vec::new(), 0);
+    let mut batches = Vec::new();
+    let mut room = 0;
     for (key, record) in records {
         let value_bytes = record.value.as_ref().map_or(0, |value| value.len());
         let bytes = record.key.len() + value_bytes + RECORD_OVERHEAD_BYTES;

@@ -285,7 +285,8 @@ impl<K: Kind> ModernGroup<K> {
 }
 
 fn check_epoch<U: Unit>(member: &Member<U>, request: &MemberHeartbeat<U>) -> Result<(), Refusal> {
-    let (sent, known) = (request.epoch, member.epoch());
+    let sent = request.epoch;
+    let known = member.epoch();
     let mut owned = request.owned.iter().flatten();
     let may_be_behind = sent < known && owned.all(|unit| unit.is_owned_by(member));
     if sent == Epoch::JOIN || sent == known || may_be_behind {

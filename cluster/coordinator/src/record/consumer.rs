@@ -103,7 +103,8 @@ fn decode_classic(reader: &mut Reader<'_>) -> Result<Option<ClassicProfile>, Rec
     reader.nullable_structure(|reader| {
         let session_timeout_ms = reader.i32()?;
         let protocols = reader.structures(|reader| {
-            let (name, metadata) = (reader.compact_string()?, reader.compact_bytes()?);
+            let name = reader.compact_string()?;
+            let metadata = reader.compact_bytes()?;
             Ok(Protocol { name, metadata })
         })?;
         Ok(ClassicProfile {

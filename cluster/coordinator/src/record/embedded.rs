@@ -34,7 +34,8 @@ impl Subscription {
     /// Decodes a subscription.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let reader = &mut Reader::new(bytes);
-        let (version, topics) = (version(reader)?, reader.array(Reader::string)?);
+        let version = version(reader)?;
+        let topics = reader.array(Reader::string)?;
         reader.nullable_bytes()?;
         let owned = match version {
             0 => Vec::new(),

@@ -321,7 +321,8 @@ impl<U> MemberAssignment<U> {
         reader: &mut Reader<'_>,
         stable_code: i8,
     ) -> Result<Self, RecordError> {
-        let (epoch, previous_epoch) = (Epoch(reader.i32()?), Epoch(reader.i32()?));
+        let epoch = Epoch(reader.i32()?);
+        let previous_epoch = Epoch(reader.i32()?);
         // A member in an unknown state is reconciled again, like one that waits.
         let is_waiting = !(stable_code..=stable_code + 1).contains(&reader.i8()?);
         Ok(Self {

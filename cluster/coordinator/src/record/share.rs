@@ -86,7 +86,8 @@ impl SharePartitionState {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, RecordError> {
-        let (generation, sequence) = (reader.i64()?, reader.i64()?);
+        let generation = reader.i64()?;
+        let sequence = reader.i64()?;
         let leader_epoch = Some(LeaderEpoch(reader.i32()?)).filter(|epoch| epoch.0 >= 0);
         let start = Some(reader.i64()?).filter(|start| *start >= 0);
         let mut end = start.unwrap_or(0);

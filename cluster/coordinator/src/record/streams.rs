@@ -25,7 +25,8 @@ pub(super) fn decode(part: &Part, reader: &mut Reader<'_>) -> Result<PartValue, 
                 topology_epoch: reader.i32()?,
                 process_id: reader.compact_string()?,
                 endpoint: reader.nullable_structure(|reader| {
-                    let (host, port) = (reader.compact_string()?, reader.i16()?.cast_unsigned());
+                    let host = reader.compact_string()?;
+                    let port = reader.i16()?.cast_unsigned();
                     Ok(Endpoint { host, port })
                 })?,
                 tags: decode_pairs(reader)?,

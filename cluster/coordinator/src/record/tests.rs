@@ -135,7 +135,8 @@ fn a_record_cut_anywhere_is_an_error_and_never_a_panic() {
     let texts = OFFSET_VALUES.iter().map(|value| (OFFSET_KEY, *value));
     let groups = GROUP_VALUES.iter().map(|value| (GROUP_KEY, *value));
     for (key, value) in texts.chain(groups) {
-        let (key, value) = (unhex(key), unhex(value));
+        let key = unhex(key);
+        let value = unhex(value);
         for length in 0..value.len() {
             assert!(
                 Record::decode(&key, Some(&value[..length])).is_err(),

@@ -210,7 +210,8 @@ impl StreamsGroup {
     }
 
     fn add_status(&self, member_id: &MemberId, reply: &mut StreamsMembership) {
-        let (streams, status) = (&self.kind, &mut reply.status);
+        let streams = &self.kind;
+        let status = &mut reply.status;
         let instance = self.members[member_id].profile().streams.as_ref();
         if instance.is_some_and(|instance| instance.topology_epoch < streams.topology.epoch) {
             status.push(

@@ -17,7 +17,8 @@ impl StreamsGroup {
         member: &Member<Task>,
         owned: Option<&Tasks>,
     ) -> MemberAssignment<Task> {
-        let (old, epoch) = (member.assignment(), self.target_epoch());
+        let old = member.assignment();
+        let epoch = self.target_epoch();
         let may_own = |tasks: &BTreeMap<Task, _>| {
             let mut tasks = tasks.keys();
             tasks.any(|task| owned.is_none_or(|owned| owned.contains(task)))

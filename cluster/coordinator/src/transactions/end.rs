@@ -58,7 +58,8 @@ impl TransactionCoordinator {
         id: &TransactionalId,
         why: Notice,
     ) -> bool {
-        let (result, version) = (TransactionResult::Abort, TransactionVersion::V2);
+        let result = TransactionResult::Abort;
+        let version = TransactionVersion::V2;
         let Some((append_id, _)) = self.end_transaction(context, id, result, version) else {
             return false;
         };

@@ -46,7 +46,8 @@ impl TransactionCoordinator {
                 None => Answer::Now(reply),
             });
         }
-        let (partitions, now) = (&enlist.partitions, context.now.wall);
+        let partitions = &enlist.partitions;
+        let now = context.now.wall;
         let next = transaction.enlisted(partitions, enlist.version, now);
         let record = transaction_record(id.as_str(), Some(&next));
         let size = record.value.as_ref().map_or(0, Bytes::len);

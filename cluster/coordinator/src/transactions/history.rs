@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn transactions_that_share_an_epoch_count_as_committed_only_if_all_were() {
-        let (commit, abort) = (TransactionResult::Commit, TransactionResult::Abort);
+        let commit = TransactionResult::Commit;
+        let abort = TransactionResult::Abort;
         let mut history = History::default();
         for (epoch, result) in [
             (0, commit),

@@ -40,7 +40,8 @@ impl TransactionCoordinator {
             | TransactionState::CompleteCommit
             | TransactionState::CompleteAbort => {
                 let transaction = transaction.clone();
-                let (timeout_ms, now) = (init.timeout_ms, context.now.wall);
+                let timeout_ms = init.timeout_ms;
+                let now = context.now.wall;
                 if is_retry {
                     let repeated = transaction.repeated(timeout_ms, now);
                     return Ok(self.hand_out(context, &id, repeated));
@@ -64,7 +65,8 @@ impl TransactionCoordinator {
         id: &TransactionalId,
         timeout_ms: i32,
     ) -> Result<Answer, TransactionError> {
-        let (count, max) = (self.ids.len() + 1, self.config.ids_max);
+        let count = self.ids.len() + 1;
+        let max = self.config.ids_max;
         if count > max {
             let id = id.clone();
             context.notice(&mut self.refusals, Notice::IdRefused { id, max });

@@ -130,7 +130,8 @@ impl Session {
                 output.push(show::described(group.as_ref().ok()));
             }
             "list" => {
-                let (states, types) = (command.list("states"), command.list("types"));
+                let states = command.list("states");
+                let types = command.list("types");
                 output.push(show::listed(
                     &self.world.coordinator.list_groups(&states, &types),
                 ));

@@ -194,7 +194,8 @@ impl Scene {
                 offsets: Offset::new(base)..Offset::new(base + BATCH),
                 is_deliverable: is_deliverable(base),
             });
-        let (id, batches) = (member_id(member), Vec::from_iter(batches));
+        let id = member_id(member);
+        let batches = Vec::from_iter(batches);
         let request = AcquireRequest {
             member: &id,
             records,
@@ -216,8 +217,8 @@ impl Scene {
                         && (record.state, record.lock) == (RecordState::Open, None),
                     "{offset}"
                 );
-                (record.delivery_count, record.lock) =
-                    (record.delivery_count + 1, Some((member, self.now + LOCK)));
+                record.delivery_count = record.delivery_count + 1;
+                record.lock = Some((member, self.now + LOCK));
                 assert_eq!(record.delivery_count, range.delivery_count);
                 count += 1;
             }
@@ -331,13 +332,11 @@ impl Record {
     }
 
     fn end_as(&mut self, state: RecordState, rules: &ShareRules) {
-        (self.state, self.lock) = (
-            if rules.has_dead_letters {
-                state
-            } else {
-                RecordState::Finished
-            },
-            None,
-        );
+        self.state = if rules.has_dead_letters {
+            state
+        } else {
+            RecordState::Finished
+        };
+        self.lock = None;
     }
 }

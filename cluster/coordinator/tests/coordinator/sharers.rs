@@ -39,11 +39,10 @@ pub(crate) fn request(command: &Command<'_>, coordinator: &GroupCoordinator) -> 
         }
         _ => {
             let mut heartbeat = consumers::heartbeat(command);
-            (
-                heartbeat.member.owned,
-                heartbeat.member.rebalance_timeout_ms,
-            ) = (None, None);
-            let (member, topics) = (heartbeat.member, heartbeat.topics);
+            heartbeat.member.owned = None;
+            heartbeat.member.rebalance_timeout_ms = None;
+            let member = heartbeat.member;
+            let topics = heartbeat.topics;
             return Request::ShareHeartbeat(Box::new(ShareHeartbeat { member, topics }));
         }
     };

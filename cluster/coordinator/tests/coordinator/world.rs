@@ -244,7 +244,8 @@ impl World {
                     producer,
                     timestamp,
                 } => {
-                    let (producer, timestamp) = (*producer, *timestamp);
+                    let producer = *producer;
+                    let timestamp = *timestamp;
                     let origin = RecordOrigin {
                         offset,
                         timestamp,
@@ -304,7 +305,8 @@ impl World {
                     producer,
                     records,
                 } => {
-                    let (entries, timestamp) = (records.into_iter(), self.now().wall);
+                    let entries = records.into_iter();
+                    let timestamp = self.now().wall;
                     let entries = entries.map(|record| Entry::Record {
                         record,
                         producer,

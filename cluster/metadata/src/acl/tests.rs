@@ -58,7 +58,8 @@ fn image(acls: &[&str]) -> AclImage {
 
 #[test]
 fn decisions_are_those_of_kafka() {
-    let (mut acls, mut settings) = (AclImage::default(), AuthorizerSettings::default());
+    let mut acls = AclImage::default();
+    let mut settings = AuthorizerSettings::default();
     let mut decisions = 0;
     for line in KAFKA_DECISIONS
         .lines()
@@ -76,7 +77,8 @@ fn decisions_are_those_of_kafka() {
             continue;
         }
         let words: Vec<_> = rest.split(' ').collect();
-        let (user, address) = (principal(words[0]), words[1].parse().expect("an address"));
+        let user = principal(words[0]);
+        let address = words[1].parse().expect("an address");
         let operation = named(&Operation::ALL, words[2]);
         let resource_type = named(&ResourceType::ALL, words[3]);
         let authorizer = Authorizer {
@@ -232,7 +234,8 @@ fn random_decisions_follow_the_description_of_kafkas_rules() {
             settings,
         };
         for _ in 0..20 {
-            let (user, name) = (dice.principal(), dice.name());
+            let user = dice.principal();
+            let name = dice.name();
             let address = dice.of(&["10.0.0.7", "10.1.0.7", "192.168.0.1", "::1", "2001:db8::1"]);
             let operation = dice.of(&Operation::ALL);
             let from: IpAddr = address.parse().expect("an address");
@@ -279,7 +282,8 @@ fn a_verdict_names_the_rule_that_decided() {
             resource_type: ResourceType::Topic,
             name,
         };
-        let (user, address) = (principal(user), address.parse().expect(address));
+        let user = principal(user);
+        let address = address.parse().expect(address);
         let verdict = authorizer.decide(&user, address, Operation::Read, resource);
         assert_eq!(verdict, Verdict { is_allowed, rule }, "{user} {name}");
     };
@@ -398,11 +402,9 @@ fn filters_find_acls_by_every_part() {
         });
         assert_eq!(found.collect::<Vec<_>>(), expected, "{filter:?}");
     };
-    let (all, orders, ord) = (
-        "Topic Literal *",
-        "Topic Literal orders",
-        "Topic Prefixed ord",
-    );
+    let all = "Topic Literal *";
+    let orders = "Topic Literal orders";
+    let ord = "Topic Prefixed ord";
     let group = "Group Literal orders";
     check([1; 4], [None; 3], &[all, orders, ord, group]);
     check([2, 1, 1, 1], [None; 3], &[all, orders, ord]);
@@ -452,7 +454,8 @@ fn a_decision_allocates_nothing() {
         acls: &acls,
         settings: &settings,
     };
-    let (user, address) = (principal("User:alice"), IpAddr::from([10, 0, 0, 7]));
+    let user = principal("User:alice");
+    let address = IpAddr::from([10, 0, 0, 7]);
     let resource = Resource {
         resource_type: ResourceType::Topic,
         name: "orders",

@@ -47,7 +47,8 @@ impl Controller<'_> {
         };
         self.check_number(id)?;
         if let Some(disk) = self.image.broker(id).and_then(|known| known.disks.first()) {
-            let (broker, disk) = (id.0, *disk);
+            let broker = id.0;
+            let disk = *disk;
             return Err(Refusal::OtherDisk { broker, disk });
         }
         // Until the broker registers, its id must not be assigned to another one.
@@ -210,12 +211,14 @@ impl Controller<'_> {
         if let Some(known) = self.image.broker(id)
             && let Some(missing) = self.missing_disk(known, &distinct)
         {
-            let (broker, disk) = (id.0, missing);
+            let broker = id.0;
+            let disk = missing;
             return Err(Refusal::OtherDisk { broker, disk });
         }
         for other in self.image.brokers().filter(|other| other.id != id) {
             if let Some(disk) = other.disks.iter().find(|disk| distinct.contains(disk)) {
-                let (broker, disk) = (other.id.0, *disk);
+                let broker = other.id.0;
+                let disk = *disk;
                 return Err(Refusal::DiskOfOtherBroker { broker, disk });
             }
         }

@@ -89,7 +89,8 @@ impl Controller<'_> {
             return Err(Refusal::SamePartitionCount(current));
         }
         let Some(added) = asked.checked_sub(current) else {
-            let (topic, asked) = (request.topic.clone(), request.count);
+            let topic = request.topic.clone();
+            let asked = request.count;
             return Err(Refusal::NotAnIncrease {
                 topic,
                 current,
@@ -108,7 +109,8 @@ impl Controller<'_> {
         left.room.take(&replicas);
         for (index, replicas) in (current..).zip(replicas) {
             let index = i32::try_from(index).expect("below the count, which is an i32");
-            let (index, image) = (PartitionIndex(index), PartitionImage::of_brokers(replicas));
+            let index = PartitionIndex(index);
+            let image = PartitionImage::of_brokers(replicas);
             records.push(MetadataRecord::partition(topic.id, index, image));
         }
         Ok(())

@@ -111,7 +111,8 @@ impl MetadataImage {
             None => partition.called_off(),
             Some(replicas) => {
                 check_replicas(self, replicas, Some(partition))?;
-                let (from, to) = (partition.target().count(), replicas.len());
+                let from = partition.target().count();
+                let to = replicas.len();
                 if from != to && !allow_factor_change {
                     return Err(Refusal::ReplicationFactorChange { from, to });
                 }

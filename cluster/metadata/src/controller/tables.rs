@@ -38,7 +38,8 @@ impl Controller<'_> {
         {
             return Err(RemoteRefusal::Internal.into());
         }
-        let (wanted_table, table_before) = (table(wanted), table(before));
+        let wanted_table = table(wanted);
+        let table_before = table(before);
         if wanted_table != table_before {
             (self.table_checks.settings)(&wanted_table, &table_before)
                 .map_err(ConfigError::Table)?;

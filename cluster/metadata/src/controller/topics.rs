@@ -146,7 +146,8 @@ impl Controller<'_> {
 
     /// Restores deleted topics with their original ids.
     pub fn restore_topics(&mut self, topics: &[(TopicId, NewTopic)]) -> Decision<CreateReply> {
-        let (mut records, mut reply) = (Vec::new(), CreateReply::new());
+        let mut records = Vec::new();
+        let mut reply = CreateReply::new();
         let mut room = self.room();
         for (turn, (id, topic)) in topics.iter().enumerate() {
             let place = (Some(*id), turn);
@@ -279,7 +280,8 @@ impl Controller<'_> {
         records.push(MetadataRecord::Topic { name, id });
         for (key, value) in &configs {
             let resource = ConfigResource::new(ResourceKind::Topic, topic.name.as_str());
-            let (key, value) = (key.clone(), Some(value.clone()));
+            let key = key.clone();
+            let value = Some(value.clone());
             records.push(MetadataRecord::Config {
                 resource,
                 key,
@@ -289,7 +291,8 @@ impl Controller<'_> {
         let count = i32::try_from(partitions.len()).expect("bounded by the limit per request");
         let factor = partitions.first().map_or(0, Vec::len);
         for (index, replicas) in (0..).zip(partitions) {
-            let (index, image) = (PartitionIndex(index), PartitionImage::of_brokers(replicas));
+            let index = PartitionIndex(index);
+            let image = PartitionImage::of_brokers(replicas);
             records.push(MetadataRecord::partition(id, index, image));
         }
         Ok(CreatedTopic {
@@ -310,7 +313,8 @@ impl Controller<'_> {
         }
         match self.image.look_alike(name) {
             Some(existing) => {
-                let (name, existing) = (name.to_owned(), existing.clone());
+                let name = name.to_owned();
+                let existing = existing.clone();
                 Err(Refusal::LooksAlike { name, existing })
             }
             None => Ok(checked),
@@ -405,7 +409,8 @@ fn non_null(configs: &[(String, Option<String>)]) -> Result<Configs, Refusal> {
 }
 
 pub(super) fn duplicates<T: Ord>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
-    let (mut seen, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut twice = BTreeSet::new();
     for item in items {
         match seen.take(&item) {
             Some(first) => {

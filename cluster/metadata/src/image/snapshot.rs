@@ -8,7 +8,9 @@ use crate::record::MetadataRecord;
 impl MetadataImage {
     /// The parts of a [snapshot](MetadataRecord::Snapshot). Each has about `part_bytes`.
     pub fn snapshot(&self, part_bytes: usize) -> Vec<MetadataRecord> {
-        let (mut all, mut records, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut records = Vec::new();
+        let mut bytes = 0;
         for record in self.records() {
             if bytes >= part_bytes {
                 all.push(std::mem::take(&mut records));
@@ -78,7 +80,8 @@ impl MetadataImage {
         }));
         all.extend(last_broker_number.map(|id| MetadataRecord::BrokerNumber { id }));
         for topic in topics.values() {
-            let (name, id) = (topic.name.clone(), topic.id);
+            let name = topic.name.clone();
+            let id = topic.id;
             all.push(MetadataRecord::Topic { name, id });
             all.extend(partitions(topic, None));
         }
@@ -118,7 +121,8 @@ impl MetadataImage {
             let next = ProducerId(*shared_producer_ids_end);
             all.push(MetadataRecord::ProducerIds { next });
         }
-        let (next, is_active) = (ProducerId(*next_producer_id), *is_balancing);
+        let next = ProducerId(*next_producer_id);
+        let is_active = *is_balancing;
         all.push(MetadataRecord::ProducerIds { next });
         all.push(MetadataRecord::Balancing { is_active });
         all

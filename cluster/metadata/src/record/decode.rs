@@ -247,7 +247,8 @@ impl Input<'_> {
     }
 
     fn listener(&mut self) -> Result<ListenerAddress, CorruptRecord> {
-        let (name, host) = (self.text()?, self.text()?);
+        let name = self.text()?;
+        let host = self.text()?;
         let port = self.short()?;
         Ok(ListenerAddress { name, host, port })
     }
@@ -256,7 +257,8 @@ impl Input<'_> {
         match self.byte()? {
             0 => Ok(None),
             1 => {
-                let (host, port) = (self.text()?, self.short()?);
+                let host = self.text()?;
+                let port = self.short()?;
                 Ok(Some(PeerAddress { host, port }))
             }
             _ => Err(self.invalid("peer")),
@@ -325,7 +327,8 @@ impl Input<'_> {
         let topic = self.topic_id()?;
         let index = PartitionIndex(self.number_from_zero("partition")?);
         let replica = |input: &mut Self| {
-            let (broker, id) = (input.broker()?, input.long()?);
+            let broker = input.broker()?;
+            let id = input.long()?;
             Ok(ReplicaImage { broker, id })
         };
         let image = PartitionImage {
@@ -342,7 +345,8 @@ impl Input<'_> {
     }
 
     fn unclean_election(&mut self) -> Result<UncleanElection, CorruptRecord> {
-        let (number, survivor) = (self.long()?, self.long()?);
+        let number = self.long()?;
+        let survivor = self.long()?;
         let term = self.long()?;
         let term = i32::try_from(term).map(|term| Term::new(term as u64));
         let term = term.map_err(|_| self.invalid("term"))?;
@@ -381,7 +385,8 @@ impl Input<'_> {
     }
 
     fn client_quota(&mut self) -> Result<MetadataRecord, CorruptRecord> {
-        let (user, client_id) = (self.entity_name()?, self.entity_name()?);
+        let user = self.entity_name()?;
+        let client_id = self.entity_name()?;
         if user.is_none() && client_id.is_none() {
             return Err(self.invalid("entity"));
         }
@@ -411,7 +416,8 @@ impl Input<'_> {
         let Some(definition) = self.optional()? else {
             return Ok(MetadataRecord::Push { name, push: None });
         };
-        let (user, pause) = (self.principal()?, self.optional()?);
+        let user = self.principal()?;
+        let pause = self.optional()?;
         let push = Some(PushImage {
             definition,
             user,
@@ -430,7 +436,8 @@ impl Input<'_> {
             4 => ReplayState::Failed,
             _ => return Err(self.invalid("state of a replay")),
         };
-        let (request, reason) = (self.text()?, self.text()?);
+        let request = self.text()?;
+        let reason = self.text()?;
         let user = match is_of_user {
             true => self.principal()?,
             false => Principal::anonymous(),

@@ -109,7 +109,9 @@ fn link() -> MirrorLink {
 }
 
 fn push() -> MetadataRecord {
-    let (definition, user, pause) = ("{}".into(), Principal::user("a"), Some("no".into()));
+    let definition = "{}".into();
+    let user = Principal::user("a");
+    let pause = Some("no".into());
     MetadataRecord::Push {
         name: "x".into(),
         push: Some(PushImage {
@@ -405,7 +407,8 @@ fn the_encoding_of_records_does_not_change_between_versions() {
     assert_eq!(duty().encode(), expected);
     let record = MetadataRecord::Balancing { is_active: true };
     assert_eq!(record.encode(), [1, 23, 1]);
-    let (name, level) = ("f".to_owned(), 258);
+    let name = "f".to_owned();
+    let level = 258;
     let record = MetadataRecord::Feature { name, level };
     assert_eq!(record.encode(), [1, 12, 1, b'f', 1, 2]);
 

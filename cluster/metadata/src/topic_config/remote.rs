@@ -136,10 +136,8 @@ impl TopicConfig {
         if !self.remote.is_there {
             return Err(RemoteRefusal::NotThere);
         }
-        let (time, size) = (
-            self.remote.local_retention_ms,
-            self.remote.local_retention_bytes,
-        );
+        let time = self.remote.local_retention_ms;
+        let size = self.remote.local_retention_bytes;
         check_local(
             ("local.retention.ms", time),
             ("retention.ms", self.retention_ms),

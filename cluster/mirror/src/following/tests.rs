@@ -152,14 +152,18 @@ fn terms_begin_above_the_sources_epochs() {
 
 #[test]
 fn a_mirror_has_the_sources_batches_or_stops() {
-    let (mut stops, mut completions) = (0, 0);
+    let mut stops = 0;
+    let mut completions = 0;
     for seed in 0..500 {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut below = |bound: usize| random.next_u32() as usize % bound.max(1);
         let is_compacted = seed % 2 == 0;
-        let (mut source, mut mirror) = (Vec::<RecordBatch>::new(), Vec::<RecordBatch>::new());
+        let mut source = Vec::<RecordBatch>::new();
+        let mut mirror = Vec::<RecordBatch>::new();
         let end = |log: &[RecordBatch]| log.last().map_or(Offset::ZERO, RecordBatch::next_offset);
-        let (mut is_confirmed, mut has_lost_records, mut stop) = (false, false, None);
+        let mut is_confirmed = false;
+        let mut has_lost_records = false;
+        let mut stop = None;
         for step in 0..300 {
             match below(if step < 200 { 40 } else { 1 }) {
                 0..15 => {
@@ -193,8 +197,8 @@ fn a_mirror_has_the_sources_batches_or_stops() {
                 // Compaction could hide a truncation, which a source with clean elections never has.
                 20 if !is_compacted && seed % 3 == 0 => {
                     source.truncate(source.len().saturating_sub(below(4)));
-                    (is_confirmed, has_lost_records) =
-                        (false, has_lost_records || end(&source) < end(&mirror));
+                    is_confirmed = false;
+                    has_lost_records = has_lost_records || end(&source) < end(&mirror);
                 }
                 21 if !has_lost_records => {
                     mirror.truncate(mirror.len().saturating_sub(below(3)));

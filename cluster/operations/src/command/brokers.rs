@@ -195,7 +195,8 @@ pub(super) fn remove(
     let Some(broker) = find_broker(cluster, id)? else {
         return Ok(CommandDecision::default());
     };
-    let (number, held) = (id.0, cluster.held_by(id).count());
+    let number = id.0;
+    let held = cluster.held_by(id).count();
     let drain = format!("`klamm cluster drain {number} --remove`");
     if is_dead && broker.is_reachable() {
         let text = format!("broker {number} is running: use {drain}, or stop it first");
@@ -230,7 +231,8 @@ fn check_losses<'a>(
     id: BrokerId,
     accepts_loss: bool,
 ) -> Result<Vec<&'a Partition<'a>>, Rejection> {
-    let (mut without_replica, mut without_majority) = (Vec::new(), Vec::new());
+    let mut without_replica = Vec::new();
+    let mut without_majority = Vec::new();
     for partition in cluster.held_by(id) {
         // Only a leader knows which replicas are in sync. Without one, count the reachable replicas.
         let is_usable = |other| match partition.leader {

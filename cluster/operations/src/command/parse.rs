@@ -42,7 +42,8 @@ fn read(fields: &mut Fields) -> Result<Command, String> {
             accepts_fewer_racks: fields.flag("fewer_racks")?,
         },
         "remove" => {
-            let (is_dead, accepts_loss) = (fields.flag("dead")?, fields.flag("accept_loss")?);
+            let is_dead = fields.flag("dead")?;
+            let accepts_loss = fields.flag("accept_loss")?;
             if accepts_loss && !is_dead {
                 return Err("accept_loss is only for dead brokers: add dead=true".to_owned());
             }

@@ -120,7 +120,8 @@ pub(super) fn assign(
     requests: &[Reassignment],
 ) -> Result<CommandDecision, Rejection> {
     let image = &cluster.snapshot.image;
-    let (mut decision, mut reasons) = (CommandDecision::default(), Vec::new());
+    let mut decision = CommandDecision::default();
+    let mut reasons = Vec::new();
     for request in requests {
         match image.reassign(request, true) {
             Ok(records) => decision.records.extend(records),

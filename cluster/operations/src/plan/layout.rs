@@ -55,7 +55,8 @@ impl<'a> Layout<'a> {
         let disks = cluster.brokers.values();
         let disks = disks.filter_map(|broker| Some((broker.id, Disk::without_replicas(broker)?)));
         let free_slots = cluster.brokers.values().filter_map(|broker| {
-            let (max, held) = (broker.report()?.replicas_max?, cluster.held_by(broker.id));
+            let max = broker.report()?.replicas_max?;
+            let held = cluster.held_by(broker.id);
             Some((broker.id, max.saturating_sub(held.count())))
         });
         let mut layout = Self {
@@ -183,7 +184,8 @@ impl<'a> Layout<'a> {
 
     /// The bytes that have to leave a broker whose disks are above the limit.
     pub(super) fn overflow(&self, broker: BrokerId) -> Option<u64> {
-        let (disk, limit) = (self.disks.get(&broker)?, self.cluster.rules().disk_percent);
+        let disk = self.disks.get(&broker)?;
+        let limit = self.cluster.rules().disk_percent;
         let is_above = disk.final_bytes > disk.bytes_at_percent(limit);
         is_above.then(|| disk.final_bytes - disk.bytes_at_percent(limit - MARGIN_PERCENT))
     }

@@ -173,7 +173,8 @@ fn fair_values(racks: &[usize], by_factor: &BTreeMap<usize, f64>) -> Vec<f64> {
     let in_rack =
         |level: f64, (brokers, rack_max): (f64, f64)| (level * brokers).min(rack_max).max(rack_min);
     // Bisect: the sum over all racks grows with the level.
-    let (mut low, mut high) = (0.0, total);
+    let mut low = 0.0;
+    let mut high = total;
     for _ in 0..60 {
         let level = f64::midpoint(low, high);
         match bounds.iter().map(|rack| in_rack(level, *rack)).sum::<f64>() < total {

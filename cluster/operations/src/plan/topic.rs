@@ -80,7 +80,8 @@ impl TopicPlacer<'_> {
             }
         }
         while self.layout.targets[position].len() > factor {
-            let (layout, partition) = (&self.layout, self.layout.partition(position));
+            let layout = &self.layout;
+            let partition = self.layout.partition(position);
             let dispensable = layout.targets[position].iter().max_by_key(|id| {
                 let is_behind = !partition.in_sync.contains(id);
                 (

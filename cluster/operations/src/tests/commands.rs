@@ -182,7 +182,8 @@ fn a_dead_broker_that_a_reassignment_waits_for_leaves_without_a_loss() {
     let mut snapshot = world.snapshot();
     // The group has already replaced broker 1 with broker 4.
     for leadership in snapshot.leaders.values_mut() {
-        (leadership.leader, leadership.in_sync) = (BrokerId(2), ids(&[2, 4]));
+        leadership.leader = BrokerId(2);
+        leadership.in_sync = ids(&[2, 4]);
     }
     let command = Command::parse(remove(3, true, false)).unwrap();
     let Rejection(reasons) = command.decide(&snapshot).unwrap_err();
@@ -224,7 +225,8 @@ fn a_topic_is_placed_with_as_few_copies_as_possible() {
     }
     let mut place = |fields: Value| {
         let mut request = fields;
-        (request["command"], request["topic"]) = ("reassign".into(), "t".into());
+        request["command"] = "reassign".into();
+        request["topic"] = "t".into();
         world.command(request.clone()).unwrap();
         assert_eq!(
             world.command(request).unwrap().records,

@@ -36,7 +36,8 @@ fn for_seeds(share: f64, check: impl Fn(&mut Draw)) {
 /// A cluster in any state: replicas anywhere, brokers away, draining or removed, disks of all
 /// sizes, and reassignments in progress.
 fn disordered(draw: &mut Draw) -> World {
-    let (brokers, racks) = (3 + draw.below(7), draw.below(5));
+    let brokers = 3 + draw.below(7);
+    let racks = draw.below(5);
     let rack = |draw: &mut Draw| match racks {
         0 => '-',
         _ => char::from(b'a' + draw.below(racks) as u8),
@@ -54,7 +55,8 @@ fn disordered(draw: &mut Draw) -> World {
     };
     for _ in 0..draw.below(50) {
         let factor = [1, 2, 3, 3, 3, 5][draw.below(6)].min(brokers);
-        let (replicas, size) = (some(draw, factor), draw.around(10 * GB));
+        let replicas = some(draw, factor);
+        let size = draw.around(10 * GB);
         let key = world.add(&format!("t{factor}"), &replicas, size);
         world.partitions.insert(key, (size, draw.around(1_000_000)));
         if draw.below(10) == 0 {
@@ -91,7 +93,8 @@ fn orderly(draw: &mut Draw) -> World {
     let mut world = World::of(&["abc", "---"][draw.below(2)].repeat(per_rack));
     for at in 0..(60 + draw.below(60)) * per_rack {
         let in_rack = |rack: usize| (1 + (at + rack) % 3 + 3 * draw.below(per_rack)) as i32;
-        let (replicas, size) = ([0, 1, 2].map(in_rack), draw.around(GB));
+        let replicas = [0, 1, 2].map(in_rack);
+        let size = draw.around(GB);
         let key = world.add("t", &replicas, size);
         world.partitions.insert(key, (size, draw.around(1_000_000)));
     }
@@ -124,7 +127,8 @@ fn every_move_is_legal_and_every_replica_that_cannot_leave_is_listed() {
     let goals = std::cell::RefCell::new(BTreeSet::new());
     for_seeds(1.0, |draw| {
         let before = disordered(draw);
-        let (mut world, snapshot) = (before.clone(), before.snapshot());
+        let mut world = before.clone();
+        let snapshot = before.snapshot();
         let plan = start_all(&mut world, &snapshot);
         let cluster = Cluster::of(&snapshot);
         for step in &plan.moves {

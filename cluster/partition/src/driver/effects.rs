@@ -188,7 +188,8 @@ impl PartitionDriver {
 
     fn visible_moved(&mut self, position: Position, outcomes: &mut Vec<Outcome>) {
         let Position { index, offset } = position;
-        let (before, stable_before) = (self.high_watermark(), self.last_stable_offset());
+        let before = self.high_watermark();
+        let stable_before = self.last_stable_offset();
         let mut bytes = self.watermarks.show(position);
         if self.last_stable_offset().since(stable_before) > offset.since(before) {
             // A marker of a few bytes can make many records readable for those who read committed

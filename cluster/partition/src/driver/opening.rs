@@ -143,7 +143,9 @@ pub(crate) fn restored(log: &mut Log, first: Members) -> Result<RestoredState, O
             Err(AppendError::Offline(error)) => return Err(error.into()),
         }
     }
-    let (mut terms, mut memberships, mut archives) = (Vec::new(), Vec::new(), Vec::new());
+    let mut terms = Vec::new();
+    let mut memberships = Vec::new();
+    let mut archives = Vec::new();
     for meta in log.metas() {
         match &meta.kind {
             MetaKind::Noop => terms.push((meta.term, meta.index)),

@@ -122,7 +122,8 @@ impl Writes {
             AppendError::NoSpace(error) => error,
             AppendError::Offline(offline) => return Err(offline),
         };
-        let (partition, bytes) = (log.topic_partition(), self.waiting_bytes);
+        let partition = log.topic_partition();
+        let bytes = self.waiting_bytes;
         // The broker reports the disk, once for all partitions.
         tracing::debug!(%partition, %error, bytes, "appends are waiting for disk space");
         entries.append(&mut self.waiting);

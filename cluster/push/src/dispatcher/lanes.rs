@@ -251,7 +251,8 @@ impl<T: Clone> Lanes<T> {
         .peekable();
         let first = &self.lanes[ready.peek()?][0];
         let batch_max = first.history.batch_max;
-        let (mut records, mut bytes) = (0, 0);
+        let mut records = 0;
+        let mut bytes = 0;
         let mut batch = Batch {
             parts: Vec::new(),
             oldest: first.arrived,

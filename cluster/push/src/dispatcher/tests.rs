@@ -293,7 +293,8 @@ fn bisection_finds_one_bad_record_in_a_thousand_with_few_calls() {
 fn a_partial_failure_repeats_only_the_named_record_and_the_rest_of_its_key() {
     let mut world = World::new(options(100, 1), 1, 0);
     world.append(100, 10);
-    let (bad, mut sent) = (world.logs[0][50], Vec::new());
+    let bad = world.logs[0][50];
+    let mut sent = Vec::new();
     world.run(seconds(60), |records| {
         sent.extend_from_slice(records);
         let failed = records.iter().position(|record| *record == bad);
@@ -423,7 +424,8 @@ fn keys_stay_in_order_through_failures_handovers_and_crashes() {
     let mut repetitions = 0;
     for seed in 0..60 {
         println!("seed {seed}");
-        let (has_crashes, mut dice) = (seed % 2 == 1, ChaCha8Rng::seed_from_u64(seed));
+        let has_crashes = seed % 2 == 1;
+        let mut dice = ChaCha8Rng::seed_from_u64(seed);
         let mut world = World::new(options([1, 7, 50][seed as usize % 3], 8), 3, seed);
         let is_bad = |record: &Record| record.offset % 97 == 13;
         let mut faults = ChaCha8Rng::seed_from_u64(!seed);

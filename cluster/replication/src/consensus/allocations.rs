@@ -140,7 +140,8 @@ fn replica(entries: usize) -> usize {
 #[test]
 fn a_proposal_allocates_one_list_more_than_raft_alone() {
     for entries in [1, 16] {
-        let (raft, ours) = (raft_alone(entries), replica(entries));
+        let raft = raft_alone(entries);
+        let ours = replica(entries);
         // If raft-rs needs more in the future, the limits for whole turns in `tests` have to rise
         // too.
         assert!(raft <= 250, "raft-rs alone: {raft} hundredths");

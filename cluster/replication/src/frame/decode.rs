@@ -19,7 +19,8 @@ pub fn decode(frame: Bytes) -> Result<(Envelope, Vec<LogEntry>), FrameError> {
         3 => Format::Three,
         other => return Err(FrameError::Format(other)),
     };
-    let (kind, flags) = (reader.bytes.try_get_u8()?, reader.bytes.try_get_u8()?);
+    let kind = reader.bytes.try_get_u8()?;
+    let flags = reader.bytes.try_get_u8()?;
     let from = reader.replica()?;
     let to = reader.replica()?;
     let term = reader.term()?;

@@ -50,7 +50,8 @@ impl Replica {
 
     /// Assigns the next index, the log end offset and the current term to a batch.
     fn stamp(&mut self, mut batch: RecordBatch) -> DataEntry {
-        let (last, term) = (self.last(), self.consensus.term());
+        let last = self.last();
+        let term = self.consensus.term();
         batch.stamp(last.offset, term.leader_epoch());
         let index = last.index.next();
         let entry = LogEntry::Records(DataEntry {

@@ -56,7 +56,8 @@ fn histories(name: &str, faults: Faults) {
 /// requested.
 fn histories_of(name: &str, faults: Faults) -> Option<(u64, Counts)> {
     let results = SEEDS.run(|seed, trace| history(seed, faults, trace));
-    let (mut visible, mut counts) = (0, Counts::default());
+    let mut visible = 0;
+    let mut counts = Counts::default();
     for (shown, happened, _) in &results {
         visible += shown;
         counts.add(happened);

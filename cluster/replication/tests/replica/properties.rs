@@ -124,12 +124,14 @@ impl World {
         self.log_synced = self.log.len();
         let restored = self.restored();
         self.replica = replica(&restored, self.strict);
-        let (visible, commit) = (self.replica.visible(), self.replica.commit());
+        let visible = self.replica.visible();
+        let commit = self.replica.commit();
         assert!(commit.index >= self.commit.index, "committed entries stay");
         if !power {
             assert!(visible.index >= self.visible.index, "visible entries stay");
         }
-        (self.visible, self.commit) = (visible, commit);
+        self.visible = visible;
+        self.commit = commit;
         self.handle(Event::Start);
     }
 

@@ -78,7 +78,8 @@ impl BatchHeader {
             return Err(BatchError::Length(length));
         }
         // No checksum covers the base offset. Other code relies on its being valid.
-        let (base_offset, last_offset_delta) = (header.int64(0), header.last_offset_delta());
+        let base_offset = header.int64(0);
+        let last_offset_delta = header.last_offset_delta();
         let next_offset = base_offset.checked_add(i64::from(last_offset_delta) + 1);
         if base_offset < 0 || last_offset_delta < 0 || next_offset.is_none() {
             return Err(BatchError::Offsets {

@@ -55,7 +55,8 @@ impl RecordBatch {
             3 => Compression::Lz4,
             _ => return Err(Malformed("an unknown codec")),
         };
-        let (last, magic) = (outer.offset, outer.magic);
+        let last = outer.offset;
+        let magic = outer.magic;
         let append_time =
             (magic == 1 && outer.attributes & LOG_APPEND_TIME != 0).then_some(outer.timestamp);
         let mut rest = outer.inflated(codec, inflated_bytes_max)?;
@@ -64,7 +65,8 @@ impl RecordBatch {
             Compression::None => outer,
             _ => Entry::take_inner(&mut rest)?,
         };
-        let (first, mut delta) = (next.offset, 0);
+        let first = next.offset;
+        let mut delta = 0;
         loop {
             builder.skip_to(delta);
             builder.append(
@@ -133,7 +135,8 @@ impl Entry {
     }
 
     fn fields(offset: i64, mut body: Bytes) -> Option<Self> {
-        let (magic, attributes) = (body.try_get_u8().ok()?, body.try_get_u8().ok()?);
+        let magic = body.try_get_u8().ok()?;
+        let attributes = body.try_get_u8().ok()?;
         let timestamp = match magic {
             0 => Timestamp::NONE,
             1 => Timestamp(body.try_get_i64().ok()?),
@@ -143,7 +146,8 @@ impl Entry {
             Ok(length) => body.try_split(length).ok().map(Some),
             Err(_) => Some(None),
         };
-        let (key, value) = (nullable()?, nullable()?);
+        let key = nullable()?;
+        let value = nullable()?;
         Some(Self {
             offset,
             magic,
@@ -181,7 +185,8 @@ mod tests {
         body.put_i32(-1);
         body.put_i32(value.len() as i32);
         body.put_slice(value);
-        let (mut whole, mut checksum) = (Vec::new(), flate2::Crc::new());
+        let mut whole = Vec::new();
+        let mut checksum = flate2::Crc::new();
         checksum.update(&body);
         whole.put_i64(offset);
         whole.put_i32(body.len() as i32 + 4);

@@ -44,7 +44,8 @@ impl Marker {
 
     /// The control batch with this marker.
     pub fn batch(self, id: ProducerId, epoch: ProducerEpoch, now: Timestamp) -> RecordBatch {
-        let (mut key, mut value) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut value = Vec::new();
         key.put_i16(VERSION);
         key.put_i16(if self.aborts { ABORT } else { COMMIT });
         value.put_i16(VERSION);

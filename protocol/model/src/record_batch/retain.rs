@@ -15,7 +15,8 @@ use crate::{LeaderEpoch, Offset, Timestamp};
 /// The runs of batches that have records. `batches` are whole batches that have been checked.
 pub fn without_empty_batches(batches: &Bytes) -> Vec<Bytes> {
     let mut runs = Vec::new();
-    let (mut start, mut position) = (0, 0);
+    let mut start = 0;
+    let mut position = 0;
     while let Some(Ok(header)) = batches.get(position..).map(BatchHeader::peek) {
         let end = position + header.size_bytes();
         if header.record_count() == 0 {

@@ -36,11 +36,10 @@ fn a_compacted_range_is_exported_with_its_gaps() {
     close_segment(log);
     compact(log, &RULE, NOW);
     for (start, end, expected) in [(0, 5, &[1, 3, 4][..]), (2, 4, &[3]), (0, 1, &[])] {
-        let (ticket, mut seen) = (
-            log.begin_export(Offset::new(start)..Offset::new(end))
-                .unwrap(),
-            Vec::new(),
-        );
+        let ticket = log
+            .begin_export(Offset::new(start)..Offset::new(end))
+            .unwrap();
+        let mut seen = Vec::new();
         ticket
             .open()
             .unwrap()

@@ -109,7 +109,8 @@ fn apply(mut world: World, model: &mut Model, operation: &Operation) -> World {
             compact(log, &RULE, Timestamp(model.now));
         }
         Operation::DeleteRecords(part) => {
-            let (start, end) = (model.start, log.recovery_point().get().max(model.start));
+            let start = model.start;
+            let end = log.recovery_point().get().max(model.start);
             let before = start + (end - start) * i64::from(*part) / 256;
             if let Some(ticket) = log
                 .delete_records(Offset::new(before), Offset::new(before))

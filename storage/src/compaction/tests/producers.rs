@@ -35,7 +35,8 @@ const COMMIT: u8 = 1;
 /// Base offset and number of records of each batch.
 fn batches(log: &mut Log) -> Vec<(i64, i32)> {
     let mut found = Vec::new();
-    let (mut next, end) = (Offset::ZERO, log.log_end_offset());
+    let mut next = Offset::ZERO;
+    let end = log.log_end_offset();
     while next < end {
         let result = log.read(next, end, 1 << 20, true).unwrap();
         let mut bytes = result.records;

@@ -32,7 +32,8 @@ fn persist<T>(
 }
 
 fn persist_read(log: &mut Log, from: i64, max_bytes: usize) -> Result<(i64, usize), ReadError> {
-    let (from, upper) = (Offset::new(from), log.log_end_offset());
+    let from = Offset::new(from);
+    let upper = log.log_end_offset();
     let (read, tickets) = persist(log, |log| log.try_read(from, upper, max_bytes, true))?;
     assert!(read.base_offset <= from && from < read.next_offset);
     Ok((read.next_offset.get(), tickets))
@@ -106,7 +107,8 @@ fn the_size_of_a_ticket_is_proportional_to_the_read() {
     for max_bytes in [1, 100_000, 600_000] {
         world.disk.evict();
         let from = Offset::new(20);
-        let (mut tickets, mut bytes) = (0, 0);
+        let mut tickets = 0;
+        let mut bytes = 0;
         while let Attempt::Cold(ticket) = world
             .log
             .try_read(from, Offset::new(200), max_bytes, true)
@@ -259,7 +261,8 @@ fn a_ticket_for_records_removed_meanwhile_does_not_count_as_a_disk_failure() {
         Ok(Attempt::Cold(ticket)) => ticket,
         other => panic!("{other:?}"),
     };
-    let (cut, deleted) = (ticket(&mut world.log), ticket(&mut world.log));
+    let cut = ticket(&mut world.log);
+    let deleted = ticket(&mut world.log);
     world.disk.fail_reads(&path, 0..1);
     let populated = deleted.run();
     assert!(world.log.populated(populated).is_err());

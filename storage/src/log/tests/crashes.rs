@@ -119,7 +119,8 @@ fn check(disk: &MemDisk, told: &Confirmations, kept: i64, what: &str) {
         .open_log(&partition(), TOPIC_ID, small_config(), NOW)
         .unwrap_or_else(|error| panic!("{what}: {error}"));
     assert!(log.damages().is_empty(), "{what}: {:?}", log.damages());
-    let (start, end) = (log.log_start_offset().get(), log.log_end_offset().get());
+    let start = log.log_start_offset().get();
+    let end = log.log_end_offset().get();
     assert!(end >= kept, "{what}: {told:?} end {end}");
     assert!(start >= told.start, "{what}: {told:?} start {start}");
     let expected: Vec<(i64, String)> = (start..end)
@@ -268,7 +269,8 @@ fn a_truncation_that_fails_leaves_no_removed_record_below_the_recovery_point() {
     let mut world = World::new(small_config());
     append_many(&mut world.log, 5);
     world.log.sync().unwrap();
-    let (disk, last) = (world.disk.fork(), world.log.last_index());
+    let disk = world.disk.fork();
+    let last = world.log.last_index();
     let before = world.disk.operations();
     world.log.truncate_from(last).unwrap();
     for failed in 1..=world.disk.operations() - before {

@@ -45,7 +45,8 @@ fn a_crash_during_a_truncation_leaves_a_prefix_of_the_log() {
             let _ = world.log.truncate_from(CUT);
             let mut world = world.reopen_after(crash);
             let what = format!("{crash:?} at {nth}, seed {seed}");
-            let (entries, records) = (listed(&mut world.log), read_all(&mut world.log));
+            let entries = listed(&mut world.log);
+            let records = read_all(&mut world.log);
             assert!(before.0.starts_with(&entries), "{what}: {entries:?}");
             assert!(before.1.starts_with(&records), "{what}: {records:?}");
             assert!(entries.len() >= 4, "{what}: {entries:?}");

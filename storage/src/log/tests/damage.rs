@@ -7,7 +7,8 @@ use super::*;
 fn synced() -> World {
     let mut world = World::new(small_config());
     for number in 0..12 {
-        let (a, b) = (value(2 * number), value(2 * number + 1));
+        let a = value(2 * number);
+        let b = value(2 * number + 1);
         append(&mut world.log, vec![batch(number as i64, &[&a, &b])]).unwrap();
     }
     world.log.sync().unwrap();

@@ -151,7 +151,8 @@ fn apply(mut world: World, model: &mut Model, operation: &Operation) -> World {
             }
         }
         Operation::DeleteRecords(part) => {
-            let (start, end) = (model.start, model.synced.0.max(model.start));
+            let start = model.start;
+            let end = model.synced.0.max(model.start);
             let before = start + (end - start) * i64::from(*part) / 256;
             if let Some(ticket) = log
                 .delete_records(Offset::new(before), Offset::new(before))

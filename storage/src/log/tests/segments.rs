@@ -148,7 +148,8 @@ fn only_the_leader_rolls_the_active_segment_for_retention() {
         ..small_config()
     });
     append_many(&mut world.log, 30);
-    let (end, now) = (world.log.log_end_offset(), Timestamp(9000));
+    let end = world.log.log_end_offset();
+    let now = Timestamp(9000);
     let active = *bases(&world.log).last().unwrap();
     let dropped = world.log.apply_retention(now, end, false).unwrap();
     dropped.unwrap().run().unwrap();

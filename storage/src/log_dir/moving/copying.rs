@@ -332,7 +332,8 @@ impl LogMove {
         self.progress
             .size_bytes
             .store(size_bytes, Ordering::Relaxed);
-        let (base, end) = (segment.base_offset, segment.end_offset);
+        let base = segment.base_offset;
+        let end = segment.end_offset;
         let share = self.copied_bytes(segment) as f64 / segment.log_bytes.max(1) as f64;
         let reaches = match segment.log_bytes {
             0 => end,

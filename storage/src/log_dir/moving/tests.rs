@@ -235,7 +235,8 @@ fn a_crash_while_a_move_is_completed_is_harmless() {
 fn a_full_or_failing_disk_at_any_operation_loses_nothing() {
     let (template, expected) = template();
     let took = operations(&template);
-    let (mut stayed, mut undecided) = (0, 0);
+    let mut stayed = 0;
+    let mut undecided = 0;
     for fault in [Fault::NoSpace, Fault::Io] {
         for at in 1..=took {
             let disk = template.fork();

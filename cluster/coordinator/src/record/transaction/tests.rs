@@ -120,7 +120,8 @@ fn unknown_fields_are_skipped() {
 fn a_record_cut_anywhere_is_an_error_and_never_a_panic() {
     let states = STATES.into_iter().flat_map(|(_, values)| values);
     for value in states.chain([ENDING, RENEWED, UNKNOWN_TAGS]) {
-        let (key, value) = (unhex(KEY), unhex(value));
+        let key = unhex(KEY);
+        let value = unhex(value);
         for length in 0..value.len() {
             let record = TransactionRecord::decode(&key, Some(&value[..length]));
             assert!(record.is_err(), "{length}");

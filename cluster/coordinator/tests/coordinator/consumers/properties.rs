@@ -190,7 +190,8 @@ impl Scene {
             Step::Subscribe(client, topics) => {
                 let client = &mut self.clients[client];
                 if !client.is_classic {
-                    (client.topics, client.has_new_topics) = (SUBSCRIPTIONS[topics], true);
+                    client.topics = SUBSCRIPTIONS[topics];
+                    client.has_new_topics = true;
                 }
             }
             Step::Replace {
@@ -315,7 +316,8 @@ impl Scene {
 
 impl Client {
     fn heartbeat(&mut self) -> Request {
-        let (group_id, member_id) = ("g".to_owned(), self.id.clone());
+        let group_id = "g".to_owned();
+        let member_id = self.id.clone();
         if self.is_classic {
             return Request::Heartbeat(Heartbeat {
                 group_id,
@@ -359,7 +361,8 @@ impl Client {
     }
 
     fn leave(&self) -> Request {
-        let (group_id, member_id) = ("g".to_owned(), self.id.clone());
+        let group_id = "g".to_owned();
+        let member_id = self.id.clone();
         if self.is_classic {
             let instance_id = None;
             let members = vec![LeavingMember {
@@ -396,7 +399,8 @@ impl Client {
             Reply::Heartbeat(Ok(())) => return,
             Reply::MemberHeartbeat(Err(refusal)) => refusal.error,
             Reply::Join(Err(refused)) if refused.error == GroupError::MemberIdRequired => {
-                (self.id, self.is_expired) = (refused.member_id, false);
+                self.id = refused.member_id;
+                self.is_expired = false;
                 GroupError::RebalanceInProgress
             }
             Reply::Join(Err(refused)) => refused.error,
@@ -412,7 +416,9 @@ impl Client {
                 self.next = Some(self.join());
             }
             GroupError::UnknownMemberId | GroupError::FencedMemberEpoch if self.is_expired => {
-                (self.epoch, self.received, self.is_expired) = (0, None, false);
+                self.epoch = 0;
+                self.received = None;
+                self.is_expired = false;
                 self.reading.clear();
             }
             _ => panic!("{error:?} for {sent:?} of {self:?}"),
@@ -431,7 +437,8 @@ impl Client {
 
     /// As the leader, deals out the partitions in turn.
     fn sync(&mut self, joined: &JoinResult, topics: &BTreeMap<String, i32>) {
-        (self.id, self.epoch) = (joined.member_id.clone(), joined.generation);
+        self.id = joined.member_id.clone();
+        self.epoch = joined.generation;
         let mut parts = vec![Partitions::new(); joined.members.len()];
         if let Some(first) = joined.members.first() {
             for topic in Subscription::topics_of(&first.metadata).unwrap() {

@@ -401,7 +401,8 @@ impl Clients {
         if !self.world.is_quiet() || self.world.visible != self.world.log.len() {
             return;
         }
-        let (live, reloaded) = (&self.world.coordinator, self.world.reloaded());
+        let live = &self.world.coordinator;
+        let reloaded = self.world.reloaded();
         assert!(live.list().eq(reloaded.list()));
         for id in IDS {
             let [live, reloaded] = [live, &reloaded].map(|coordinator| {

@@ -50,7 +50,8 @@ struct Request<'a> {
 
 impl Request<'_> {
     fn renew(&self, world: &mut World) -> Result<i64, (i16, String)> {
-        let (user, now) = (Principal::user(self.user), Timestamp(CREATED + self.after));
+        let user = Principal::user(self.user);
+        let now = Timestamp(CREATED + self.after);
         let is_named = |id: &str| id == self.id;
         let renewed = world.with_either(|c| {
             c.renew_delegation_token(is_named, &user, self.period, LIFETIMES, now)
@@ -61,7 +62,8 @@ impl Request<'_> {
     }
 
     fn expire(&self, world: &mut World) -> Result<i64, (i16, String)> {
-        let (user, now) = (Principal::user(self.user), Timestamp(CREATED + self.after));
+        let user = Principal::user(self.user);
+        let now = Timestamp(CREATED + self.after);
         let is_named = |id: &str| id == self.id;
         let expired =
             world.with_either(|c| c.expire_delegation_token(is_named, &user, self.period, now));

@@ -449,7 +449,8 @@ fn settings_are_kept_by_resource_and_key() {
     let mut image = MetadataImage::default();
     let mut set = |key: &str, value: Option<&str>| {
         let resource = ConfigResource::new(ResourceKind::Broker, "");
-        let (key, value) = (key.to_owned(), value.map(str::to_owned));
+        let key = key.to_owned();
+        let value = value.map(str::to_owned);
         image
             .apply(&MetadataRecord::Config {
                 resource,

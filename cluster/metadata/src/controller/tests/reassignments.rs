@@ -165,7 +165,8 @@ fn a_reassignment_can_be_cancelled_or_replaced() {
         assert_eq!(reassign(&mut world, &moving, false).0, 0);
     }
     let all = vec![(4, 4), (5, 5), (1, 1), (2, 2), (3, 3)];
-    let (adding, removing) = (ids(&[4, 5, 3]), ids(&[1, 2, 3]));
+    let adding = ids(&[4, 5, 3]);
+    let removing = ids(&[1, 2, 3]);
     assert_eq!(shown(&world), (all, adding, removing));
     assert_eq!(reassign(&mut world, &off, true).0, 0);
     assert!(complete(&mut world), "once the group has followed");

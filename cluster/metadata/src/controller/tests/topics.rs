@@ -408,10 +408,8 @@ fn topics_are_deleted_by_name_or_id_with_their_settings() {
 #[test]
 fn topics_are_deleted_only_with_permission_and_not_revealed_without() {
     let mut world = World::new();
-    let (t, unknown) = (
-        world.create(topic("t", 1, 1)).expect("free").id,
-        TopicId::ZERO,
-    );
+    let t = world.create(topic("t", 1, 1)).expect("free").id;
+    let unknown = TopicId::ZERO;
     let mut check =
         |name: Option<&str>, id, rights: (bool, bool), expected: (i16, Option<&str>)| {
             let name = name.map(str::to_owned);
@@ -624,7 +622,8 @@ fn each_broker_has_its_own_limit_of_replicas() {
         "{text}"
     );
     let mut grow = |count| {
-        let (topic, assignments) = ("a".to_owned(), None);
+        let topic = "a".to_owned();
+        let assignments = None;
         let new = NewPartitions {
             topic,
             count,

@@ -43,7 +43,8 @@ fn a_follower_that_was_not_told_places_segments_itself_and_tells_others_when_it_
     group.produce(1, 30);
     assert_eq!(group.segments(1), group.segments(2));
     // Even if segments differed before, they are the same from the next new segment on.
-    let (first, second) = (group.segments(0), group.segments(1));
+    let first = group.segments(0);
+    let second = group.segments(1);
     assert_eq!(first.last(), second.last());
 }
 

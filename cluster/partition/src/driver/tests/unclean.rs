@@ -128,7 +128,8 @@ fn a_discarded_log_reports_the_first_lost_offset() {
 #[test]
 fn after_a_crash_at_any_operation_the_election_was_applied_or_can_be_repeated() {
     let election = election(1, 4, 6);
-    let (mut at, mut told_again) = (1, 0);
+    let mut at = 1;
+    let mut told_again = 0;
     loop {
         let fixture = Fixture::new();
         follower_with(&fixture, 3);

@@ -159,7 +159,8 @@ impl World<'_> {
         let leaders: Vec<_> = leaders.collect();
         assert_eq!(leaders.len(), 1, "there is one leader at the end");
         let leader = leaders[0].replica.as_ref().unwrap();
-        let (last, members) = (leader.last(), leader.members());
+        let last = leader.last();
+        let members = leader.members();
         assert!(!members.is_joint(), "every joint configuration is left");
         for id in members.all() {
             let node = &self.nodes[self.seat_of(id)];

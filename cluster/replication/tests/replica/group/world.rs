@@ -217,7 +217,8 @@ impl<'a> World<'a> {
         };
         let state = replica.archive();
         let state = state.unwrap_or(ArchiveState::beginning_at(Offset::ZERO));
-        let (end, epoch) = (replica.commit().offset, replica.term().leader_epoch());
+        let end = replica.commit().offset;
+        let epoch = replica.term().leader_epoch();
         let next = match state.plan() {
             Some(_) => state.object_written(),
             None if end > state.end() => state.planned(ArchivePlan { end, epoch }),
@@ -315,7 +316,8 @@ impl<'a> World<'a> {
         if !arrival.is_heard {
             return;
         }
-        let (from, to) = (packet.from, packet.to);
+        let from = packet.from;
+        let to = packet.to;
         let (envelope, entries) = frame::decode(packet.message).unwrap();
         let peer = self.id_as_known_by(from, to);
         if envelope.from == peer && envelope.to == self.nodes[to].id {

@@ -59,7 +59,8 @@ pub(crate) fn measure() -> MeasurementResult {
 
 impl Day {
     fn begin() -> Result<Self, Failure> {
-        let (topic, clock) = (TopicName::new("t")?, Arc::new(Clock::default()));
+        let topic = TopicName::new("t")?;
+        let clock = Arc::new(Clock::default());
         let store = Arc::new(DirStore::open(Path::new(FOLDER))?);
         let lake = Lake::new(LakeConfig {
             store: store.clone(),
@@ -90,7 +91,9 @@ impl Day {
         for partition in (0..PARTITIONS).map(PartitionIndex) {
             self.lake.reset(partition, None, position(0)).await?;
         }
-        let (mut maintenance, mut most, mut merged_bytes) = (TableMaintenance::default(), 0, 0);
+        let mut maintenance = TableMaintenance::default();
+        let mut most = 0;
+        let mut merged_bytes = 0;
         for second in 0..DAY_SECONDS {
             self.clock.seconds.store(second, Ordering::Relaxed);
             let written = try_join_all(
@@ -105,10 +108,8 @@ impl Day {
             let mut has_work = second % KEEPER_SECONDS == 0;
             while has_work {
                 let report = maintenance.run(&self.lake, &settings).await?;
-                (most, merged_bytes) = (
-                    most.max(report.live_files),
-                    merged_bytes + report.merged_bytes,
-                );
+                most = most.max(report.live_files);
+                merged_bytes += report.merged_bytes;
                 has_work = report.merged_files > 0;
             }
             if [10_000, DAY_SECONDS].contains(&(second + 1)) {
@@ -123,7 +124,9 @@ impl Day {
         partition: PartitionIndex,
         second: i64,
     ) -> Result<(PartitionIndex, ObjectName, Vec<NewFile>), Failure> {
-        let (from, to, at) = (position(second), position(second + 1), self.clock.now());
+        let from = position(second);
+        let to = position(second + 1);
+        let at = self.clock.now();
         let range = ObjectName::new(from.end, to.end, to.epoch, to.plan).ok_or("an empty plan")?;
         let prefix = Prefix::of_rows(&data_prefix(&self.topic, TOPIC_ID, Side::Rows))?;
         let config = TableConfig {
@@ -131,7 +134,9 @@ impl Day {
             partitioning: Some(PartitionScheme::default()),
             ..TableConfig::default()
         };
-        let (topic, schema, aborted) = (self.topic.clone(), TableSchema::default(), Vec::new());
+        let topic = self.topic.clone();
+        let schema = TableSchema::default();
+        let aborted = Vec::new();
         let plan = TablePlan {
             topic,
             topic_id: TOPIC_ID,
@@ -141,7 +146,8 @@ impl Day {
             schema,
             aborted,
         };
-        let (mut builder, mut batch) = (TableBuilder::new(plan, config), BatchBuilder::new());
+        let mut builder = TableBuilder::new(plan, config);
+        let mut batch = BatchBuilder::new();
         for offset in from.end.get()..to.end.get() {
             let value = format!(
                 r#"{{"device": "meter-{}", "reading": {}}}"#,

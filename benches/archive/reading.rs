@@ -75,7 +75,8 @@ fn consume(world: &World) -> Result<(u64, Duration), String> {
     added.map_err(|error| error.to_string())?;
     consumer.assign(&begin).map_err(|error| error.to_string())?;
     let started = Instant::now();
-    let (mut bytes, mut next) = (0, 0);
+    let mut bytes = 0;
+    let mut next = 0;
     while next < COUNT * 9 / 10 {
         if let Some(Ok(message)) = consumer.poll(Duration::from_secs(1)) {
             bytes += message.payload_len() as u64;

@@ -65,7 +65,8 @@ pub(crate) fn draw(curves: &[Curve]) -> String {
         elements.push(text((left, 30.0), "start", colour, curve.name));
         let mut path = Vec::new();
         for &(rate, p99) in &curve.points {
-            let (x, y) = (pixel(rate, RATES, ACROSS), pixel(p99, MILLISECONDS, UP));
+            let x = pixel(rate, RATES, ACROSS);
+            let y = pixel(p99, MILLISECONDS, UP);
             path.push(format!("{x},{y}"));
             elements.push(format!(
                 r#"<circle cx="{x}" cy="{y}" r="3.5" fill="{colour}"/>"#

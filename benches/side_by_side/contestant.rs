@@ -124,7 +124,8 @@ impl Setting {
             return Program::Klamm(self.klamm.clone());
         }
         let jars = self.kafka_jars.join("*").display().to_string();
-        let (most, least) = (format!("-Xmx{heap_mib}M"), format!("-Xms{heap_mib}M"));
+        let most = format!("-Xmx{heap_mib}M");
+        let least = format!("-Xms{heap_mib}M");
         let options = [JVM_OPTIONS, &[&most, &least, "-cp", &jars]].concat();
         Program::Kafka(options.into_iter().map(str::to_owned).collect())
     }

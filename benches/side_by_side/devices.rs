@@ -58,7 +58,8 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Figures, 
 impl Broker {
     fn start(setting: &Setting, more: &[(&str, &str)]) -> Result<Self, String> {
         let mut ports = Ports::default();
-        let (http, mqtt) = (ports.add(), ports.add());
+        let http = ports.add();
+        let mqtt = ports.add();
         let addresses = [http, mqtt].map(|port| format!("127.0.0.1:{port}"));
         let settings = [
             ("klamm.ingest.listeners", addresses[0].as_str()),
@@ -202,7 +203,8 @@ fn idle_with_tls(setting: &Setting) -> Result<(String, f64), String> {
 
 fn mosquitto(setting: &Setting) -> Result<Figures, String> {
     let mut ports = Ports::default();
-    let (port, file) = (ports.add(), setting.folder().join("mosquitto.conf"));
+    let port = ports.add();
+    let file = setting.folder().join("mosquitto.conf");
     let text = format!(
         "listener {port} 127.0.0.1\nallow_anonymous true\nlog_dest none\nset_tcp_nodelay true\n"
     );

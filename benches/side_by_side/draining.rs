@@ -47,7 +47,8 @@ pub(crate) fn run(
                 reassigning::start(&cluster, setting, &ids.after(&assigned), Some(throttle_mib))
             }
         };
-        let (ordered, has_failed) = (Instant::now(), AtomicBool::new(false));
+        let ordered = Instant::now();
+        let has_failed = AtomicBool::new(false);
         std::thread::scope(|scope| {
             let order =
                 scope.spawn(|| order().inspect_err(|_| has_failed.store(true, Ordering::Relaxed)));

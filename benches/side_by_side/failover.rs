@@ -77,12 +77,14 @@ pub(crate) fn run(
         stop();
         (killed, origin.elapsed())
     })?;
-    let (killed, acknowledged) = (killed?, notes.take());
+    let killed = killed?;
+    let acknowledged = notes.take();
     let findings = audit::audit(&cluster, TOPIC, totals.sent + totals.failed, &acknowledged)?;
 
     // Each kill is measured until the next one.
     let ends = killed.iter().skip(1).map(|kill| kill.at).chain([end]);
-    let (mut of_led, mut of_others) = (Vec::new(), Vec::new());
+    let mut of_led = Vec::new();
+    let mut of_others = Vec::new();
     for (kill, until) in killed.iter().zip(ends) {
         for partition in 0..PARTITIONS {
             let away = longest_silence(&acknowledged, partition, kill.at, until);

@@ -191,7 +191,8 @@ impl Members {
                 })
                 .collect();
             member.owned = topics.iter().map(|topic| topic.partitions.len()).sum();
-            (member.next.topic_partitions, pause) = (Some(topics), Duration::ZERO);
+            member.next.topic_partitions = Some(topics);
+            pause = Duration::ZERO;
         }
         self.due.push(Reverse((Instant::now() + pause, place)));
         Ok(())

@@ -124,10 +124,12 @@ struct Groups {
 impl Groups {
     fn start(broker: &Cluster, topic: &str, count: usize) -> Result<Self, String> {
         let stop = Arc::new(AtomicBool::new(false));
-        let (mut threads, mut consumed) = (Vec::new(), Vec::new());
+        let mut threads = Vec::new();
+        let mut consumed = Vec::new();
         for number in 0..count {
             let consumer = consumer(broker, topic, number)?;
-            let (stop, count) = (Arc::clone(&stop), Arc::new(AtomicU64::new(0)));
+            let stop = Arc::clone(&stop);
+            let count = Arc::new(AtomicU64::new(0));
             consumed.push(Arc::clone(&count));
             threads.push(std::thread::spawn(move || {
                 while !stop.load(Ordering::Relaxed) {

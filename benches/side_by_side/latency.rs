@@ -243,7 +243,8 @@ pub(crate) fn run(
 ) -> Result<Outcome, String> {
     load.create_topic(brokers)?;
     let schedule = load.schedule(duration);
-    let (pids, clients) = (brokers.pids(), [std::process::id()]);
+    let pids = brokers.pids();
+    let clients = [std::process::id()];
     let cpu_times = || {
         Ok::<_, String>([
             machine::cpu_time_of(&pids)?,
@@ -262,7 +263,8 @@ pub(crate) fn run(
         Client::Bare => bare::run(&brokers.addresses(), load, schedule, begin)
             .map_err(|error| format!("{}: {error}", load.topic))?,
     };
-    let (before, after) = (before?, cpu_times()?);
+    let before = before?;
+    let after = cpu_times()?;
     let [cpu, clients_cpu] = [0, 1].map(|index| after[index] - before[index]);
     let instructions = counting.stop();
     let disturbed = watch.disturbed_seconds();

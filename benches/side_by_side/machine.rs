@@ -164,7 +164,8 @@ impl StealWatch {
                 let until = origin + Duration::from_secs(second + 1);
                 std::thread::sleep(until.saturating_duration_since(Instant::now()));
                 let now = total_and_steal();
-                let (total, steal) = (now.0 - before.0, now.1 - before.1);
+                let total = now.0 - before.0;
+                let steal = now.1 - before.1;
                 if total > 0.0 && steal / total > STEAL_MAX {
                     disturbed.insert(second);
                 }

@@ -37,7 +37,8 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
     if contestant != Contestant::Klamm {
         return Ok(Vec::new());
     }
-    let (mut without, mut with) = (Vec::new(), Vec::new());
+    let mut without = Vec::new();
+    let mut with = Vec::new();
     for _ in 0..ROUNDS {
         let mut open = Cluster::single(contestant, setting)?;
         open.run(0)?;
@@ -52,7 +53,8 @@ pub(crate) fn run(contestant: Contestant, setting: &Setting) -> Result<Vec<(Stri
         create_acls(&restricted, setting)?;
         with.push(cpu_per_message(&restricted)?);
     }
-    let (without, with) = (median(&without), median(&with));
+    let without = median(&without);
+    let with = median(&with);
     let name = |what: &str| format!("{RATE}/s, {what}: broker CPU per message, µs");
     Ok(vec![
         (name("open to everybody"), without),

@@ -116,7 +116,8 @@ fn transact_until(producer: &mut bare::Producer, end: Instant) -> std::io::Resul
 /// each.
 fn crowd(broker: &Cluster, warm_up: Duration) -> std::io::Result<(f64, Duration)> {
     let address = broker.addresses();
-    let (span, topic) = (SPANS[1], format!("span-{}", SPANS[1]));
+    let span = SPANS[1];
+    let topic = format!("span-{span}");
     let producers = (0..CROWD).map(|number| {
         let partition = number as i32 % span;
         bare::Producer::start(&address, format!("crowd-{number}"), &topic, vec![partition])

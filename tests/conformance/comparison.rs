@@ -110,7 +110,8 @@ pub(crate) fn run(args: &Args, places: &RunnerPaths, report: &mut Report) {
         Ok(mut sides) => {
             compare(args, &sides, report);
             for side in &mut sides.tested {
-                let (name, stopping) = (format!("{NAME}/{}/stops", side.name), Instant::now());
+                let name = format!("{NAME}/{}/stops", side.name);
+                let stopping = Instant::now();
                 let stopped = side.broker.stop();
                 report.case(&name, stopping.elapsed(), stopped);
             }
@@ -166,7 +167,9 @@ fn summary(outcomes: &[&Outcome]) -> Result<(), String> {
         Some((outcome, failure))
     });
     let texts = failed.enumerate().map(|(nth, (outcome, failure))| {
-        let (seed, variable, sequence) = (outcome.seed, SEEDS.one, outcome.sequence);
+        let seed = outcome.seed;
+        let variable = SEEDS.one;
+        let sequence = outcome.sequence;
         let steps = if nth == 0 { &*failure.steps } else { "" };
         let differences = &failure.differences;
         format!("seed {seed} ({variable}={seed} with {NAME}/{sequence}):\n{steps}{differences}")

@@ -61,7 +61,8 @@ pub(crate) fn run(args: &Args, places: &RunnerPaths, report: &mut Report) {
     let Some(filter) = args.check_filter(NAME) else {
         return;
     };
-    let (dir, failures) = (places.run.join(NAME), report.failures());
+    let dir = places.run.join(NAME);
+    let failures = report.failures();
     for (name, generate) in CHECKS.iter().filter(|(name, _)| name.contains(&filter)) {
         let begun = Instant::now();
         let exchanges = (0..SEEDS).flat_map(|seed| generate(&mut Random::new(seed)));
@@ -72,7 +73,8 @@ pub(crate) fn run(args: &Args, places: &RunnerPaths, report: &mut Report) {
 }
 
 fn compare(places: &RunnerPaths, dir: &Path, exchanges: &[Exchange]) -> Result<(), String> {
-    let (questions, answers) = (dir.join("questions"), dir.join("answers"));
+    let questions = dir.join("questions");
+    let answers = dir.join("answers");
     let lines = exchanges
         .iter()
         .map(|(question, _)| format!("{question}\n"));
@@ -213,7 +215,8 @@ fn tasks(random: &mut Random) -> Vec<Exchange> {
         count: 1 + random.below(12) as i32,
         is_stateful: number % 2 == 0,
     });
-    let (counts, standbys) = (Vec::from_iter(counts), random.below(3) as usize);
+    let counts = Vec::from_iter(counts);
+    let standbys = random.below(3) as usize;
     let of_role = |tasks: &Tasks, role| {
         Vec::from_iter(tasks.iter().filter(|task| task.role == role).cloned())
     };
@@ -249,10 +252,8 @@ fn tasks(random: &mut Random) -> Vec<Exchange> {
         for (thread, target) in threads.iter_mut().zip(targets) {
             thread.target = target.into();
         }
-        let (sum, most) = (
-            |all: &[usize]| all.iter().sum::<usize>(),
-            active.iter().max().unwrap_or(&0),
-        );
+        let sum = |all: &[usize]| all.iter().sum::<usize>();
+        let most = active.iter().max().unwrap_or(&0);
         (
             question,
             format!("{} {} {most}", sum(&active), sum(&standby)),

@@ -64,7 +64,8 @@ fn exchanges(target: Target, places: &RunnerPaths, dir: &Path) -> Result<Exchang
     let schemas = Schemas::load(&places.cache.join("schemas/common/message"), apis)?;
     std::thread::scope(|scope| {
         let start = |(number, world): (usize, &'static World)| {
-            let (schemas, dir) = (&schemas, dir.join(number.to_string()));
+            let schemas = &schemas;
+            let dir = dir.join(number.to_string());
             scope.spawn(move || exchanges_in(world, target, schemas, places, &dir))
         };
         let running: Vec<_> = WORLDS.iter().enumerate().map(start).collect();

@@ -68,7 +68,9 @@ pub(crate) fn run() -> ExitCode {
     println!("\nrunning {} tests", tests.len());
     let started = Instant::now();
     let verdicts = run_all(&tests, options.threads.unwrap_or_else(default_threads));
-    let (mut passed, mut failed, mut skipped) = (0, 0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
+    let mut skipped = 0;
     println!();
     for (name, verdict) in verdicts {
         match verdict {
@@ -119,7 +121,8 @@ fn run_all(tests: &[&Test], threads: usize) -> Vec<(&'static str, Verdict)> {
 
 /// Runs a test on a new thread: panics then carry the test's name, and its processes end with it.
 fn run_one(test: &Test) -> Verdict {
-    let (name, run) = (test.name(), test.run);
+    let name = test.name();
+    let run = test.run;
     let started = Instant::now();
     let thread = std::thread::Builder::new()
         .name(name.to_owned())

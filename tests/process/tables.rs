@@ -67,7 +67,8 @@ fn check(world: &World) {
          sum(json_extract(value, '$.id')::BIGINT), max(kafka_offset)) FROM orders",
     );
     let ids = (0..all).filter(|id| id % 100 != 99);
-    let (count, sum) = (all * 99 / 100, ids.sum::<i64>());
+    let count = all * 99 / 100;
+    let sum = ids.sum::<i64>();
     assert_eq!(rows, [format!("{count}|{count}|{sum}|{}", all / 2 - 2)]);
     let errors = world.query(
         true,

@@ -11,8 +11,10 @@ use crate::oracle::Oracle;
 
 /// Checks the order of a partition's positions.
 pub(crate) fn positions(driver: &PartitionDriver) {
-    let (start, end) = (driver.log_start_offset(), driver.log_end_offset());
-    let (visible, commit) = (driver.high_watermark(), driver.committed_offset());
+    let start = driver.log_start_offset();
+    let end = driver.log_end_offset();
+    let visible = driver.high_watermark();
+    let commit = driver.committed_offset();
     let stable = driver.last_stable_offset();
     let log = driver.log();
     assert!(start <= end, "log start ≤ log end");
@@ -33,7 +35,8 @@ pub(crate) fn positions(driver: &PartitionDriver) {
 pub(crate) fn records(driver: &mut PartitionDriver, from: Offset, oracle: &Oracle) {
     let end = driver.high_watermark();
     let whole_from = driver.log().whole_from();
-    let (mut seen, mut offsets) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut offsets = BTreeSet::new();
     let mut epoch = -1;
     let mut next = from;
     while next < end {

@@ -25,7 +25,8 @@ const SEEDS: Seeds = Seeds {
 fn acknowledged_records_survive_and_replicas_become_equal() {
     let results = SEEDS.run(|seed, trace| run(seed, None, trace));
     let sum = |count_of: fn(&RunResult) -> u64| results.iter().map(count_of).sum::<u64>();
-    let (records, changes) = (sum(|result| result.records), sum(|result| result.changes));
+    let records = sum(|result| result.records);
+    let changes = sum(|result| result.changes);
     let tally = Tally::sum(results.iter().map(|result| &result.tally));
     println!("clusters: {tally}; {records} records acknowledged, {changes} changes of members");
     let worlds = tally.runs();

@@ -40,7 +40,8 @@ impl Disk for LyingDisk {
         if !path.to_string_lossy().contains(self.about) {
             return self.disk.open(path, open);
         }
-        let (file, lie) = (self.disk.open(path, open)?, self.lie);
+        let file = self.disk.open(path, open)?;
+        let lie = self.lie;
         Ok(Arc::new(LyingFile { file, lie }))
     }
 

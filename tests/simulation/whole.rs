@@ -230,7 +230,8 @@ fn a_mirror_has_what_its_source_has_or_stops() {
 #[test]
 fn forwarded_requests_of_different_clients_do_not_wait_for_each_other() {
     let (rules, mut pace, random) = draw(0, None);
-    (pace.message_ms, pace.lost_one_in) = (20, u64::MAX);
+    pace.message_ms = 20;
+    pace.lost_one_in = u64::MAX;
     let run = async |world: Rc<World>| world.run_with_forwarded_requests(100).await;
     let [one, hundred] = World::run((rules, pace, random), &Trace::default(), run);
     assert!(hundred < 5 * one, "{hundred:?} instead of {one:?}");
@@ -239,7 +240,9 @@ fn forwarded_requests_of_different_clients_do_not_wait_for_each_other() {
 #[test]
 fn a_replica_that_is_opened_again_knows_what_has_changed_meanwhile() {
     let (mut rules, mut pace, random) = draw(0, None);
-    (rules.brokers, rules.founders, pace.lost_one_in) = (4, 4, u64::MAX);
+    rules.brokers = 4;
+    rules.founders = 4;
+    pace.lost_one_in = u64::MAX;
     let run = World::run_with_changes_while_a_replica_opens;
     World::run((rules, pace, random), &Trace::default(), run);
 }

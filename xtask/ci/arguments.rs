@@ -28,7 +28,8 @@ pub(crate) struct Plan {
 /// Parses the arguments. The error is the text to print.
 pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Action, String> {
     let mut names = Vec::new();
-    let (mut scope, mut install) = (Scope::Short, false);
+    let mut scope = Scope::Short;
+    let mut install = false;
     for argument in arguments {
         match argument.as_str() {
             "--list" => return Ok(Action::List),
@@ -82,7 +83,8 @@ mod tests {
 
     #[test]
     fn the_full_run_has_whole_suites_instead_of_short_cases() {
-        let (short, full) = (names(""), names("--full"));
+        let short = names("");
+        let full = names("--full");
         assert!(!short.contains(&"console") && !full.contains(&"sizes"));
         for name in short {
             let whole = name.strip_suffix("-short").unwrap_or(name);

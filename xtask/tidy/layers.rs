@@ -98,7 +98,8 @@ fn each_crate_of_the_product_is_in_the_table() {
 
 #[test]
 fn crates_use_only_their_own_and_lower_layers() {
-    let (members, mut findings) = (members(), Vec::new());
+    let members = members();
+    let mut findings = Vec::new();
     for user in product() {
         for used in members.iter().filter(|one| user.uses.contains(&one.name)) {
             // Tools for tests have no layer, so the product must not link them at all.

@@ -70,7 +70,9 @@ impl Fleet {
         rate: Option<u64>,
         time: Duration,
     ) -> Result<(usize, Latencies), String> {
-        let (start, protocol, count) = (Instant::now(), self.protocol, self.connections.len());
+        let start = Instant::now();
+        let protocol = self.protocol;
+        let count = self.connections.len();
         let device = async |(device, connection): (usize, &mut BufReader<TcpStream>)| {
             let mut latencies = Vec::new();
             for number in (device..).step_by(count) {

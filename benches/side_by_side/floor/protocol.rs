@@ -66,7 +66,9 @@ pub(super) fn frame(bytes: &[u8]) -> Option<&[u8]> {
 /// Decodes a frame into its correlation ID and request.
 pub(super) fn decode(frame: &[u8]) -> io::Result<(i32, Request<'_>)> {
     let mut reader = Reader(frame);
-    let (api, version, correlation_id) = (reader.i16()?, reader.i16()?, reader.i32()?);
+    let api = reader.i16()?;
+    let version = reader.i16()?;
+    let correlation_id = reader.i32()?;
     reader.text()?;
     let request = match api {
         PRODUCE => {

@@ -53,11 +53,16 @@ pub(super) fn run(contestant: Contestant, broker: &Cluster) -> Result<Figures> {
 /// Lets a new group accept all records. Returns their number per second, and the broker's CPU time in
 /// µs for a thousand of them.
 fn drain(broker: &Cluster, group: &str, members: usize) -> Result<(f64, f64)> {
-    let (topic, accepted) = (subscribe(broker, group)?, AtomicI64::new(0));
+    let topic = subscribe(broker, group)?;
+    let accepted = AtomicI64::new(0);
     let cpu_time = || machine::cpu_time(broker.pid()).map_err(Error::other);
-    let (address, before, begun) = (broker.address(), cpu_time()?, Instant::now());
+    let address = broker.address();
+    let before = cpu_time()?;
+    let begun = Instant::now();
     let ends = std::thread::scope(|scope| {
-        let (address, topic, accepted) = (&address, &topic, &accepted);
+        let address = &address;
+        let topic = &topic;
+        let accepted = &accepted;
         let running = (0..members)
             .map(|member| scope.spawn(move || accept(address, (group, member), topic, accepted)));
         let running: Vec<_> = running.collect();
@@ -132,7 +137,8 @@ fn accept(
         .with_max_records(500)
         .with_batch_size(500)
         .with_topics(vec![topic.clone()]);
-    let (end, mut held) = (Instant::now() + PATIENCE, 0);
+    let end = Instant::now() + PATIENCE;
+    let mut held = 0;
     while accepted.load(Ordering::Relaxed) < RECORDS {
         let response = connection.call(1, &request)?;
         let partitions: Vec<_> = response

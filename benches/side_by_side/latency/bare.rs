@@ -42,7 +42,8 @@ pub(super) fn run<T>(
     begin: impl FnOnce(Instant) -> T,
 ) -> Result<(T, Timeline)> {
     let topic = TopicName(StrBytes::from_string(load.topic.clone()));
-    let (mut producer, consumer) = (Connection::open(address)?, Connection::open(address)?);
+    let mut producer = Connection::open(address)?;
+    let consumer = Connection::open(address)?;
     let end = end_offset(&mut producer, &topic)?;
     let answers = producer.try_clone()?;
     let origin = Instant::now() + START;
@@ -125,7 +126,8 @@ fn consume(
             {
                 let value = record.map_err(Error::other)?.value.unwrap_or_default();
                 let mut stamp = &value[..];
-                let (sequence, late) = (stamp.try_get_u64()?, stamp.try_get_u64()?);
+                let sequence = stamp.try_get_u64()?;
+                let late = stamp.try_get_u64()?;
                 if let Some(place @ None) = arrivals.get_mut(sequence as usize) {
                     let took = (origin + schedule.due(sequence)).elapsed();
                     let late = Duration::from_nanos(late);

@@ -142,7 +142,8 @@ impl Producer {
 
     fn begin_epoch(&mut self, id: i64, epoch: i64) {
         if (id, epoch) != (self.id, self.epoch) {
-            (self.id, self.epoch) = (id, epoch);
+            self.id = id;
+            self.epoch = epoch;
             self.accepted.clear();
             self.next.clear();
         }
@@ -162,7 +163,8 @@ impl Producer {
     ) -> RecordBatch {
         let next = self.next.entry((topic.name.clone(), partition));
         let next = next.or_default();
-        let (id, epoch) = (ProducerId(self.id), ProducerEpoch(self.epoch as i16));
+        let id = ProducerId(self.id);
+        let epoch = ProducerEpoch(self.epoch as i16);
         let builder = BatchBuilder::new().producer(id, epoch, *next);
         *next += contents.records.len() as i32;
         match self.kind {

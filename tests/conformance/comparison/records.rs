@@ -124,7 +124,8 @@ impl Batches {
     /// Whether a consumer skips the batch: an aborted transaction of its producer has begun, and no
     /// abort marker lies in between.
     pub(super) fn is_aborted(&self, batch: &RecordBatch) -> bool {
-        let (producer, offset) = (batch.header().producer_id(), batch.base_offset().get());
+        let producer = batch.header().producer_id();
+        let offset = batch.base_offset().get();
         let markers = self.whole.iter().filter(|candidate| {
             candidate.header().producer_id() == producer
                 && Marker::read(candidate).is_some_and(|marker| marker.aborts)
@@ -158,7 +159,8 @@ pub(super) fn show(
             words.push(format!("leader-epoch{:+}", epoch - request.leader_epoch));
         }
         if header.producer_id().0 >= 0 {
-            let (epoch, sequence) = (header.producer_epoch().0, header.base_sequence());
+            let epoch = header.producer_epoch().0;
+            let sequence = header.base_sequence();
             words.push(aliases.producer(header.producer_id().0));
             words.push(format!("epoch={epoch} sequence={sequence}"));
         }
@@ -197,7 +199,8 @@ pub(super) fn show_record(aliases: &Aliases, record: &Record) -> String {
         Some(bytes) => String::from_utf8_lossy(bytes).replace(PADDING, ""),
         None => "null".to_owned(),
     };
-    let (key, value) = (text(&record.key), text(&record.value));
+    let key = text(&record.key);
+    let value = text(&record.value);
     let size = record.value.as_ref().map_or(0, Bytes::len);
     format!(
         "{key}={value}/{size}@{}",

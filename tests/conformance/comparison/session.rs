@@ -221,7 +221,8 @@ impl<'a> Session<'a> {
     fn record(&mut self, client: &str, requests: Vec<Request>) -> Vec<(usize, Request)> {
         let write = self.transcript.steps.len();
         let record = |(step, mut request): (usize, Request)| {
-            let (oldest, newest) = (*request.versions.start(), *request.versions.end());
+            let oldest = *request.versions.start();
+            let newest = *request.versions.end();
             let version = match self.one_in(3) {
                 true => newest,
                 false => self.between(oldest.into()..=newest.into()) as i16,
@@ -255,7 +256,8 @@ impl<'a> Session<'a> {
         let connection = self.connection(client, requests[0].1.port)?;
         let mut frames = Vec::new();
         for (step, request) in &requests {
-            let (api, version) = (request.api.name(), *request.versions.end());
+            let api = request.api.name();
+            let version = *request.versions.end();
             frames.extend(connection.frame(api, version, *step as u32, &request.body)?);
         }
         let sent = Instant::now();

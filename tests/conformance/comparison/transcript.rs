@@ -42,7 +42,9 @@ pub(super) struct Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let version = self.version.map(|version| format!(" v{version}"));
-        let (client, name, version) = (&self.client, self.name, version.unwrap_or_default());
+        let client = &self.client;
+        let name = self.name;
+        let version = version.unwrap_or_default();
         write!(f, "{client}: {name}{version} {}", brief(&self.request))
     }
 }

@@ -143,7 +143,8 @@ fn list(steps: &[Step]) -> String {
 }
 
 fn describe(at: usize, kafka: &Step, tested: &Step, found: &[Difference]) -> String {
-    let (theirs, ours) = (brief(&kafka.response), brief(&tested.response));
+    let theirs = brief(&kafka.response);
+    let ours = brief(&tested.response);
     let mut text = format!(
         "{}\n       kafka:  {theirs}\n       tested: {ours}\n",
         numbered(at, kafka)

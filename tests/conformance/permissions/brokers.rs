@@ -49,7 +49,8 @@ impl Broker {
     ) -> Result<Self, String> {
         // At the level INFO, Kafka writes a line for each refusal.
         let mut cluster = Cluster::new(&places.program(target, &["-Dlog4j2.level=WARN"]), dir, 1);
-        let (plain, port) = (cluster.nodes[0].port, cluster.ports.add());
+        let plain = cluster.nodes[0].port;
+        let port = cluster.ports.add();
         let passwords = users::names().map(|name| format!("user_{name}=\"{name}\""));
         let passwords: Vec<_> = passwords.collect();
         let listeners = format!("PLAINTEXT://127.0.0.1:{plain},SASL_PLAINTEXT://127.0.0.1:{port}");

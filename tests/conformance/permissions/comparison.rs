@@ -37,7 +37,8 @@ impl Comparison {
             return;
         }
         let hidden = |exchange: &Exchange| hidden(exchange.api, &exchange.response);
-        let (theirs, ours) = (hidden(kafka), hidden(klamm));
+        let theirs = hidden(kafka);
+        let ours = hidden(klamm);
         let mut differences = Vec::new();
         differ("", &theirs, &ours, &mut differences);
         differences.retain(|difference| !is_known(&mut self.occurred, kafka, difference));
@@ -49,8 +50,10 @@ impl Comparison {
         {
             let what = format!("{}: kafka={theirs} klamm={ours}", without_keys(&path));
             let example = || {
-                let (user, acls) = (users::name(kafka.user), kafka.acls);
-                let (version, request) = (kafka.version, &kafka.request);
+                let user = users::name(kafka.user);
+                let acls = kafka.acls;
+                let version = kafka.version;
+                let request = &kafka.request;
                 format!("{path} v{version} {user} {acls:?}\n    {request}")
             };
             found.entry(what).or_insert_with(|| (0, example())).0 += 1;
@@ -189,11 +192,13 @@ pub(crate) fn differ(path: &str, kafka: &Value, klamm: &Value, found: &mut Vec<D
 /// Compares the elements with the same key. Their order does not matter: Kafka has many of them in hash
 /// maps, and lists refused or missing ones before or after all others.
 fn elements(path: &str, kafka: &[Value], klamm: &[Value], found: &mut Vec<Difference>) {
-    let (theirs, ours) = (by_key(kafka), by_key(klamm));
+    let theirs = by_key(kafka);
+    let ours = by_key(klamm);
     let keys: BTreeSet<_> = theirs.keys().chain(ours.keys()).collect();
     for key in keys.into_iter().filter(|key| !key.contains(ABSENT)) {
         let values = |all: &BTreeMap<String, Vec<Value>>| all.get(key).cloned().unwrap_or_default();
-        let (theirs, ours) = (values(&theirs), values(&ours));
+        let theirs = values(&theirs);
+        let ours = values(&ours);
         for at in 0..theirs.len().max(ours.len()) {
             let value = |values: &[Value]| values.get(at).cloned().unwrap_or_default();
             let path = format!("{path}[{key}]");

@@ -170,7 +170,10 @@ impl World {
 fn creation(acl: &str, user: &str) -> Value {
     let mut words = acl.split(' ');
     let mut word = || words.next().expect("an ACL has at least four words");
-    let (permission, operation, kind, name) = (word(), word(), word(), word());
+    let permission = word();
+    let operation = word();
+    let kind = word();
+    let name = word();
     let number = |names: &[&str], name| {
         let position = names.iter().position(|known| *known == name);
         position.unwrap_or_else(|| panic!("unknown word in \"{acl}\""))

@@ -317,7 +317,8 @@ fn an_unavailable_s3_bucket_does_not_stop_producers_and_loses_nothing() {
 fn the_s3_bucket_of_another_cluster_is_not_changed() {
     let bucket = TempDir::new();
     let server = S3Server::start(bucket.path(), &[]);
-    let (one, other) = (TempDir::new(), TempDir::new());
+    let one = TempDir::new();
+    let other = TempDir::new();
     let first = start_with_bucket(&one, &server);
     first.client().create_topic("t", &ARCHIVED);
     first.says("archive: s3://logs/klamm");

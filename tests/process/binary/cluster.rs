@@ -176,7 +176,8 @@ impl Cluster {
 
     fn command(&self, at: usize, settings: &[(&str, &str)]) -> Command {
         let slot = &self.slots[at];
-        let (port, more) = (slot.client_port, self.more_listeners);
+        let port = slot.client_port;
+        let more = self.more_listeners;
         let dir = slot.disk.as_ref().map_or(&slot.dir, |disk| &disk.dir);
         let mut all = usual_settings(dir, &[("klamm.admin.listener", "127.0.0.1:0")]);
         all.set("listeners", format!("PLAINTEXT://127.0.0.1:{port}{more}"));

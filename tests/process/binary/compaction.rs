@@ -76,7 +76,8 @@ fn only_the_newest_record_of_each_key_stays_on_disk() {
     let broker = Broker::start(&dir, &EAGER);
     let mut client = broker.client();
     client.create_topic("t", &COMPACTED);
-    let (mut table, mut draw) = (Table::new(), Draw(1));
+    let mut table = Table::new();
+    let mut draw = Draw(1);
     for _ in 0..60 {
         write_round(&mut client, &mut table, &mut draw, 10);
     }
@@ -159,7 +160,8 @@ fn a_topic_that_is_no_longer_compacted_keeps_its_records() {
 #[test]
 fn killing_the_broker_during_compactions_loses_no_key() {
     let dir = TempDir::new();
-    let (mut table, mut draw) = (Table::new(), Draw(2));
+    let mut table = Table::new();
+    let mut draw = Draw(2);
     let mut broker = Broker::start(&dir, &EAGER);
     broker.client().create_topic("t", &COMPACTED);
     for _ in 0..12 {

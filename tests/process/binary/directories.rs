@@ -126,7 +126,8 @@ fn files_of_others_beside_the_partitions_are_not_deleted() {
     client.create_topic("orders", &[]);
     assert_eq!(client.produce("orders", &batch(&[b"a"])), Ok(0));
     broker.stop();
-    let (data, copies) = (dir.data(), ["orders-0-copy", "orders_old-0", "orders-1"]);
+    let data = dir.data();
+    let copies = ["orders-0-copy", "orders_old-0", "orders-1"];
     for copy in copies {
         copy_all(&data.join("orders-0"), &data.join(copy));
     }

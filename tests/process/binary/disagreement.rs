@@ -112,7 +112,8 @@ fn drop_local_records(broker: &Broker, topic: &str, end: i64) {
 fn a_backup_waits_and_then_continues_behind_its_archive() {
     // The backup is a snapshot of a running broker, or the broker has been restarted since.
     for is_live in [true, false] {
-        let (site, backup) = (Site::new(), TempDir::new());
+        let site = Site::new();
+        let backup = TempDir::new();
         let mut broker = site.start(&[]);
         broker.client().create_topic("orders", &ARCHIVED);
         broker.client().create_topic("local", &[]);
@@ -156,7 +157,8 @@ fn a_backup_waits_and_then_continues_behind_its_archive() {
 
 #[test]
 fn a_backup_gets_later_partitions_and_says_how_to_get_a_topic_that_was_replaced() {
-    let (site, backup) = (Site::new(), TempDir::new());
+    let site = Site::new();
+    let backup = TempDir::new();
     let broker = site.start(&[]);
     for topic in ["grown", "replaced"] {
         broker.client().create_topic(topic, &ARCHIVED);
@@ -198,7 +200,8 @@ fn a_backup_gets_later_partitions_and_says_how_to_get_a_topic_that_was_replaced(
 
 #[test]
 fn a_copy_beside_its_original_leaves_the_archive_alone() {
-    let (site, twin) = (Site::new(), TempDir::new());
+    let site = Site::new();
+    let twin = TempDir::new();
     let broker = site.start(&[]);
     broker.client().create_topic("orders", &ARCHIVED);
     archive(&broker, "orders", "old");
@@ -236,7 +239,8 @@ fn records_stay_on_the_disk_while_the_archive_is_older_or_missing() {
         (true, "has no klamm.json"),
     ] {
         let site = Site::new();
-        let (current, older) = (site.copies.join("archive"), site.copies.join("older"));
+        let current = site.copies.join("archive");
+        let older = site.copies.join("older");
         let broker = site.start(&[]);
         broker.client().create_topic("orders", &ARCHIVED);
         archive(&broker, "orders", "old");
@@ -268,7 +272,8 @@ fn records_stay_on_the_disk_while_the_archive_is_older_or_missing() {
 #[test]
 fn keeping_the_disks_gives_up_records_only_if_the_loss_is_accepted() {
     let site = Site::new();
-    let (current, unmounted) = (site.copies.join("archive"), site.copies.join("unmounted"));
+    let current = site.copies.join("archive");
+    let unmounted = site.copies.join("unmounted");
     let broker = site.start(&[]);
     broker.client().create_topic("orders", &ARCHIVED);
     archive(&broker, "orders", "old");
@@ -297,7 +302,8 @@ fn keeping_the_disks_gives_up_records_only_if_the_loss_is_accepted() {
 
 #[test]
 fn a_backup_from_before_the_last_rows_does_not_write_them_twice() {
-    let (site, backup) = (Site::new(), TempDir::new());
+    let site = Site::new();
+    let backup = TempDir::new();
     let await_row = |broker: &Broker| {
         let mut client = broker.client();
         assert_eq!(

@@ -103,7 +103,8 @@ fn every_released_api_version_and_metric_exists() {
 fn every_released_route_exists() {
     let dir = TempDir::new();
     let broker = Broker::start(&dir, &[SOMEWHERE, CONSOLE]);
-    let (port, console) = (port_of(&broker.process), Api::of(&broker));
+    let port = port_of(&broker.process);
+    let console = Api::of(&broker);
     let send = |method: &str, path: &str| {
         if path.starts_with("/v1/") {
             let reply = console.send(&format!("{method} {path}"), &Value::Null);

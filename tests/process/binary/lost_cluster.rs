@@ -143,7 +143,8 @@ fn clients_are_not_refused_for_good_while_their_acls_are_in_the_archive() {
 
 #[test]
 fn a_topic_without_an_archive_does_not_pass_a_verification() {
-    let (dir, archive) = (TempDir::new(), TempDir::new());
+    let dir = TempDir::new();
+    let archive = TempDir::new();
     let broker = start(&dir, &format!("dir:{}", archive.path().display()), &[]);
     archive_orders(&broker, archive.path());
     let local = [("remote.storage.enable", "false")];
@@ -266,7 +267,8 @@ fn a_fresh_start_does_not_change_the_archive_of_the_lost_cluster() {
 
 #[test]
 fn an_unreachable_s3_bucket_might_belong_to_a_lost_cluster() {
-    let (bucket, dir) = (TempDir::new(), TempDir::new());
+    let bucket = TempDir::new();
+    let dir = TempDir::new();
     let mut server = S3Server::start(bucket.path(), &[]);
     server.kill();
     let settings = server.settings();

@@ -31,7 +31,9 @@ fn assert_has_records(directory: &Path) {
 
 #[test]
 fn a_recovery_keeps_a_log_that_was_salvaged_from_the_lost_cluster() {
-    let (archive, lost, dir) = (TempDir::new(), TempDir::new(), TempDir::new());
+    let archive = TempDir::new();
+    let lost = TempDir::new();
+    let dir = TempDir::new();
     let url = format!("dir:{}", archive.path().display());
     lose_cluster(&lost, archive.path(), &url);
     start(&dir, &url, &[]).kill();
@@ -59,9 +61,11 @@ fn with_archived_records(dir: &TempDir, archive: &TempDir) -> (Broker, String) {
 
 #[test]
 fn a_deleted_topic_can_be_restored_while_its_backup_is_in_place() {
-    let (archive, dir) = (TempDir::new(), TempDir::new());
+    let archive = TempDir::new();
+    let dir = TempDir::new();
     let (broker, url) = with_archived_records(&dir, &archive);
-    let (log, backup) = (dir.data().join("orders-0"), dir.join("backup"));
+    let log = dir.data().join("orders-0");
+    let backup = dir.join("backup");
     copy_all(&log, &backup);
     klamm(&broker, &["topic", "delete", "orders"]).expect("it is deleted");
     copy_all(&backup, &log);
@@ -91,10 +95,12 @@ fn a_deleted_topic_can_be_restored_while_its_backup_is_in_place() {
 
 #[test]
 fn a_failed_restoration_deletes_no_copies_with_other_names() {
-    let (archive, dir) = (TempDir::new(), TempDir::new());
+    let archive = TempDir::new();
+    let dir = TempDir::new();
     let (broker, url) = with_archived_records(&dir, &archive);
     broker.stop();
-    let (log, copy) = (dir.data().join("orders-0"), dir.data().join("orders_old-0"));
+    let log = dir.data().join("orders-0");
+    let copy = dir.data().join("orders_old-0");
     copy_all(&log, &copy);
     let broker = start(&dir, &url, &[]);
     klamm(&broker, &["topic", "delete", "orders"]).expect("it is deleted");

@@ -235,7 +235,8 @@ fn dead_letters_wait_for_a_topic_that_would_lose_or_repeat_them() {
 fn the_lag_in_seconds_is_the_age_of_the_oldest_unfinished_record() {
     let dir = TempDir::new();
     let broker = with_records(&dir, &[]);
-    let (mut old, mut client) = (BatchBuilder::new(), broker.client());
+    let mut old = BatchBuilder::new();
+    let mut client = broker.client();
     old.append(Timestamp(now().millis() - 3_600_000), None, None, &[]);
     assert_eq!(client.produce("orders", &old.build()), Ok(3));
     assert_eq!(client.produce("orders", &batch(&[b"d", b"e"])), Ok(4));
@@ -292,7 +293,9 @@ fn the_command_line_describes_resets_and_deletes_a_share_group() {
 
 #[test]
 fn a_recovered_share_group_keeps_its_settings_and_reads_the_archive() {
-    let (archive, lost, dir) = (TempDir::new(), TempDir::new(), TempDir::new());
+    let archive = TempDir::new();
+    let lost = TempDir::new();
+    let dir = TempDir::new();
     let url = format!("dir:{}", archive.path().display());
     let broker = start(&lost, &url, &[]);
     set(&broker, "share.auto.offset.reset", "earliest");

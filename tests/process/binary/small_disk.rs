@@ -85,7 +85,8 @@ impl SmallDisk {
 
     /// Fills the space that has become free since.
     pub(crate) fn fill_on(&self) {
-        let (path, other) = (self.path("filler"), self.path("other-filler"));
+        let path = self.path("filler");
+        let other = self.path("other-filler");
         std::fs::rename(path, other).expect("it can be renamed");
         self.fill();
     }

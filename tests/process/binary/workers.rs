@@ -32,7 +32,8 @@ fn small_requests_do_not_overtake_large_ones_and_a_damaged_one_fails_alone() {
         let broker = Broker::start(&dir, &[(THREADS, threads)]);
         let mut client = broker.client();
         client.create_topic("t", &[]);
-        let (mut stored, mut expected) = (Vec::new(), Vec::new());
+        let mut stored = Vec::new();
+        let mut expected = Vec::new();
         for number in 0..40 {
             let value = noise(number, [LARGE_BYTES, 10, 20_000, 10][number as usize % 4]);
             let mut batch = batch(&[&value]);

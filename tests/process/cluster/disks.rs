@@ -167,7 +167,8 @@ impl Drop for Disk {
 /// ext4 would make the broker's writes wait until hundreds of megabytes have reached the device.
 fn fill(path: &Path) {
     let filler = std::fs::File::create(path).expect("it can be made");
-    let (mut end, mut bytes) = (0, 1 << 20);
+    let mut end = 0;
+    let mut bytes = 1 << 20;
     while bytes > 0 {
         match fallocate(&filler, FallocateFlags::empty(), end, bytes) {
             Ok(()) => end += bytes,

@@ -135,7 +135,8 @@ impl Network {
     /// Creates a host. Hosts of brokers are numbered from 0; the next number is the host of the
     /// clients.
     fn make_host(&self, host: usize) {
-        let (hub, name) = (self.hub(), self.namespace(host));
+        let hub = self.hub();
+        let name = self.namespace(host);
         let port = format!("port{host}");
         let cidr = format!("{}/24", address(host));
         run("ip", &["netns", "add", &name]);

@@ -45,7 +45,8 @@ enum Round {
 fn random_rounds_of_scaling_and_faults_lose_nothing() {
     let programs = Programs::install();
     let mut bed = operator::start(4, BROKERS_MAX, Disks::Own);
-    let (seed, rounds) = (seed(), number(DISRUPTIONS_NAME).unwrap_or(ROUNDS));
+    let seed = seed();
+    let rounds = number(DISRUPTIONS_NAME).unwrap_or(ROUNDS);
     println!("KLAMM_SEED={seed} {DISRUPTIONS_NAME}={rounds}");
     let draw = &mut Draw(seed);
     let mut begun_us = 0;

@@ -38,7 +38,8 @@ fn zombies_and_old_disks_do_no_harm() {
 }
 
 fn a_copied_disk_is_refused(bed: &mut Bed) {
-    let (original, copy) = (bed.leader(TOPIC, 0), bed.spares()[0]);
+    let original = bed.leader(TOPIC, 0);
+    let copy = bed.spares()[0];
     note("a broker starts with a copy of a leader's disk");
     bed.copy_disk(original, copy);
     // The original has to answer, or the copy would be its rightful successor.
@@ -105,7 +106,8 @@ fn a_disk_whose_replicas_were_rebuilt_is_used_again(bed: &mut Bed) {
 
 /// Kills a leader and moves its disk to a spare host. Returns the broker's id and that host.
 fn detach_disk_of_a_leader(bed: &mut Bed) -> (i64, usize) {
-    let (from, to) = (bed.leader(TOPIC, 0), bed.spares()[0]);
+    let from = bed.leader(TOPIC, 0);
+    let to = bed.spares()[0];
     let id = bed.id(from);
     note(&format!("broker {id} is killed, and its disk is detached"));
     bed.abandon(from);

@@ -161,7 +161,8 @@ fn a_member_joins_syncs_sends_heartbeats_and_leaves_in_every_version() {
             "version={version}"
         );
         assert_eq!(joined.members[0].metadata, "said");
-        let (member, generation) = (joined.member_id, joined.generation_id);
+        let member = joined.member_id;
+        let generation = joined.generation_id;
 
         let sync = SyncGroupRequest::default()
             .with_protocol_type(Some(text("consumer")))

@@ -141,7 +141,8 @@ fn quirk_43_a_fetch_returns_when_its_time_is_up() {
 #[test]
 fn quirk_43_a_fetch_returns_when_there_are_enough_bytes() {
     let world = World::with_topics(&["t"]);
-    let (mut consumer, mut producer) = (world.client(), world.client());
+    let mut consumer = world.client();
+    let mut producer = world.client();
     let began = Instant::now();
     let fetch = Fetch::of("t").min_bytes(1_000).wait(LONG).request();
     consumer.send(12, &fetch).expect("open");
@@ -158,7 +159,8 @@ fn quirk_43_a_fetch_returns_when_there_are_enough_bytes() {
 #[test]
 fn quirk_43_unknown_partitions_do_not_end_the_wait_for_the_others() {
     let world = World::with_topics(&["t"]);
-    let (began, wait) = (Instant::now(), Duration::from_millis(200));
+    let began = Instant::now();
+    let wait = Duration::from_millis(200);
     let fetch = Fetch::of("t").and("t", 9, 0).and("nowhere", 0, 0);
     let answer = fetch.min_bytes(1).wait(wait).ask(&mut world.client(), 12);
     let partitions = answer.responses.iter().flat_map(|t| &t.partitions);
@@ -273,7 +275,8 @@ fn quirk_41_zero_and_negative_limits_still_return_a_batch() {
 #[test]
 fn quirk_43_a_waiting_fetch_returns_when_its_topic_is_deleted() {
     let world = World::with_topics(&["t", "u"]);
-    let (mut consumer, mut admin) = (world.client(), world.client());
+    let mut consumer = world.client();
+    let mut admin = world.client();
     let began = Instant::now();
     let fetch = Fetch::of("t")
         .and("u", 0, 0)
@@ -295,7 +298,8 @@ fn quirk_43_a_waiting_fetch_returns_when_its_topic_is_deleted() {
 #[test]
 fn quirk_43_adding_partitions_does_not_end_a_waiting_fetch() {
     let world = World::with_topics(&["t"]);
-    let (mut consumer, mut producer) = (world.client(), world.client());
+    let mut consumer = world.client();
+    let mut producer = world.client();
     let fetch = Fetch::of("t").min_bytes(1).wait(LONG).request();
     consumer.send(12, &fetch).expect("open");
     let topic =

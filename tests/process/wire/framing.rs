@@ -36,7 +36,8 @@ fn quirk_1_client_id_is_a_nullable_string_of_16_bits_in_both_headers() {
             .exchange(&frame.bytes(tags).bytes(body).framed());
         assert_eq!(correlation_id(&answer), 7, "version={version}");
     };
-    let (old_body, new_body) = (b"\0\0\0\0".as_slice(), b"\x01\0\0\0\0".as_slice());
+    let old_body = b"\0\0\0\0".as_slice();
+    let new_body = b"\x01\0\0\0\0".as_slice();
     for client_id in [None, Some(""), Some("x")] {
         check(1, client_id, b"", old_body);
         check(9, client_id, b"\0", new_body);

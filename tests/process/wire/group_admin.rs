@@ -23,7 +23,8 @@ pub(crate) fn described(client: &mut Client, group: &str) -> (String, String, Ve
         .map(|member| member.member_id.as_str().to_owned())
         .collect();
     ids.sort();
-    let (state, protocol) = (answer.group_state, answer.protocol_data);
+    let state = answer.group_state;
+    let protocol = answer.protocol_data;
     (state.as_str().to_owned(), protocol.as_str().to_owned(), ids)
 }
 

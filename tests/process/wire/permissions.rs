@@ -267,7 +267,8 @@ fn create(client: &mut Client, names: &[&str]) -> Vec<(String, i16, i16, i32)> {
         .with_topics(topics.collect())
         .with_timeout_ms(10_000);
     let created = client.call(7, &request).topics.into_iter().map(|topic| {
-        let (error, of_settings) = (topic.error_code, topic.topic_config_error_code);
+        let error = topic.error_code;
+        let of_settings = topic.topic_config_error_code;
         (
             topic.name.to_string(),
             error,
@@ -308,7 +309,8 @@ fn alter_configs_refuses_loggers_before_permissions_are_checked() {
 #[test]
 fn topics_are_created_with_permission_and_their_settings_shown_with_another() {
     let world = restricted(&[]);
-    let (mut admin, mut alice) = (login(&world, "admin"), login(&world, "alice"));
+    let mut admin = login(&world, "admin");
+    let mut alice = login(&world, "alice");
     let of_alice = (ResourceType::Topic, PatternType::Prefixed, "a-");
     allow(&mut admin, "alice", Operation::Create, of_alice);
     let denied = ErrorCode::TopicAuthorizationFailed.code();
@@ -351,7 +353,8 @@ fn the_audit_log_has_refusals_failed_logins_and_changes() {
     let world = restricted(&[]);
     let (_, error) = try_login(&world, "alice", "wrong");
     assert_eq!(error, ErrorCode::SaslAuthenticationFailed.code());
-    let (mut admin, mut nobody) = (login(&world, "admin"), login(&world, "nobody"));
+    let mut admin = login(&world, "admin");
+    let mut nobody = login(&world, "nobody");
     for _ in 0..3 {
         create(&mut nobody, &["t"]);
     }

@@ -358,7 +358,9 @@ fn batches_are_compressed_with_the_topics_level() {
         let found = Fetch::of(&topic).first(&mut client, 12);
         batches(found.records.as_ref()).remove(0).size_bytes()
     };
-    let (fast, low, high) = (size_at("9"), size_at("1"), size_at("17"));
+    let fast = size_at("9");
+    let low = size_at("1");
+    let high = size_at("17");
     assert!(fast > low && low > high, "{fast} {low} {high}");
 }
 

@@ -226,7 +226,8 @@ fn quirk_74_a_producer_over_its_rate_gets_its_response_but_further_requests_wait
     let mut admin = world.client();
     admin.create_topic("t", &[]);
     admin.limit(APP, "producer_byte_rate", Some(LIMIT));
-    let (mut app, mut other) = (world.client().named("app"), world.client().named("other"));
+    let mut app = world.client().named("app");
+    let mut other = world.client().named("other");
     assert_eq!(other.produce_bytes().throttle_time_ms, 0);
     let started = Instant::now();
     let answer = app.produce_bytes();
@@ -310,7 +311,9 @@ fn quirk_74_a_consumer_over_its_rate_gets_an_empty_response_and_the_records_late
     assert_eq!(first.throttle_time_ms, 0);
     // On a slow machine, the first fetch may no longer be in the window when the second one
     // arrives, so try again.
-    let (mut next, mut offset, mut throttled) = (1, 1, 0);
+    let mut next = 1;
+    let mut offset = 1;
+    let mut throttled = 0;
     let started = Instant::now();
     while throttled < 2 {
         assert!(

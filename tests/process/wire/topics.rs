@@ -253,7 +253,9 @@ fn quirk_22_partitions_are_returned_in_pages_sorted_by_topic() {
         assert_eq!(client.try_create_topic(name, partitions, &[]).0, 0);
     }
     let names = ["c", "a", "b"].map(|name| TopicRequest::default().with_name(topic_name(name)));
-    let (mut seen, mut pages, mut cursor) = (Vec::new(), 0, None::<Cursor>);
+    let mut seen = Vec::new();
+    let mut pages = 0;
+    let mut cursor = None::<Cursor>;
     loop {
         let request = DescribeTopicPartitionsRequest::default()
             .with_topics(names.to_vec())

@@ -145,7 +145,8 @@ fn batches_behind_a_refused_first_one_are_refused_until_it_is_sent_again() {
 #[test]
 fn a_marker_wakes_a_fetch_that_waits_for_the_bytes_of_its_transaction() {
     let world = World::with_topics(&["t"]);
-    let (mut client, mut consumer) = (world.client(), world.client());
+    let mut client = world.client();
+    let mut consumer = world.client();
     let producer = init(&mut client, "t");
     let request = produce("t", producer, "t", 0, 500);
     assert_eq!(client.append_request(12, &request).error_code, 0);
@@ -248,7 +249,8 @@ fn transactions_that_nobody_else_would_end_are_ended_by_the_leader() {
 #[test]
 fn a_batch_may_time_out_while_it_waits_for_the_coordinator() {
     let world = World::with_topics(&["t"]);
-    let (mut client, mut other) = (world.client(), world.client());
+    let mut client = world.client();
+    let mut other = world.client();
     let (producer_id, first_epoch) = init(&mut client, "t");
     for epoch in first_epoch..first_epoch + 20 {
         let patient = produce("t", (producer_id, epoch), "t", 0, 1);

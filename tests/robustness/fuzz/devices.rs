@@ -35,7 +35,9 @@ fn damaged_mqtt_packets_neither_panic_nor_allocate_what_they_announce() {
 #[test]
 fn a_signature_is_valid_only_for_its_own_request() {
     let _alone = alone();
-    let (date, path, body) = (sigv4::format_time(NOW), "/", b"{}");
+    let date = sigv4::format_time(NOW);
+    let path = "/";
+    let body = b"{}";
     let headers = ingest::headers(date.as_bytes());
     let request = Request {
         method: "POST",
@@ -57,7 +59,8 @@ fn a_signature_is_valid_only_for_its_own_request() {
     ];
     assert!(ingest::signature(sample));
     for round in 0..rounds(200_000) / 10 {
-        let (mut draw, mut parts) = (Draw(round), sample.map(<[u8]>::to_vec));
+        let mut draw = Draw(round);
+        let mut parts = sample.map(<[u8]>::to_vec);
         damage(&mut parts[draw.below(4)], 0, &mut draw);
         let parts = parts.each_ref().map(Vec::as_slice);
         // The header has parts that are not signed, such as the name of the key.

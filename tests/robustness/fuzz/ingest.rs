@@ -11,7 +11,8 @@ pub(crate) const NOW: Timestamp = Timestamp(1_800_000_000_000);
 pub(crate) fn mqtt(mut input: &[u8]) -> usize {
     let rules = ["+/{user}/+/# -> a key=+1+2#", "# -> b key={topic}"];
     let rules = Rules(rules.map(|rule| rule.parse().expect("it is valid")).into());
-    let (mut version, mut valid) = (Version::V3, 0);
+    let mut version = Version::V3;
+    let mut valid = 0;
     while let Ok(Some(frame)) = Frame::peek(input, 1 << 20)
         && let Some((packet, rest)) = input.split_at_checked(frame.bytes)
     {
@@ -40,17 +41,16 @@ pub(crate) fn mqtt(mut input: &[u8]) -> usize {
                 )
                 .ok();
         }
-        (input, valid) = (rest, valid + 1);
+        input = rest;
+        valid += 1;
     }
     valid
 }
 
 /// Whether a request has a valid signature.
 pub(crate) fn signature([authorization, date, path, body]: [&[u8]; 4]) -> bool {
-    let (authorization, path) = (
-        String::from_utf8_lossy(authorization),
-        String::from_utf8_lossy(path),
-    );
+    let authorization = String::from_utf8_lossy(authorization);
+    let path = String::from_utf8_lossy(path);
     let headers = headers(date);
     let request = sigv4::Request {
         method: "POST",

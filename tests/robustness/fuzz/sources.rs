@@ -93,11 +93,13 @@ fn legacy_entry(draw: &mut Draw, offset: i64, (magic, codec): (u8, u8), value: &
 }
 
 fn records(draw: &mut Draw) -> Vec<u8> {
-    let (mut bytes, mut offset) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut offset = 0;
     for _ in 0..=draw.below(3) {
         offset += [0, 0, 0, 5, 1 << 33, 1 << 45, -3][draw.below(7)];
         if draw.below(2) == 0 {
-            let (magic, codec) = (draw.below(2) as u8, draw.below(4));
+            let magic = draw.below(2) as u8;
+            let codec = draw.below(4);
             let value = match codec {
                 0 => b"value".to_vec(),
                 _ => {
@@ -130,7 +132,9 @@ fn records(draw: &mut Draw) -> Vec<u8> {
 #[test]
 fn damaged_records_continue_a_log_without_gaps_or_not_at_all() {
     let _alone = alone();
-    let (rounds, mut continued, mut converted) = (rounds(200_000) / 20, 0, 0);
+    let rounds = rounds(200_000) / 20;
+    let mut continued = 0;
+    let mut converted = 0;
     for round in 0..rounds {
         let mut draw = Draw(round);
         let found = SourceBatches::parse(records(&mut draw).into());
@@ -158,7 +162,8 @@ fn damaged_records_continue_a_log_without_gaps_or_not_at_all() {
                 batch.base_offset() == end && batch.next_offset() > end,
                 "round={round}"
             );
-            (end, continued) = (batch.next_offset(), continued + 1);
+            end = batch.next_offset();
+            continued += 1;
         }
     }
     assert!(

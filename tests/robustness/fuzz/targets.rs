@@ -187,7 +187,8 @@ fn fill(log: &mut Log, term: u64) {
 
 /// Reads the whole log and returns the number of records.
 fn read_all(log: &mut Log) -> i64 {
-    let (mut next, end) = (log.log_start_offset(), log.log_end_offset());
+    let mut next = log.log_start_offset();
+    let end = log.log_end_offset();
     let mut records = 0;
     while next < end {
         match log.read(next, end, 2_000, true) {

@@ -27,7 +27,8 @@ impl World<'_> {
             return;
         };
         let driver = &mut process.driver;
-        let (start, committed) = (driver.log_start_offset(), driver.committed_offset());
+        let start = driver.log_start_offset();
+        let committed = driver.committed_offset();
         if committed <= start {
             return;
         }
@@ -107,7 +108,8 @@ impl World<'_> {
             node.process = Some(process);
             return;
         }
-        let (shown, end) = (process.driver.high_watermark(), copy.manifest().end());
+        let shown = process.driver.high_watermark();
+        let end = copy.manifest().end();
         assert!(
             shown <= end.offset,
             "the copy lacks visible records: {shown} are visible, and it ends with {end:?}"

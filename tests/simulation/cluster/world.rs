@@ -228,7 +228,8 @@ impl<'a> World<'a> {
             self.trace
                 .note(format!("{}: send {}", at + 1, outgoing.envelope));
             let to = place(outgoing.envelope.to);
-            let (format, mut bytes) = (frame::Format::Three, Vec::new());
+            let format = frame::Format::Three;
+            let mut bytes = Vec::new();
             frame::encode(&outgoing.envelope, &outgoing.entries, format, &mut bytes);
             self.network.send(at, to, bytes.into());
         }
@@ -735,7 +736,8 @@ impl<'a> World<'a> {
         let leader = leaders[0].process.as_ref().expect("all run");
         let members = leader.driver.members().clone();
         assert!(!members.is_joint(), "every joint configuration is left");
-        let (mut logs, mut segments) = (Vec::new(), Vec::new());
+        let mut logs = Vec::new();
+        let mut segments = Vec::new();
         for id in members.all() {
             let node = &mut self.nodes[place(id)];
             let process = node.process.as_mut().expect("all run");

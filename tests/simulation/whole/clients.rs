@@ -62,7 +62,8 @@ impl World {
         name: &str,
         run: impl AsyncFnOnce(Client) + 'static,
     ) {
-        let (world, client) = (self.clone(), name.to_owned());
+        let world = self.clone();
+        let client = name.to_owned();
         self.record(Event::Started {
             client: client.clone(),
         });

@@ -104,7 +104,8 @@ impl World {
         loop {
             sleep(Duration::from_millis(200)).await;
             for (place, broker) in self.brokers() {
-                let (host, shard) = (&self.hosts[place], broker.shard());
+                let host = &self.hosts[place];
+                let shard = broker.shard();
                 let has_failed = self.has_failed(place);
                 assert!(
                     !has_failed || host.has_disk_fault.get(),
@@ -208,10 +209,8 @@ impl World {
         let one_way = (isolated.is_none() && self.one_in(2)).then(|| (place, self.any_broker()));
         network.isolated.set(isolated);
         network.one_way.set(one_way);
-        let (isolated, one_way) = (
-            isolated.map(|at| at + 1),
-            one_way.map(|(a, b)| (a + 1, b + 1)),
-        );
+        let isolated = isolated.map(|at| at + 1);
+        let one_way = one_way.map(|(a, b)| (a + 1, b + 1));
         self.note(format!("isolated: {isolated:?}, not heard: {one_way:?}"));
     }
 

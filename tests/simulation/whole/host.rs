@@ -121,12 +121,14 @@ impl World {
         host.has_disk_fault.set(false);
         let listeners = [CLIENT_PORT, PEER_PORT].map(|port| self.network.listen(place, port));
         let broker = Rc::new(RefCell::new(None));
-        let (world, slot) = (self.clone(), broker.clone());
+        let world = self.clone();
+        let slot = broker.clone();
         let started = move |started: SimulatedBroker| {
             started.watch_rounds(move |snapshot, round| world.check_round(place, snapshot, round));
             slot.replace(Some(started));
         };
-        let (config, disk) = (self.rules.config(place), self.disk_of(place));
+        let config = self.rules.config(place);
+        let disk = self.disk_of(place);
         let main = SimulatedBroker::run(config, disk, mounts::open, listeners.into(), started);
         let tasks = Rc::new(LocalSet::new());
         let own = tasks.clone();

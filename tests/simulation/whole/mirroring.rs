@@ -109,7 +109,8 @@ impl World {
     pub(super) async fn run_with_a_changing_source(self: Rc<Self>) -> usize {
         let is_compacted = self.one_in(2);
         let run = MirrorRun::begin(&self, is_compacted).await;
-        let (changer, world) = (run.clone(), self.clone());
+        let changer = run.clone();
+        let world = self.clone();
         self.spawn(async move {
             while !world.is_healed.get() {
                 changer.change_source();
@@ -127,12 +128,10 @@ impl World {
         });
         let mut stopped = 0;
         for partition in status.await.partitions {
-            let (here, there) = (
-                run.log(partition.partition).await,
-                run.source.logs[partition.partition as usize]
-                    .borrow()
-                    .clone(),
-            );
+            let here = run.log(partition.partition).await;
+            let there = run.source.logs[partition.partition as usize]
+                .borrow()
+                .clone();
             let is_copied = |batch: &RecordBatch| {
                 here.iter().any(|local_batch| {
                     local_batch.base_offset() == batch.base_offset()
@@ -207,7 +206,8 @@ impl MirrorRun {
 
     /// Its producers have the lowest ids, as those of a new cluster would.
     async fn write_at_source(self: Rc<Self>, index: i32) {
-        let (partition, mut sequence) = (Partition::new(TOPIC, index), 0);
+        let partition = Partition::new(TOPIC, index);
+        let mut sequence = 0;
         let gives_up = !self.world.one_in(8);
         for number in 0.. {
             let value = Value {
@@ -262,7 +262,8 @@ impl MirrorRun {
     }
 
     async fn trouble(self: &Rc<Self>) {
-        let (world, run) = (&self.world, self.clone());
+        let world = &self.world;
+        let run = self.clone();
         world.spawn(world.clone().cause_faults());
         world.spawn(world.clone().watch_disks());
         world.spawn(async move {

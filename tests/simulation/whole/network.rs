@@ -174,7 +174,8 @@ impl World {
         side: usize,
         mut queue: mpsc::UnboundedReceiver<SentBytes>,
     ) {
-        let (from, to) = (&ends[side], &ends[1 - side]);
+        let from = &ends[side];
+        let to = &ends[1 - side];
         while !to.has_ended.get() {
             let next = queue.recv().await;
             let sent_at = next.as_ref().map_or_else(Instant::now, |(at, _)| *at);

@@ -49,7 +49,8 @@ impl Observer {
         let applied = broker.applied();
         if std::mem::replace(&mut self.applied, applied) != applied {
             let image = broker.shard().image();
-            let (mut oracle, metadata) = (world.oracle.borrow_mut(), broker.shard().metadata());
+            let mut oracle = world.oracle.borrow_mut();
+            let metadata = broker.shard().metadata();
             let is_visible = applied <= oracle.end_of(metadata.group());
             let has_disk_fault = world.hosts[self.place].has_disk_fault.get();
             assert!(
@@ -66,7 +67,9 @@ impl Observer {
     }
 
     fn observe_replica(&mut self, world: &Rc<World>, shard: &Shard, partition: &Rc<Partition>) {
-        let (place, group, id) = (self.place, partition.group(), partition.id());
+        let place = self.place;
+        let group = partition.group();
+        let id = partition.id();
         let new = || SeenReplica {
             partition: Rc::downgrade(partition),
             leads: None,
@@ -92,7 +95,8 @@ impl Observer {
             "{}: {id} hides records again",
             place + 1
         );
-        let (from, shown) = (seen.shown.max(driver.log_start_offset()), visible.min(end));
+        let from = seen.shown.max(driver.log_start_offset());
+        let shown = visible.min(end);
         if shown > from
             && let Ok(batches) = batches(driver.log_mut(), from, shown)
         {

@@ -54,7 +54,8 @@ impl World {
             partition: PartitionIndex(0),
         };
         let write = async move |broker: SimulatedBroker| {
-            let (shard, partition) = (broker.shard(), broker.shard().hosted(group)?);
+            let shard = broker.shard();
+            let partition = broker.shard().hosted(group)?;
             let epoch = partition.driver().leader_epoch();
             let written = shard.append_and_wait(&partition, batch(), AppendOrigin::Client);
             written.await.ok().map(|_| (group, epoch))

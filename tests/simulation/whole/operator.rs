@@ -244,7 +244,8 @@ impl World {
 
     /// Gives a command to any broker. Returns whether its result is known.
     async fn command(self: Rc<Self>, command: Value) -> bool {
-        let (place, text) = (self.any_broker(), command.to_string());
+        let place = self.any_broker();
+        let text = command.to_string();
         // A suspended broker would carry it out much later.
         if self.hosts[place].is_halted() {
             return true;
@@ -269,7 +270,8 @@ impl World {
     /// whether its result is known.
     async fn unregister(self: Rc<Self>, place: usize) -> bool {
         let request = UnregisterBrokerRequest::default().with_broker_id(broker_id(place).0.into());
-        let (mut client, asked) = (Client::new(&self, "operator"), self.any_broker());
+        let mut client = Client::new(&self, "operator");
+        let asked = self.any_broker();
         self.note(format!("operator: unregisters {}", place + 1));
         let response = client.call(asked, 0, &request).await;
         let error = response.map_or(ErrorCode::RequestTimedOut, |response| {

@@ -45,7 +45,8 @@ impl Oracle {
             end: Offset::ZERO,
         });
         for batch in batches {
-            let (offset, bytes) = (batch.base_offset(), batch.to_bytes());
+            let offset = batch.base_offset();
+            let bytes = batch.to_bytes();
             if offset == log.end {
                 log.end = batch.next_offset();
                 log.batches.insert(offset, bytes.clone());

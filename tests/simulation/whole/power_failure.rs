@@ -31,7 +31,8 @@ impl World {
         sleep(self.millis(1_000, WORKING_MS)).await;
         self.note_standing();
         self.abort_clients();
-        let (first, brokers) = (self.any_broker(), self.hosts.len());
+        let first = self.any_broker();
+        let brokers = self.hosts.len();
         for nth in 0..brokers {
             let crash = if nth <= brokers / 2 {
                 Crash::PowerLoss

@@ -38,7 +38,8 @@ impl World {
         let added = added.expect("there are four brokers");
         holders.push(added);
 
-        let (world, place) = (self.clone(), holders[0]);
+        let world = self.clone();
+        let place = holders[0];
         let reopened = self.at_broker(place, async move |broker: SimulatedBroker| {
             let shard = broker.shard();
             let closed = shard.hosted(group).expect("it is open");

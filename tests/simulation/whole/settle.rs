@@ -138,10 +138,8 @@ impl World {
             })?;
         }
         for (place, partition) in self.replicas() {
-            let (shown, driver) = (
-                self.oracle.borrow().end_of(partition.group()),
-                partition.driver(),
-            );
+            let shown = self.oracle.borrow().end_of(partition.group());
+            let driver = partition.driver();
             let offsets = [
                 driver.log_end_offset(),
                 driver.high_watermark(),
@@ -195,7 +193,8 @@ impl World {
         let history = History::of([history]);
         let anomalies = check(&history);
         assert!(anomalies.is_empty(), "{anomalies:#?}");
-        let (figures, oracle) = (Figures::of(&history, 0), self.oracle.borrow());
+        let figures = Figures::of(&history, 0);
+        let oracle = self.oracle.borrow();
         let mut tally = self.tally.take();
         tally.ended(self.elapsed());
         RunResult {

@@ -57,7 +57,8 @@ impl World {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().start_paused(true).build();
         let runtime = runtime.expect("it needs nothing from the system");
-        let (_runtime, _log) = (runtime.enter(), broker_log::capture());
+        let _runtime = runtime.enter();
+        let _log = broker_log::capture();
         let tasks = Rc::new(LocalSet::new());
         trace.note(format!("{rules:?} {pace:?}"));
         let hosts = (0..rules.brokers).map(|place| Host::new(place < rules.founders, &mut random));

@@ -73,7 +73,8 @@ impl World {
     }
 
     pub(super) fn turn(&mut self) {
-        let (now, wall) = (self.now, self.wall);
+        let now = self.now;
+        let wall = self.wall;
         let mut outcomes: Vec<Vec<Outcome>> = vec![Vec::new(); PARTITIONS];
         let broker = self.broker.as_mut().expect("a broker runs");
         for (partition, own) in broker.partitions.iter_mut().zip(&mut outcomes) {
@@ -139,7 +140,8 @@ impl World {
         if driver.log().offline().is_some() {
             return;
         }
-        let (start, end) = (driver.log_start_offset(), driver.high_watermark());
+        let start = driver.log_start_offset();
+        let end = driver.high_watermark();
         let from = start.plus(self.random.below(end.since(start).max(0) as u64) as i64);
         checker::records(driver, from, &self.oracles[number]);
     }

@@ -162,7 +162,8 @@ impl World {
     pub(super) fn check_restarted(&mut self, number: usize, crash: Option<Crash>) {
         let broker = self.broker.as_mut().expect("just started");
         let driver = &mut broker.partitions[number].driver;
-        let (start, end) = (driver.log_start_offset(), driver.log_end_offset());
+        let start = driver.log_start_offset();
+        let end = driver.log_end_offset();
         self.trace.note(format!(
             "{number} restarted after {crash:?}: {start}..{end}"
         ));

@@ -55,10 +55,8 @@ impl World {
     pub(super) fn delete_records(&mut self) {
         let number = self.random.below(PARTITIONS as u64) as usize;
         let partition = self.partition(number);
-        let (start, end) = (
-            partition.driver.log_start_offset(),
-            partition.driver.committed_offset(),
-        );
+        let start = partition.driver.log_start_offset();
+        let end = partition.driver.committed_offset();
         let before = start.plus(self.random.below(end.since(start).max(0) as u64 + 1) as i64);
         self.oracles[number].may_start_at(before.get());
         let partition = self.partition(number);

@@ -67,7 +67,8 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 /// Runs a [`supervised`] command to its end, with its output in `log`.
 pub fn run(command: Command, log: &Path, limit: Duration) -> Result<(), String> {
     let program = command.get_args().nth(3).unwrap_or_default();
-    let (name, file) = (program.display().to_string(), log.display());
+    let name = program.display().to_string();
+    let file = log.display();
     match Process::logged(command, log)?.try_wait(limit) {
         Some(status) if status.success() => Ok(()),
         Some(status) => Err(format!("{name} failed {status} log={file}")),

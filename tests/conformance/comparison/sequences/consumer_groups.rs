@@ -66,7 +66,8 @@ pub(super) fn refusals(s: &mut Session) -> Result {
     let mut group = Group::new(s)?;
     s.call(group.describe())?;
     group.add_member(s, Some("instance".to_owned()))?;
-    let (member, id) = (group.members[0].clone(), &group.coordinated.id);
+    let member = group.members[0].clone();
+    let id = &group.coordinated.id;
     let join = group.join(s, "other");
     let beat = group.heartbeat(&member, json!({}));
     let offsets = [json!({"name": group.topics[0].name, "partitions": [{"partitionIndex": 0}]})];
@@ -99,7 +100,8 @@ pub(super) fn refusals(s: &mut Session) -> Result {
 pub(super) fn lost_response(s: &mut Session) -> Result {
     let mut group = Group::new(s)?;
     group.add_member(s, None)?;
-    let (member, names) = (group.members[0].clone(), group.names());
+    let member = group.members[0].clone();
+    let names = group.names();
     let more = group.heartbeat(&member, json!({"subscribedTopicNames": names}));
     let complete = more.clone().with("topicPartitions", member.owned);
     let complete = complete.with("rebalanceTimeoutMs", TIMEOUT_MS);
@@ -257,7 +259,8 @@ impl Group {
 
     /// Commits with the current epoch or another one, and fetches the offsets.
     fn offsets(&self, s: &mut Session, member: &Member) -> Result {
-        let (topic, partition) = (s.pick(&self.topics), s.pick(&PARTITIONS));
+        let topic = s.pick(&self.topics);
+        let partition = s.pick(&PARTITIONS);
         let body = json!({
             "memberId": s.pick(&[&*member.id, &member.id, &member.id, "unknown"]),
             "generationIdOrMemberEpoch": member.epoch + s.between(-2..=1),

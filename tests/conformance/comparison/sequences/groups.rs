@@ -57,7 +57,8 @@ pub(super) fn members(s: &mut Session) -> Result {
             group.add_member(s)?;
         }
         let place = s.place(&group.members);
-        let (member, count) = (group.members[place].clone(), group.members.len());
+        let member = group.members[place].clone();
+        let count = group.members.len();
         match s.between(0..=6) {
             0 | 1 if count < MEMBERS_MAX => group.add_member(s)?,
             // Which of several members succeeds a leader is arbitrary.
@@ -281,7 +282,8 @@ impl Group {
     }
 
     fn commit(&self, s: &mut Session, member: &Member) -> Request {
-        let (partition, offset) = (s.pick(&PARTITIONS), s.between(0..=99));
+        let partition = s.pick(&PARTITIONS);
+        let offset = s.between(0..=99);
         let topics = self.topic.offset_to_commit(partition, offset, &member.name);
         let body = json!({"generationIdOrMemberEpoch": self.generation, "topics": topics});
         self.request(ApiKey::OffsetCommit, member, 7, body)
@@ -318,7 +320,8 @@ pub(super) fn offsets(s: &mut Session) -> Result {
     let group = s.group("group")?;
     for _ in 0..12 {
         let request = |_| {
-            let (topic, partition) = (s.pick(&topics), s.pick(&[0, 0, 1, 1, 7]));
+            let topic = s.pick(&topics);
+            let partition = s.pick(&[0, 0, 1, 1, 7]);
             let commit = group.commit(&topic, partition, s.between(-1..=99));
             match s.between(0..=11) {
                 0 => delete_group(&group),

@@ -134,7 +134,8 @@ pub(super) fn delete_records(s: &mut Session) -> Result {
     let kind = s.pick(&[Kind::Protocol1, Kind::Protocol2]);
     let mut idempotent = Producer::start(s, Kind::Idempotent, "idempotent", &topic)?;
     let mut transactional = Producer::start(s, kind, "transactional", &topic)?;
-    let (mut start, mut end) = (0, 0);
+    let mut start = 0;
+    let mut end = 0;
     for _ in 0..8 {
         let producer = match s.one_in(2) {
             true => &mut idempotent,
@@ -158,7 +159,8 @@ pub(super) fn delete_records(s: &mut Session) -> Result {
                 .map(|timestamp| topic.list_offsets(0, timestamp))
                 .to_vec(),
         )?;
-        (start, end) = (number(&ends[0], "offset"), number(&ends[1], "offset"));
+        start = number(&ends[0], "offset");
+        end = number(&ends[1], "offset");
         let time = s.aliases.base_time + s.between(0..=1000);
         let reads = vec![
             topic.fetch(&[Position::at(0, start - 1)]),

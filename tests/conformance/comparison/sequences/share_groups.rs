@@ -80,18 +80,12 @@ pub(super) fn refusals(s: &mut Session) -> Result {
     }
     let renewal = group.acknowledge(0, json!([verdict(0, 0, &[4])]));
     requests.push(renewal.with("isRenewAck", true).version(2));
-    let (fetch, acknowledge) = (
-        group.fetch(1, json!([verdict(0, 0, &[1])])),
-        group.acknowledge(1, json!([])),
-    );
-    let (id, named) = (
-        &group.coordinated.id,
-        [json!({"topicName": group.topic.name, "partitions": [{"partitionIndex": 0}]})],
-    );
-    let (ask, join) = (
-        |api, body| group.coordinated.request(api, body),
-        group.join(),
-    );
+    let fetch = group.fetch(1, json!([verdict(0, 0, &[1])]));
+    let acknowledge = group.acknowledge(1, json!([]));
+    let id = &group.coordinated.id;
+    let named = [json!({"topicName": group.topic.name, "partitions": [{"partitionIndex": 0}]})];
+    let ask = |api, body| group.coordinated.request(api, body);
+    let join = group.join();
     requests.extend([
         fetch.clone().with("shareSessionEpoch", 0),
         fetch.clone().with("shareSessionEpoch", 99),
@@ -129,7 +123,8 @@ pub(super) fn refusals(s: &mut Session) -> Result {
 
 /// An administrator moves an empty group, and deletes its offsets.
 pub(super) fn offsets(s: &mut Session) -> Result {
-    let (topic, group) = (s.create_topic("a", &[])?, s.group("group")?);
+    let topic = s.create_topic("a", &[])?;
+    let group = s.group("group")?;
     let batches = [s.contents().plain(), s.contents().plain()];
     s.send(batches.map(|batch| topic.produce(&[(0, batch)])).to_vec())?;
     let missing = json!({"topicName": "missing", "partitions": [{"partitionIndex": 0}]});

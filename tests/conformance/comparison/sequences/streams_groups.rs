@@ -10,7 +10,8 @@ use crate::comparison::session::{Result, Session};
 
 /// A member joins, gets its tasks, commits, and leaves.
 pub(super) fn member(s: &mut Session) -> Result {
-    let (source, state) = (s.create_topic("a", &[])?, s.create_topic("b", &[])?);
+    let source = s.create_topic("a", &[])?;
+    let state = s.create_topic("b", &[])?;
     let group = s.group("group")?;
     let describe = group.without_id(
         ApiKey::StreamsGroupDescribe,
@@ -57,7 +58,8 @@ pub(super) fn member(s: &mut Session) -> Result {
 
 /// Members whose topologies cannot run.
 pub(super) fn refusals(s: &mut Session) -> Result {
-    let (topic, group) = (s.create_topic("a", &[])?, s.group("group")?);
+    let topic = s.create_topic("a", &[])?;
+    let group = s.group("group")?;
     let valid = join(&group, json!({"sourceTopics": [topic.name]}));
     s.send(vec![
         valid.clone().with("memberId", ""),

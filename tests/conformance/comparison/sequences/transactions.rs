@@ -29,7 +29,8 @@ pub(super) fn mixed(s: &mut Session, kind: Kind) -> Result {
             0..=4 => pipeline(s, producer, topic),
             5 | 6 => commit_offset(s, producer, &group, &topics[0]),
             7 => {
-                let (partition, offset) = (s.pick(&PARTITIONS), s.between(0..=99));
+                let partition = s.pick(&PARTITIONS);
+                let offset = s.between(0..=99);
                 vec![group.commit(&topics[0], partition, offset)]
             }
             // A batch for a partition that the client may not have added.
@@ -66,7 +67,8 @@ fn commit_offset(
     group: &CoordinatedId,
     topic: &Topic,
 ) -> Vec<Request> {
-    let (partition, offset) = (s.pick(&PARTITIONS), s.between(100..=199));
+    let partition = s.pick(&PARTITIONS);
+    let offset = s.between(100..=199);
     producer.commit_offset(group, topic.offset_to_commit(partition, offset, ""))
 }
 

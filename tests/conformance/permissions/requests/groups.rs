@@ -144,7 +144,8 @@ fn membership(group: &str) -> Vec<RequestCase> {
             "protocols": protocols,
         })
     };
-    let (member, generation) = ("$memberId", "$generationId");
+    let member = "$memberId";
+    let generation = "$generationId";
     vec![
         ask("JoinGroup", join("")),
         ask("JoinGroup", join(member)),

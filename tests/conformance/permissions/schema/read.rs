@@ -47,7 +47,8 @@ impl<'a> Reader<'a> {
         }
         if self.flexible {
             for _ in 0..self.varint()? {
-                let (tag, size) = (self.varint()?, self.varint()?);
+                let tag = self.varint()?;
+                let size = self.varint()?;
                 let mut inner = Reader {
                     rest: self.take(size)?,
                     ..*self

@@ -55,7 +55,8 @@ fn an_acknowledgement_needs_all_replicas_also_with_a_new_leader() {
             follower.produce();
             assert_all_have_the_same(&cluster);
         }
-        (producer, sent) = (follower.producer, follower.sent);
+        producer = follower.producer;
+        sent = follower.sent;
     }
     let leader = cluster.leader("t", 0);
     cluster.kill(leader);

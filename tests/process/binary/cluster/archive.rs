@@ -133,7 +133,8 @@ fn the_survivor_of_a_forced_election_continues_after_the_archived_records() {
     cluster.start_without_controller(2);
     let force = "cluster force-election --accept-loss";
     // An object that cannot be found does not mean that nothing is archived.
-    let (logs, away) = (directory.join("log"), directory.join("away"));
+    let logs = directory.join("log");
+    let away = directory.join("away");
     std::fs::rename(&logs, &away).expect("it can be moved");
     let refused = cluster.run(2, force);
     refused.refused(1, &["cannot compare them with the archive"]);
@@ -295,7 +296,8 @@ fn killed_leaders_cause_no_gaps_or_duplicates_in_the_archive() {
     let directory = TempDir::new();
     let mut cluster = with_archive(&directory);
     cluster.create_topic_with("t", 1, ARCHIVED);
-    let (mut producer, mut sent) = (None, 0);
+    let mut producer = None;
+    let mut sent = 0;
     for _ in 0..ROUNDS {
         let mut follower = match producer {
             Some(producer) => Follower::resumed(&cluster, "t", producer, sent),
@@ -304,7 +306,8 @@ fn killed_leaders_cause_no_gaps_or_duplicates_in_the_archive() {
         for _ in 0..RECORDS {
             follower.produce();
         }
-        (producer, sent) = (Some(follower.producer), follower.sent);
+        producer = Some(follower.producer);
+        sent = follower.sent;
         let leader = cluster.leader("t", 0);
         cluster.kill(leader);
         assert_eq!(cluster.values("t", 0), numbers(sent));
@@ -320,7 +323,8 @@ fn killed_leaders_cause_no_gaps_or_duplicates_in_the_archive() {
 
 #[test]
 fn a_broker_without_the_archives_mount_archives_nothing() {
-    let (directory, empty) = (TempDir::new(), TempDir::new());
+    let directory = TempDir::new();
+    let empty = TempDir::new();
     let mut cluster = with_archive(&directory);
     cluster.create_topic_with("t", 1, ARCHIVED);
     eventually("the archive exists", || {

@@ -45,7 +45,8 @@ impl DegradedCluster {
         for _ in 0..records {
             follower.produce();
         }
-        let (producer, sent) = (follower.producer, follower.sent);
+        let producer = follower.producer;
+        let sent = follower.sent;
         let leader = cluster.leader("t", 0);
         let away = (leader + 1) % 3;
         cluster.kill(away);

@@ -11,7 +11,8 @@ use crate::requests::{ALL, NOT_LEADER_OR_FOLLOWER, batch, produce_request};
 fn after_its_leader_was_killed_a_partition_continues_with_every_record_once() {
     let mut cluster = Cluster::start();
     cluster.create_topic("t", 1);
-    let (mut producer, mut sent) = (None, 0);
+    let mut producer = None;
+    let mut sent = 0;
     for _ in 0..3 {
         let leader = cluster.leader("t", 0);
         let mut follower = match producer {
@@ -21,7 +22,8 @@ fn after_its_leader_was_killed_a_partition_continues_with_every_record_once() {
         for _ in 0..50 {
             follower.produce();
         }
-        (producer, sent) = (Some(follower.producer), follower.sent);
+        producer = Some(follower.producer);
+        sent = follower.sent;
         cluster.kill(leader);
         let mut follower = Follower::resumed(&cluster, "t", producer.expect("it has one"), sent);
         for _ in 0..50 {

@@ -152,7 +152,8 @@ fn a_forwarded_request_is_handled_for_the_user_who_sent_it() {
     admin.limit_entity("user", Some("alice"), "request_percentage", 1e-9);
     let request = lone_topic("t").with_validate_only(true);
     // All requests share one connection to the controller.
-    let (mut alice, mut bob) = (log_in(port, "alice"), log_in(port, "bob"));
+    let mut alice = log_in(port, "alice");
+    let mut bob = log_in(port, "bob");
     for _ in 0..2 {
         assert!(alice.call(5, &request).throttle_time_ms > 0);
         assert_eq!(bob.call(5, &request).throttle_time_ms, 0);

@@ -44,7 +44,8 @@ fn a_search_names_the_partition_that_it_cannot_read_and_catches_up_later() {
     let mut cluster = Cluster::start_with(&[CONSOLE]);
     cluster.create_topic_on("single", &[2]);
     cluster.create_topic("replicated", 1);
-    let (api, down) = (Api::of(cluster.broker(0)), i64::from(cluster.id_of(2)));
+    let api = Api::of(cluster.broker(0));
+    let down = i64::from(cluster.id_of(2));
     for topic in ["single", "replicated"] {
         eventually("the leader is known", || {
             let reply = api.send(

@@ -14,7 +14,8 @@ use crate::support::{LIMIT, eventually};
 fn a_rolling_restart_under_load_loses_nothing_and_causes_no_long_wait() {
     let mut cluster = Cluster::start();
     cluster.create_topic("t", 1);
-    let (mut producer, mut sent) = (None, 0);
+    let mut producer = None;
+    let mut sent = 0;
     for at in 0..3 {
         std::thread::scope(|scope| {
             let (stop, stopped) = std::sync::mpsc::channel::<()>();
@@ -32,9 +33,9 @@ fn a_rolling_restart_under_load_loses_nothing_and_causes_no_long_wait() {
             });
             slot.stop();
             stop.send(()).expect("the load is running");
-            let longest;
-            let (id, count, waited) = load.join().expect("all records are acknowledged in time");
-            (producer, sent, longest) = (Some(id), count, waited);
+            let (id, count, longest) = load.join().expect("all records are acknowledged in time");
+            producer = Some(id);
+            sent = count;
             assert!(longest < Duration::from_secs(1), "{longest:?}");
         });
         cluster.start_one(at);

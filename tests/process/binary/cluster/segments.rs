@@ -17,7 +17,8 @@ fn segments_are_equal_on_all_brokers_despite_restarts_and_new_settings() {
 
     let mut load = Follower::new(&cluster, "t");
     produce(&mut load, 100);
-    let (producer, sent) = (load.producer, load.sent);
+    let producer = load.producer;
+    let sent = load.sent;
     cluster.kill(away);
     let mut load = Follower::resumed(&cluster, "t", producer, sent);
     produce(&mut load, 100);

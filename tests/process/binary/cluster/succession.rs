@@ -81,7 +81,8 @@ fn a_leader_that_hands_over_does_not_name_itself() {
     cluster.kill(preferred);
     let acting = cluster.leader("t", 0);
     let described = describe(&mut cluster.client(acting));
-    let (mut producer, mut consumer) = (cluster.client(acting), cluster.client(acting));
+    let mut producer = cluster.client(acting);
+    let mut consumer = cluster.client(acting);
     let told = std::thread::scope(|scope| {
         let producing = scope.spawn(move || produce_until_refused(&mut producer));
         let consuming = scope.spawn(|| fetch_until_refused(&mut consumer, &described));

@@ -63,7 +63,8 @@ fn transactions_are_complete_although_brokers_are_killed() {
         .iter()
         .for_each(|topic| cluster.create_topic(topic, 1));
     let ports: Vec<_> = cluster.slots.iter().map(|slot| slot.client_port).collect();
-    let (done, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let done = AtomicUsize::new(0);
+    let is_over = AtomicBool::new(false);
     let sent = std::thread::scope(|scope| {
         let writer = scope.spawn(|| write(&ports, &done, &is_over));
         for round in 0..6 {

@@ -54,7 +54,8 @@ fn an_unclean_election_is_refused_if_there_is_a_leader_or_no_controller() {
     let leader = cluster.leader("t", 0);
     let mut follower = Follower::new(&cluster, "t");
     (0..10).for_each(|_| follower.produce());
-    let (producer, sent) = (follower.producer, follower.sent);
+    let producer = follower.producer;
+    let sent = follower.sent;
     let last = (0..3).find(|at| *at != leader).expect("there are three");
     let mut client = cluster.client(last);
     assert_eq!(elect_uncleanly(&mut client).0, ELECTION_NOT_NEEDED);
@@ -118,7 +119,8 @@ fn check(lose: fn(&mut Cluster, usize), find: fn(&mut Cluster, usize)) {
     let (mut cluster, roles) = four_with_a_partition_on_three();
     let mut follower = Follower::new(&cluster, "t");
     (0..10).for_each(|_| follower.produce());
-    let (producer, sent) = (follower.producer, follower.sent);
+    let producer = follower.producer;
+    let sent = follower.sent;
     let all = [roles.survivor, roles.lost[0], roles.lost[1]];
     cluster.assert_equal_on(&all, "t", 0);
     cluster.kill(roles.survivor);

@@ -246,7 +246,8 @@ fn an_empty_list_is_not_mistaken_for_a_refusal() {
 
 #[test]
 fn acls_are_copied_from_another_cluster() {
-    let (old, new) = (World::secured(), World::secured());
+    let old = World::secured();
+    let new = World::secured();
     let add = |world: &World, user: &str| {
         world.out(&[
             "acl", "add", "--user", user, "--topic", "t", "--allow", "read",

@@ -81,7 +81,8 @@ fn javas_stores_are_used() {
 fn one_file_works_on_all_ports() {
     let stores = root().join("identity/testdata/stores");
     let path = |name: &str| stores.join(name).display().to_string();
-    let (keystore, jks) = (path("v1.pem"), path("java.jks"));
+    let keystore = path("v1.pem");
+    let jks = path("java.jks");
     let world = World::with(&[
         ("listeners", "SASL_SSL://127.0.0.1:0"),
         ("sasl.enabled.mechanisms", "PLAIN"),
@@ -121,7 +122,8 @@ fn one_file_works_on_all_ports() {
             .trim()
             .to_owned()
     };
-    let (admin, http) = (url("admin port"), url("console"));
+    let admin = url("admin port");
+    let http = url("console");
     for words in [
         &["topic", "create", "t"][..],
         &["cluster", "status", "--admin", &admin],

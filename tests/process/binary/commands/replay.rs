@@ -330,7 +330,8 @@ fn a_replay_copies_matching_records_and_refuses_invalid_targets() {
     ];
     world.out(&words.concat());
     let matches = |record: &&Value| {
-        let (key, header) = (&record["key"], record["headers"][0]["value"].as_str());
+        let key = &record["key"];
+        let header = record["headers"][0]["value"].as_str();
         (key == "k1" || key == "k2") && header.is_some_and(|value| value.ends_with('0'))
     };
     let expected: Vec<_> = expected[1].iter().filter(matches).cloned().collect();

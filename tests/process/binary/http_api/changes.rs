@@ -154,7 +154,8 @@ fn a_group_shows_its_lag_in_records_and_seconds_and_can_be_reset() {
         api.ok("POST /v1/topics/t/records", &record);
     }
     // The name is `a/b ..`.
-    let (group, reset) = ("/v1/groups/a%2Fb%20..", "POST /v1/groups/a%2Fb%20../reset");
+    let group = "/v1/groups/a%2Fb%20..";
+    let reset = "POST /v1/groups/a%2Fb%20../reset";
     let order = json!({"topics": ["t:1"], "to": -2, "execute": true});
     eventually("the coordinator", || {
         (api.send(reset, &order).status == 200).then_some(())
@@ -196,7 +197,8 @@ fn a_wrong_request_gets_an_error_that_says_what_is_wrong() {
     let dir = TempDir::new();
     let (broker, api) = start(&dir, &[]);
     api.ok("POST /v1/topics", &json!({"topic": "t"}));
-    let (create, produce) = ("POST /v1/topics", "POST /v1/topics/t/records");
+    let create = "POST /v1/topics";
+    let produce = "POST /v1/topics/t/records";
     for (request, body, status, text) in [
         (create, json!([]), 400, "not a JSON object"),
         (create, json!({}), 400, "topic is missing"),

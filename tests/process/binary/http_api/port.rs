@@ -45,7 +45,8 @@ fn pages_may_use_only_their_own_files() {
 fn pages_of_other_sites_can_neither_change_nor_read_anything() {
     let dir = TempDir::new();
     let (broker, api) = start(&dir, &[("klamm.http.host.names", "console.example")]);
-    let (create, topic) = ("POST /v1/topics", json!({"topic": "t"}));
+    let create = "POST /v1/topics";
+    let topic = json!({"topic": "t"});
     let bare = api.send_bare(create, topic.to_string().as_bytes());
     assert_eq!(bare.status, 403, "{}", bare.text());
     for (header, reason) in [

@@ -12,7 +12,8 @@ use crate::transactional;
 /// Creates the topic `t` with three partitions. Their values are `0-0` to `2-N`, each padded to 1 KB.
 fn fill(broker: &Broker, api: &Api, count: usize) -> Vec<String> {
     api.ok("POST /v1/topics", &json!({"topic": "t", "partitions": 3}));
-    let (mut client, mut all) = (broker.client(), Vec::new());
+    let mut client = broker.client();
+    let mut all = Vec::new();
     for partition in 0..3 {
         let values = (0..count).map(|number| format!("{:1000}", format!("{partition}-{number}")));
         let values: Vec<_> = values.collect();
@@ -80,11 +81,10 @@ fn a_time_window_has_the_same_records_in_searches_replays_and_consume() {
         let record = json!({"timestamp": timestamp, "value": time});
         api.ok("POST /v1/topics/t/records", &record);
     }
-    let (from, until) = ("2024-05-01T10:00", "2024-05-01T11:00");
-    let (window, expected) = (
-        format!("from={from}&until={until}"),
-        ["10:30", "10:10", "10:20"],
-    );
+    let from = "2024-05-01T10:00";
+    let until = "2024-05-01T11:00";
+    let window = format!("from={from}&until={until}");
+    let expected = ["10:30", "10:10", "10:20"];
     assert_eq!(api.search("t", &window).0, expected);
     let (first, end) = api.search("t", &format!("{window}&limit=1"));
     let cursor = end["cursor"].as_str().expect("there is more");
@@ -149,7 +149,8 @@ fn the_newest_records_can_come_first_with_any_limit() {
         "text=7&limit=97",
         "text=7&max_bytes=1",
     ] {
-        let (mut found, mut from) = (Vec::new(), "from=3".to_owned());
+        let mut found = Vec::new();
+        let mut from = "from=3".to_owned();
         while !from.is_empty() {
             let (more, end) = api.search("t", &format!("order=newest&{query}&{from}"));
             assert!(!query.contains("limit") || more.len() <= 400);

@@ -171,7 +171,8 @@ const OPEN: [Request; 4] = [
 fn every_route_needs_its_permission_and_changes_nothing_without_it() {
     let dir = TempDir::new();
     let broker = restricted(&dir, &[]);
-    let (port, mut admin) = (port_of(&broker.process), admin(&broker));
+    let port = port_of(&broker.process);
+    let mut admin = admin(&broker);
     admin.create_topic("t", &[]);
     // Rates and free space change all the time.
     let changes =
@@ -242,7 +243,8 @@ fn without_names(path: &str) -> String {
 fn a_replay_needs_the_permissions_for_its_topics_and_belongs_to_its_user() {
     let dir = TempDir::new();
     let broker = restricted(&dir, &[]);
-    let (port, mut admin) = (port_of(&broker.process), admin(&broker));
+    let port = port_of(&broker.process);
+    let mut admin = admin(&broker);
     admin.create_topic("t", &[]);
     allow(&mut admin, Operation::Alter, ResourceType::Cluster, CLUSTER);
     for (operation, topic) in [
@@ -302,7 +304,8 @@ fn wrong_passwords_are_refused_and_reported() {
 fn users_in_the_metadata_can_log_in_until_they_are_deleted() {
     let dir = TempDir::new();
     let broker = restricted(&dir, &[]);
-    let (port, mut admin) = (port_of(&broker.process), admin(&broker));
+    let port = port_of(&broker.process);
+    let mut admin = admin(&broker);
     // PBKDF2 of the password "pencil".
     let salted = [
         0x09, 0x97, 0x56, 0x4f, 0x29, 0x29, 0x23, 0x27, 0x13, 0x12, 0x69, 0x80, 0x37, 0xb6, 0xb0,
@@ -383,7 +386,8 @@ fn tls_settings(dir: &TempDir, authority: &Authority) -> [(&'static str, &'stati
 
 #[test]
 fn clients_log_in_over_tls_with_a_password_or_a_certificate() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
+    let dir = TempDir::new();
+    let authority = Authority::new();
     let rules = [(
         "ssl.principal.mapping.rules",
         "RULE:^CN=client$/alice/,DEFAULT",
@@ -431,7 +435,8 @@ fn clients_log_in_over_tls_with_a_password_or_a_certificate() {
 
 #[test]
 fn commands_log_in_with_the_properties_of_kafka_clients() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
+    let dir = TempDir::new();
+    let authority = Authority::new();
     let broker = restricted(&dir, &tls_settings(&dir, &authority));
     let port = format!("https://localhost:{}", tls_port(&broker));
     let properties = "sasl.username=admin\nsasl.password=of-admin\nssl.ca.location=authority.pem\n";
@@ -514,7 +519,8 @@ impl Network {
 
 #[test]
 fn other_machines_need_tls_to_log_in_but_not_for_health_checks() {
-    let (dir, network) = (TempDir::new(), Network::new());
+    let dir = TempDir::new();
+    let network = Network::new();
     let start = |settings: &[(&str, &str)]| {
         let address = ("klamm.admin.listener", ":9644");
         let plain = serve(&dir, &[&[address], settings].concat());

@@ -211,7 +211,8 @@ fn a_session_ends_when_its_user_signs_out_or_gets_another_password() {
 
 #[test]
 fn clients_log_in_over_tls_with_a_password_or_a_certificate() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
+    let dir = TempDir::new();
+    let authority = Authority::new();
     authority.sign("localhost").save(&dir.join("broker.pem"));
     authority.sign("client").save(&dir.join("client.pem"));
     std::fs::write(dir.join("ca.pem"), authority.certificate.pem()).expect("it is writable");
@@ -258,7 +259,8 @@ fn clients_log_in_over_tls_with_a_password_or_a_certificate() {
 
 #[test]
 fn other_machines_get_no_more_than_they_would_as_kafka_clients() {
-    let (dir, network) = (TempDir::new(), Network::new());
+    let dir = TempDir::new();
+    let network = Network::new();
     let check = |listeners: &[(&str, &str)], address: &str, login: &[&str], expected: &str| {
         let plain = serve(
             &dir,
@@ -273,7 +275,8 @@ fn other_machines_get_no_more_than_they_would_as_kafka_clients() {
         let body = String::from_utf8_lossy(&body);
         assert!(body.contains(expected), "{listeners:?} {address}: {body}");
     };
-    let (local, open) = ([], [("listeners", "PLAINTEXT://10.9.9.9:9092")]);
+    let local = [];
+    let open = [("listeners", "PLAINTEXT://10.9.9.9:9092")];
     check(&local, "127.0.0.1", &[], "\"topics\"");
     check(&local, "10.9.9.9", &[], "a login is needed");
     check(&open, "10.9.9.9", &[], "\"topics\"");

@@ -15,7 +15,10 @@ const DELEGATION_TOKEN_OWNER_MISMATCH: i16 = 63;
 
 /// Allows `scheduler` to create tokens for `joe`.
 fn permission() -> CreateAclsRequest {
-    let (user, literal, create_tokens, allow) = (7, 3, 13, 3);
+    let user = 7;
+    let literal = 3;
+    let create_tokens = 13;
+    let allow = 3;
     let rule = AclCreation::default()
         .with_resource_type(user)
         .with_resource_name(text("User:joe"))

@@ -73,7 +73,8 @@ fn the_last_administrator_cannot_be_deleted() {
 fn a_deleted_user_loses_sessions_and_delegation_tokens() {
     let dir = TempDir::new();
     let broker = start(&dir);
-    let (mut admin, mut alice) = (client(&broker, "admin"), client(&broker, "alice"));
+    let mut admin = client(&broker, "admin");
+    let mut alice = client(&broker, "alice");
     let create = CreateDelegationTokenRequest::default()
         .with_owner_principal_type(None)
         .with_owner_principal_name(None);

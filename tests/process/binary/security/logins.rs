@@ -183,7 +183,8 @@ fn old_clients_send_their_messages_without_requests() {
 fn a_session_ends_unless_its_client_logs_in_again() {
     let dir = TempDir::new();
     let broker = start(&dir, &[("connections.max.reauth.ms", "2000")]);
-    let (mut active, mut idle) = (broker.client(), broker.client());
+    let mut active = broker.client();
+    let mut idle = broker.client();
     for client in [&mut active, &mut idle] {
         assert_eq!(log_in(client, "secret"), (0, 2000));
     }

@@ -221,7 +221,8 @@ fn a_running_cluster_gets_another_broker_new_certificates_and_a_lost_password() 
 fn a_certificate_for_another_host_is_not_used_and_none_stands_for_the_last_administrator() {
     let dir = TempDir::new();
     let mut ports = Ports::default();
-    let (port, other) = (ports.add_with(&DISTANCES), ports.add());
+    let port = ports.add_with(&DISTANCES);
+    let other = ports.add();
     let created = init(&dir, &format!("localhost:{port}"), &[]);
     let settings = dir.join("localhost/server.properties");
     let mut settings = OpenOptions::new()
@@ -254,7 +255,8 @@ fn a_certificate_for_another_host_is_not_used_and_none_stands_for_the_last_admin
 
 #[test]
 fn a_renewal_moves_a_key_from_the_settings_to_a_file_and_needs_the_right_ca() {
-    let (dir, other) = (TempDir::new(), TempDir::new());
+    let dir = TempDir::new();
+    let other = TempDir::new();
     init(&dir, "kafka1", &[]).refused(0, &[]);
     let path = dir.join("kafka1/server.properties");
     let settings = fs::read_to_string(&path).expect("it exists");

@@ -150,7 +150,8 @@ fn answers(client: &mut Client) -> bool {
 #[test]
 fn a_changed_certificate_is_used_for_new_connections_and_closes_no_open_one() {
     const OPEN: usize = 200;
-    let (dir, authority) = (TempDir::new(), Authority::new());
+    let dir = TempDir::new();
+    let authority = Authority::new();
     let broker = start(&dir, &authority, &[SOMEWHERE]);
     let admin = port_of(&broker.process);
     let connect = || {
@@ -191,7 +192,8 @@ fn a_changed_certificate_is_used_for_new_connections_and_closes_no_open_one() {
 
 #[test]
 fn an_expired_certificate_replaces_no_valid_one_and_makes_the_cluster_unhealthy() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
+    let dir = TempDir::new();
+    let authority = Authority::new();
     let broker = start(&dir, &authority, &[SOMEWHERE]);
     let check = |broker: &Broker, count: f64, code: i32, expected: &str| {
         let admin = port_of(&broker.process);
@@ -238,7 +240,8 @@ fn an_expired_certificate_replaces_no_valid_one_and_makes_the_cluster_unhealthy(
 
 #[test]
 fn a_listener_that_requires_certificates_serves_only_clients_with_one_of_its_authority() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
+    let dir = TempDir::new();
+    let authority = Authority::new();
     let broker = start(&dir, &authority, &[("ssl.client.auth", "required")]);
     let is_served = |client: Option<&Identity>| {
         let connected = authority.connect(broker.port(), client);
@@ -253,7 +256,8 @@ fn a_listener_that_requires_certificates_serves_only_clients_with_one_of_its_aut
 
 #[test]
 fn clients_with_the_wrong_protocol_are_refused_with_the_reason() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
+    let dir = TempDir::new();
+    let authority = Authority::new();
     let broker = start(&dir, &authority, &[]);
     let mut plaintext = broker.client();
     assert!(plaintext.try_call(9, &MetadataRequest::default()).is_err());
@@ -268,8 +272,10 @@ fn clients_with_the_wrong_protocol_are_refused_with_the_reason() {
 
 #[test]
 fn a_keystore_that_cannot_be_used_prevents_the_start() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
-    let (one, other) = (authority.sign("localhost"), authority.sign("localhost"));
+    let dir = TempDir::new();
+    let authority = Authority::new();
+    let one = authority.sign("localhost");
+    let other = authority.sign("localhost");
     one.save(&dir.join("valid.pem"));
     let mixed = one.key.serialize_pem() + &other.certificate.pem();
     std::fs::write(dir.join("mixed.pem"), mixed).expect("the directory is writable");

@@ -84,7 +84,9 @@ impl Provider {
         let keys = Arc::new(Mutex::new(key.public()));
         let requests = Arc::new(AtomicUsize::new(0));
         let failures = Arc::new(AtomicUsize::new(0));
-        let (served, counted, failing) = (keys.clone(), requests.clone(), failures.clone());
+        let served = keys.clone();
+        let counted = requests.clone();
+        let failing = failures.clone();
         std::thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
                 counted.fetch_add(1, Ordering::Relaxed);
@@ -185,7 +187,8 @@ fn log_in(client: &mut Client, token: &str) -> (i16, i64) {
 
 #[test]
 fn a_client_is_served_until_its_token_expires() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
+    let dir = TempDir::new();
+    let authority = Authority::new();
     let key = Key::new("one");
     let provider = Provider::start(&authority, &key);
     let broker = start(&dir, &authority, &provider);
@@ -208,8 +211,10 @@ fn a_client_is_served_until_its_token_expires() {
 
 #[test]
 fn keys_are_fetched_for_new_tokens_and_not_for_each_forged_one() {
-    let (dir, authority) = (TempDir::new(), Authority::new());
-    let (old, new) = (Key::new("old"), Key::new("new"));
+    let dir = TempDir::new();
+    let authority = Authority::new();
+    let old = Key::new("old");
+    let new = Key::new("new");
     let provider = Provider::start(&authority, &old);
     let broker = start(&dir, &authority, &provider);
     let log_in = |key: &Key| log_in(&mut broker.client(), &key.token(600)).0;
@@ -227,7 +232,8 @@ fn keys_are_fetched_for_new_tokens_and_not_for_each_forged_one() {
 
 #[test]
 fn keys_are_fetched_as_in_kafka() {
-    let (authority, key) = (Authority::new(), Key::new("one"));
+    let authority = Authority::new();
+    let key = Key::new("one");
     let provider = Provider::start(&authority, &key);
     let with = |dir: &TempDir, scheme: &str, truststore: &str| {
         let module = format!(
@@ -257,7 +263,9 @@ fn keys_are_fetched_as_in_kafka() {
 
 #[test]
 fn without_keys_a_client_is_disconnected_instead_of_refused() {
-    let (dir, authority, key) = (TempDir::new(), Authority::new(), Key::new("one"));
+    let dir = TempDir::new();
+    let authority = Authority::new();
+    let key = Key::new("one");
     let provider = Provider::start(&authority, &key);
     provider.failures.store(usize::MAX, Ordering::Relaxed);
     let url = format!("http://localhost:{}/keys", provider.port);

@@ -91,7 +91,8 @@ impl World<'_> {
             return;
         };
         let driver = &process.driver;
-        let (first, shown) = (driver.earliest_offset(), driver.high_watermark());
+        let first = driver.earliest_offset();
+        let shown = driver.high_watermark();
         let archive = self.archive.as_mut().expect("the topic is archived");
         let mut before = archive.deleted_before;
         // An unfinished deletion is completed first.

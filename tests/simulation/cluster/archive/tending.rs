@@ -170,7 +170,8 @@ impl World<'_> {
 /// The leader's next step, according to the real code.
 fn next_step(driver: &PartitionDriver, is_due: bool) -> Step {
     let state = driver.archive();
-    let (log_start, committed) = (driver.log_start_offset(), driver.committed_offset());
+    let log_start = driver.log_start_offset();
+    let committed = driver.committed_offset();
     let end = state.map_or(log_start, |state| state.end());
     let situation = Situation {
         is_settled: driver.can_change_archive(),

@@ -26,7 +26,8 @@ pub fn draw_change(random: &mut Random, nodes: &[ReplicaId], now: &Members) -> M
     let any = nodes[random.place(nodes)];
     let without =
         |list: &[ReplicaId]| -> Vec<_> { list.iter().copied().filter(|id| *id != any).collect() };
-    let (mut voters, mut learners) = (without(&now.voters), without(&now.learners));
+    let mut voters = without(&now.voters);
+    let mut learners = without(&now.learners);
     match random.below(6) {
         0 => {}
         1 => learners.push(any),

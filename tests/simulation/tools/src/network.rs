@@ -171,7 +171,8 @@ impl<T> Network<T> {
 
     /// Delivers a message.
     pub fn arrive(&mut self, packet: &Packet<T>) -> Arrival {
-        let (from, to) = (packet.from, packet.to);
+        let from = packet.from;
+        let to = packet.to;
         let (sent_in, for_life) = packet.lives;
         let receiver = &self.nodes[to];
         let mut arrival = Arrival::default();

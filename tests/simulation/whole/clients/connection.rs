@@ -116,7 +116,8 @@ pub(super) fn repeat_late<R: Request + Clone + 'static>(
         return;
     }
     world.count("late requests");
-    let (late, request) = (world.clone(), request.clone());
+    let late = world.clone();
+    let request = request.clone();
     world.spawn(async move {
         sleep(late.millis(0, LATE_MS)).await;
         let mut connection = Connection::open(&late, place);

@@ -152,7 +152,8 @@ impl Consumer<'_> {
             }),
             partitions: partitions.clone(),
         });
-        let (request, begun_us) = (offsets::fetch(GROUP, numbers), world.now_us());
+        let request = offsets::fetch(GROUP, numbers);
+        let begun_us = world.now_us();
         let error_of = |response: &_| match offsets::fetched(response) {
             Some(_) => ErrorCode::None,
             None => ErrorCode::CoordinatorNotAvailable,

@@ -108,7 +108,8 @@ impl Member {
         let joined = self
             .ask(5, &join, |response| error(response.error_code))
             .await?;
-        (self.id, self.generation) = (joined.member_id.clone(), joined.generation_id);
+        self.id = joined.member_id.clone();
+        self.generation = joined.generation_id;
         if joined.error_code != 0 {
             return Err(Rejoin);
         }
@@ -138,7 +139,8 @@ impl Member {
     async fn consume(&mut self, partitions: Vec<i32>) -> Result<(), Rejoin> {
         let world = self.client.world.clone();
         let mut positions = self.resume(partitions).await?;
-        let (mut committed, mut heartbeat_at) = (positions.clone(), Instant::now() + HEARTBEAT);
+        let mut committed = positions.clone();
+        let mut heartbeat_at = Instant::now() + HEARTBEAT;
         while !self.client.is_ending() {
             for (partition, position) in &mut positions {
                 let polled = self
@@ -168,10 +170,8 @@ impl Member {
 
     /// The committed offsets of the partitions.
     async fn resume(&mut self, partitions: Vec<i32>) -> Result<Vec<(Partition, i64)>, Rejoin> {
-        let (world, request) = (
-            self.client.world.clone(),
-            offsets::fetch(GROUP, partitions.clone()),
-        );
+        let world = self.client.world.clone();
+        let request = offsets::fetch(GROUP, partitions.clone());
         let begun_us = world.now_us();
         let error_of = |response: &_| match offsets::fetched(response) {
             Some(_) => ErrorCode::None,

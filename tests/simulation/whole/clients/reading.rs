@@ -82,7 +82,8 @@ impl Client {
         found: PartitionData,
     ) -> Vec<Value> {
         let mut aborted = AbortedTransactions::new(found.aborted_transactions.unwrap_or_default());
-        let (mut bytes, mut values) = (found.records.unwrap_or_default(), Vec::new());
+        let mut bytes = found.records.unwrap_or_default();
+        let mut values = Vec::new();
         while !bytes.is_empty() {
             let batch = RecordBatch::parse(&mut bytes).expect("a whole batch");
             let from = std::mem::replace(position, batch.next_offset().get());

@@ -74,7 +74,8 @@ async fn live(client: &mut Client, id: &str) -> Option<()> {
         }
         (found.error_code == 0).then_some(())?;
         held = found.acquired_records;
-        let (mut bytes, mut present) = (found.records.unwrap_or_default(), BTreeSet::new());
+        let mut bytes = found.records.unwrap_or_default();
+        let mut present = BTreeSet::new();
         while !bytes.is_empty() {
             let batch = RecordBatch::parse(&mut bytes).expect("a whole batch");
             assert!(!batch.header().is_control(), "markers are not delivered");

@@ -77,7 +77,8 @@ impl TransactionalProducer {
         self.initialize(Producer::NONE).await?;
         let mut input = self.resume().await;
         while !self.client.is_ending() {
-            let (inputs, transaction) = (input..input + 1 + world.below(4) as i64, self.begin());
+            let inputs = input..input + 1 + world.below(4) as i64;
+            let transaction = self.begin();
             let worked = self.work(inputs.end).await?;
             if worked.is_ok() {
                 let inputs = inputs.clone();
@@ -121,7 +122,8 @@ impl TransactionalProducer {
 
     /// Returns the number of the new transaction.
     fn begin(&mut self) -> u32 {
-        let (transaction, Producer { id, epoch }) = (self.next.producer + 1, self.writer.producer);
+        let transaction = self.next.producer + 1;
+        let Producer { id, epoch } = self.writer.producer;
         self.next = Value {
             producer: transaction,
             number: 0,
@@ -160,7 +162,8 @@ impl TransactionalProducer {
     /// Reads after writing, so that two transactions could see each other if a broker showed uncommitted
     /// records.
     async fn read(&mut self) {
-        let (world, transaction) = (self.client.world.clone(), self.next.producer);
+        let world = self.client.world.clone();
+        let transaction = self.next.producer;
         let turn = transaction as usize % self.positions.len();
         let (partition, position) = &mut self.positions[turn];
         let polled = self

@@ -69,7 +69,8 @@ impl Writer {
         }
         let mut values = Vec::new();
         for _ in 0..=world.below(2) {
-            let (value, partition) = (*next, partition.clone());
+            let value = *next;
+            let partition = partition.clone();
             next.number += 1;
             *sequence += 1;
             let bytes = payload(&partition, value, world.below(120) as usize);
@@ -125,7 +126,8 @@ impl Writer {
                 }
             }
         }
-        let (mut failed, mut goes_on) = (BTreeSet::new(), true);
+        let mut failed = BTreeSet::new();
+        let mut goes_on = true;
         for batch in batches {
             let mut response = None;
             if let Some(leader) = leaders[&batch.partition] {
@@ -139,8 +141,8 @@ impl Writer {
                 .map_or((ErrorCode::RequestTimedOut, -1), |response| {
                     (error(response.error_code), response.base_offset)
                 });
-            let (Producer { id, epoch }, sequence) =
-                (self.producer, batch.records.header().base_sequence());
+            let Producer { id, epoch } = self.producer;
+            let sequence = batch.records.header().base_sequence();
             let what = format!("{} {}:{}:{sequence}", batch.partition, id.0, epoch.0);
             client.note(format!("{what}: {} at {base_offset}", error.name()));
             match error {

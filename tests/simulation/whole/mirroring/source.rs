@@ -86,7 +86,8 @@ impl Source {
         if batch.header().size_bytes() > self.size_limit() {
             return Err(ErrorCode::MessageTooLarge);
         }
-        let (end, header) = (self.end(index), *batch.header());
+        let end = self.end(index);
+        let header = *batch.header();
         let mut log = self.logs[index as usize].borrow_mut();
         let mut own = log
             .iter()
@@ -115,12 +116,14 @@ impl Source {
         let Listener::Simulated(backlog) = world.network.listen(OUTSIDE, CLIENT_PORT) else {
             unreachable!("it is simulated")
         };
-        let (source, own) = (self.clone(), world.clone());
+        let source = self.clone();
+        let own = world.clone();
         world.spawn(async move {
             let mut backlog = backlog.into_inner();
             while let Some((Stream::Simulated(socket), _)) = backlog.recv().await {
-                let (source, world, mut connection) =
-                    (source.clone(), own.clone(), Connection::over(Some(socket)));
+                let source = source.clone();
+                let world = own.clone();
+                let mut connection = Connection::over(Some(socket));
                 own.spawn(async move {
                     while let Some(request) = connection.read_frame().await {
                         match source.answer(&world, request).await {
@@ -143,10 +146,9 @@ impl Source {
             let version = i16::from_be_bytes([frame[2], frame[3]]);
             let header = RequestHeader::decode(&mut frame, R::header_version(version))
                 .expect("the request is sound");
-            let (response, mut out) = (
-                respond(R::decode(&mut frame, version).expect("the request is sound")).await,
-                BytesMut::new(),
-            );
+            let response =
+                respond(R::decode(&mut frame, version).expect("the request is sound")).await;
+            let mut out = BytesMut::new();
             let header = ResponseHeader::default().with_correlation_id(header.correlation_id);
             header
                 .encode(&mut out, R::Response::header_version(version))
@@ -177,7 +179,8 @@ impl Source {
             ApiKey::ListOffsets => with(frame, async |request| self.offsets(&request)).await,
             ApiKey::Produce => {
                 with(frame, async |request: ProduceRequest| {
-                    let (acks, response) = (request.acks, self.produce(request));
+                    let acks = request.acks;
+                    let response = self.produce(request);
                     is_refused = (acks == 0)
                         .then_some(response.responses[0].partition_responses[0].error_code != 0);
                     response

@@ -57,7 +57,8 @@ impl World {
         lasting: Duration,
         check: impl Fn(&Snapshot) -> Check,
     ) {
-        let (deadline, mut failed_at) = (Instant::now() + limit, Instant::now());
+        let deadline = Instant::now() + limit;
+        let mut failed_at = Instant::now();
         loop {
             match self.view().await.and_then(|view| check(&view)) {
                 Ok(()) if failed_at.elapsed() >= lasting => return,

@@ -129,7 +129,8 @@ impl World {
         after: &MetadataImage,
     ) -> Option<Transition> {
         let [held, holds] = [before, after].map(|image| holds_replicas(image, id));
-        let (old, new) = (before.duty(id), after.duty(id));
+        let old = before.duty(id);
+        let new = after.duty(id);
         let is_gone = after.is_removed(id) || !self.is_in_use(place_of(id));
         match (before.broker(id).is_some(), after.broker(id).is_some()) {
             (false, true) => after.topics().next().map(|_| Transition::Joined),

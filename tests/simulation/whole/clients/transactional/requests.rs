@@ -123,7 +123,8 @@ impl TransactionalProducer {
                 response.error_code
             })
             .await?;
-        let (id, epoch) = (response.producer_id.0, response.producer_epoch);
+        let id = response.producer_id.0;
+        let epoch = response.producer_epoch;
         self.client.world.record(Event::Initialized {
             transactional_id: self.id.to_owned(),
             producer: (id, epoch),
@@ -214,10 +215,8 @@ impl TransactionalProducer {
             .with_producer_id(self.writer.producer.id.0.into())
             .with_producer_epoch(self.writer.producer.epoch.0)
             .with_topics(vec![topic]);
-        let (to, request) = (
-            (OFFSETS_TOPIC, LateDelivery::WithNewEpochs),
-            (self.api_version(), &request),
-        );
+        let to = (OFFSETS_TOPIC, LateDelivery::WithNewEpochs);
+        let request = (self.api_version(), &request);
         while Instant::now() < deadline {
             match self
                 .attempt(to, request, &|response| {

@@ -117,7 +117,8 @@ fn epochs(partition: &Partition, sights: &[ReceivedRecord<'_>]) -> Vec<Anomaly> 
     let mut by_offset: BTreeMap<i64, (i32, i32)> = BTreeMap::new();
     for (offset, epoch) in known {
         let (least, most) = by_offset.entry(offset).or_insert((epoch, epoch));
-        (*least, *most) = ((*least).min(epoch), (*most).max(epoch));
+        *least = (*least).min(epoch);
+        *most = (*most).max(epoch);
     }
     let mut found = Vec::new();
     let mut last = i32::MIN;

@@ -118,7 +118,8 @@ fn place_of(name: &str, compiler: &Tool) -> PathBuf {
 
 /// Builds the parts of OpenSSL that librdkafka needs.
 fn build(out: &Path, compiler: &Tool) {
-    let (work, root) = (out.join("build"), out.join("openssl"));
+    let work = out.join("build");
+    let root = out.join("openssl");
     // An earlier attempt may have left files.
     let _ = std::fs::remove_dir_all(&work);
     std::fs::create_dir_all(&work).expect("cargo gives a folder to write to");

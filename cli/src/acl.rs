@@ -179,7 +179,8 @@ fn rows(acls: &[Binding]) -> Vec<Value> {
 }
 
 fn add(cluster: &Cluster, acls: &[Binding], printer: &mut Printer) -> Result<(), CliError> {
-    let (mut added, mut refusals) = (Vec::new(), Vec::new());
+    let mut added = Vec::new();
+    let mut refusals = Vec::new();
     for (acl, result) in acls.iter().zip(acls::create(cluster, acls)?) {
         match result {
             Ok(()) => added.push(acl.row()),
@@ -193,7 +194,8 @@ fn add(cluster: &Cluster, acls: &[Binding], printer: &mut Printer) -> Result<(),
 }
 
 fn remove(cluster: &Cluster, filters: &[Binding], printer: &mut Printer) -> Result<(), CliError> {
-    let (mut removed, mut refusals) = (Vec::new(), Vec::new());
+    let mut removed = Vec::new();
+    let mut refusals = Vec::new();
     for result in acls::delete(cluster, filters)? {
         match result {
             Ok(acl) => removed.push(acl),

@@ -142,7 +142,8 @@ struct ScriptRunner<'a> {
 impl ScriptRunner<'_> {
     /// Performs the next step of the script if it is due. Returns a description of what happened.
     fn advance(&mut self, totals: &Totals) -> Result<Option<String>, CliError> {
-        let (script, brokers) = (&mut self.script, &mut *self.brokers);
+        let script = &mut self.script;
+        let brokers = &mut *self.brokers;
         let happened = match script.due(totals.at) {
             None => None,
             Some(ScriptStep::Kill) => brokers.kill_leader(self.cluster, TOPIC)?.map(|victim| {

@@ -175,7 +175,8 @@ impl Options {
 
 impl Mirror {
     pub(crate) fn run(self, unfence_source: SourceUnfence) -> Result<(), CliError> {
-        let (admin, defaults) = (&self.admin, MirrorCommand::default());
+        let admin = &self.admin;
+        let defaults = MirrorCommand::default();
         match self.command {
             Command::Create(options) => create(admin, &options.into_request()?),
             Command::Set(options) => send_and_print(

@@ -61,7 +61,9 @@ impl NodeLabel {
     }
 
     fn url(&self) -> String {
-        let (host, port, node) = (&self.api_host, self.api_port, percent_encoded(&self.node));
+        let host = &self.api_host;
+        let port = self.api_port;
+        let node = percent_encoded(&self.node);
         match host.contains(':') {
             true => format!("https://[{host}]:{port}/api/v1/nodes/{node}"),
             false => format!("https://{host}:{port}/api/v1/nodes/{node}"),
@@ -69,7 +71,8 @@ impl NodeLabel {
     }
 
     fn value_in(&self, status: StatusCode, body: &str) -> Result<String, String> {
-        let (node, label) = (&self.node, &self.label);
+        let node = &self.node;
+        let label = &self.label;
         let body: Value = serde_json::from_str(body).unwrap_or_default();
         if !status.is_success() {
             let why = body["message"].as_str().unwrap_or(status.as_str());

@@ -306,7 +306,9 @@ impl Drain {
 
 impl Remove {
     fn run(self, admin: &Admin, printer: &mut Printer) -> Result<(), CliError> {
-        let (path, dead, loss) = (path_of(&self.broker), self.dead, self.accept_loss);
+        let path = path_of(&self.broker);
+        let dead = self.dead;
+        let loss = self.accept_loss;
         let path = format!("{path}?dead={dead}&accept_loss={loss}");
         let state = admin.operate::<Broker>(Method::DELETE, &path, "")?;
         let id = state.broker;
@@ -344,7 +346,8 @@ impl Balance {
             in_progress: "balancing continues: `klamm cluster status` shows it, `klamm cluster balance --stop` ends it".to_owned(),
         };
         let work_status = |plan: &BalancePlan| {
-            let (has_ended, left) = (plan.balancing == Some(false), plan.moves.len());
+            let has_ended = plan.balancing == Some(false);
+            let left = plan.moves.len();
             // This is not a failure: when the load changes, a few moves remain even after a complete run.
             if has_ended && left > 0 {
                 return Ok(WorkStatus::Ended(format!(

@@ -18,7 +18,8 @@ pub(crate) fn parse(text: &str, path: &Path) -> Result<Vec<(String, String)>, Cl
             .map(|(key, value, _)| (key, value))
             .collect()),
         Err(error) => {
-            let (path, line) = (path.display(), error.line());
+            let path = path.display();
+            let line = error.line();
             Err(CliError::Usage(format!(
                 "{path}:{line}: expected KEY=VALUE"
             )))

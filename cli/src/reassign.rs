@@ -100,7 +100,8 @@ type State = Reassignments<BrokerResponse<Reassignment>>;
 
 impl Reassign {
     pub(crate) fn run(self) -> Result<(), CliError> {
-        let (admin, printer) = (&self.admin, &mut Printer::new(self.admin.options.output));
+        let admin = &self.admin;
+        let printer = &mut Printer::new(self.admin.options.output);
         let usage = |text: &str| Err(CliError::Usage(text.to_owned()));
         match (&self.action, &self.topic, &self.file) {
             (Some(_), ..) if self.from_factor.is_some() => {

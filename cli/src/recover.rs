@@ -257,7 +257,8 @@ fn note_consequences(report: &RecoveryReport) {
 /// Says which work the consumer groups repeat or may skip, and how to move them.
 fn note_group_positions(positions: &[GroupPosition]) {
     for position in positions {
-        let (name, repeated) = (printable(&position.group), position.repeated);
+        let name = printable(&position.group);
+        let repeated = position.repeated;
         let place = match format_time(position.as_of) {
             Some(time) => format!("its offsets of {time}"),
             None => "the beginning of its partitions".to_owned(),

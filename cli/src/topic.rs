@@ -176,7 +176,8 @@ fn list(cluster: &Cluster, internal: bool, printer: &mut Printer) -> Result<(), 
         .partition(|topic| internal || !is_internal(topic.name()));
     // Consumer groups depend on them, so their problems must not be hidden, too.
     for topic in hidden.into_iter().map(summary) {
-        let (behind, leaderless) = (topic.under_replicated, topic.without_leader);
+        let behind = topic.under_replicated;
+        let leaderless = topic.without_leader;
         if behind != 0 || leaderless != 0 {
             let name = topic.topic;
             note(&format!(

@@ -96,7 +96,8 @@ impl User {
 }
 
 fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
-    let (mut rows, mut refusals) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut refusals = Vec::new();
     let users = users::describe(cluster, &[])?;
     let total = users.len();
     for user in users {
@@ -144,7 +145,8 @@ impl Set {
 
 fn delete(cluster: &Cluster, users: &[String], printer: &mut Printer) -> Result<(), CliError> {
     let users: BTreeSet<_> = users.iter().map(String::as_str).collect();
-    let (mut found, mut answers) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut answers = Vec::new();
     for user in users::describe(cluster, &users.into_iter().collect::<Vec<_>>())? {
         match user {
             Ok(user) => found.push(user),

@@ -22,7 +22,8 @@ impl HttpLogin {
         if scheme.eq_ignore_ascii_case("basic") {
             let pair = BASE64.decode(value).ok()?;
             let colon = pair.iter().position(|byte| *byte == b':')?;
-            let (user, password) = (&pair[..colon], &pair[colon + 1..]);
+            let user = &pair[..colon];
+            let password = &pair[colon + 1..];
             return Some(Self::with_password(user, password));
         }
         let is_bearer = scheme.eq_ignore_ascii_case("bearer");

@@ -243,7 +243,8 @@ mod tests {
                 .collect();
             assert_eq!(found, [(name, expected)], "{line}");
         };
-        let (sha256, sha512) = (ScramMechanism::Sha256, ScramMechanism::Sha512);
+        let sha256 = ScramMechanism::Sha256;
+        let sha512 = ScramMechanism::Sha512;
         let plain = of_password(sha512, "secret", 4096);
         check(
             "alice=SCRAM-SHA-512=[password=secret]",

@@ -146,7 +146,8 @@ pub fn read_inline_key(
     chain: &Secret,
     key_password: Option<&Secret>,
 ) -> Result<KeyEntry, KeyStoreError> {
-    let (key, chain) = (key.expose().as_bytes(), chain.expose().as_bytes());
+    let key = key.expose().as_bytes();
+    let chain = chain.expose().as_bytes();
     read_pem_key(key, chain, key_password)
 }
 

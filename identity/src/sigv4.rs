@@ -139,7 +139,8 @@ pub fn sign(request: Request<'_>, scope: Scope<'_>, secret: &str) -> String {
     names.dedup();
     let names = names.join(";");
     let signature = signature(request, &names, scope, time, secret);
-    let (key, path) = (scope.access_key, scope_path(scope, time).join("/"));
+    let key = scope.access_key;
+    let path = scope_path(scope, time).join("/");
     format!("{ALGORITHM} Credential={key}/{path}, SignedHeaders={names}, Signature={signature}")
 }
 
@@ -152,7 +153,8 @@ pub fn msk_token(
     (access_key, secret, session_token): (&str, &str, Option<&str>),
     now: Timestamp,
 ) -> String {
-    let (host, time) = (format!("kafka.{region}.amazonaws.com"), format_time(now));
+    let host = format!("kafka.{region}.amazonaws.com");
+    let time = format_time(now);
     let scope = Scope {
         access_key,
         region,

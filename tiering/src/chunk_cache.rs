@@ -232,8 +232,10 @@ impl ChunkCache {
         let length = range.end.saturating_sub(range.start);
         let id = (object.key.clone(), chunk);
         let work = || {
-            let (store, fetch_permits) = (self.store.clone(), self.fetch_permits.clone());
-            let (disk, fetches) = (self.disk.clone(), self.fetches.clone());
+            let store = self.store.clone();
+            let fetch_permits = self.fetch_permits.clone();
+            let disk = self.disk.clone();
+            let fetches = self.fetches.clone();
             let id = id.clone();
             async move {
                 // Another task may have fetched the chunk after we checked for it.

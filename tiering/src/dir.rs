@@ -79,7 +79,8 @@ impl ObjectStore for DirStore {
         tag: &'a ObjectTag,
         body: Bytes,
     ) -> Completion<'a, ObjectTag> {
-        let (key, tag) = (key.clone(), tag.clone());
+        let key = key.clone();
+        let tag = tag.clone();
         self.run(move |place| place.put_if_match(&key, &tag, &body))
     }
 
@@ -99,7 +100,8 @@ impl ObjectStore for DirStore {
         after: Option<&'a ObjectKey>,
         count_max: usize,
     ) -> Completion<'a, Vec<ListedObject>> {
-        let (prefix, after) = (prefix.to_owned(), after.cloned());
+        let prefix = prefix.to_owned();
+        let after = after.cloned();
         self.run(move |place| {
             let listing = Listing::new(&place.root, &prefix, after.as_ref(), count_max);
             let files = listing.files().map_err(|error| unavailable(&error))?;

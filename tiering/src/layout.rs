@@ -118,8 +118,10 @@ impl ObjectName {
 
 impl fmt::Display for ObjectName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (base, end) = (self.base.get(), self.end.get());
-        let (epoch, plan) = (self.epoch.0, self.plan);
+        let base = self.base.get();
+        let end = self.end.get();
+        let epoch = self.epoch.0;
+        let plan = self.plan;
         write!(f, "{base:020}-{end:020}-{epoch:020}-{plan:020}")
     }
 }
@@ -141,7 +143,8 @@ pub fn head_key(group: GroupId) -> ObjectKey {
 
 /// The key of the sealed list with the objects of `range`.
 pub fn sealed_key(group: GroupId, range: &Range<Offset>) -> ObjectKey {
-    let (base, end) = (range.start.get(), range.end.get());
+    let base = range.start.get();
+    let end = range.end.get();
     let prefix = manifest_prefix(group);
     known_valid_key(&format!("{prefix}{base:020}-{end:020}.json"))
 }
@@ -203,7 +206,8 @@ pub fn lost_key(file: &ObjectKey) -> Result<ObjectKey, InvalidObjectKey> {
 
 /// The key of a recovery's note about a plan of a table whose other files will never exist.
 pub fn cut_plan_key(group: GroupId, plan: &ObjectName) -> ObjectKey {
-    let (topic_id, partition) = (group.topic_id, group.partition.0);
+    let topic_id = group.topic_id;
+    let partition = group.partition.0;
     known_valid_key(&format!("{LOST_PREFIX}{topic_id}/{partition}/{plan}.json"))
 }
 

@@ -168,16 +168,20 @@ mod tests {
     fn concurrent_callers_get_the_same_result() {
         block_on(async {
             let flights = Arc::new(Flights::new());
-            let (count, go) = (Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
+            let count = Arc::new(AtomicUsize::new(0));
+            let go = Arc::new(Notify::new());
             let join = || {
-                let (count, go) = (count.clone(), go.clone());
+                let count = count.clone();
+                let go = go.clone();
                 let work = move || async move {
                     go.notified().await;
                     Ok(count.fetch_add(1, Ordering::Relaxed))
                 };
                 flights.join(&Handle::current(), &1, work, |_, _| async {})
             };
-            let (one, another, abandoned) = (join(), join(), join());
+            let one = join();
+            let another = join();
+            let abandoned = join();
             drop(abandoned);
             go.notify_one();
             let outcomes = (one.outcome().await, another.outcome().await);

@@ -71,7 +71,8 @@ impl Consumer {
         name: &str,
         subscription: &Subscription,
     ) -> Result<StartedConsumer, String> {
-        let (definition, options) = (&subscription.definition, &subscription.definition.options);
+        let definition = &subscription.definition;
+        let options = &subscription.definition.options;
 
         let (events, received) = mpsc::channel(EVENTS_MAX);
         let member = Member {
@@ -287,10 +288,8 @@ impl Member {
     }
 
     fn read(&self, consumer: &BaseConsumer<Self>, message: &impl Message) {
-        let (source, offset) = (
-            self.source(message.topic(), message.partition()),
-            message.offset(),
-        );
+        let source = self.source(message.topic(), message.partition());
+        let offset = message.offset();
         self.started.lock().insert(source);
         if offset >= self.end_of(source) {
             set_paused(consumer, source, true).ok();

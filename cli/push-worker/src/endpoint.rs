@@ -90,7 +90,8 @@ impl Clients {
 
 impl Endpoint {
     pub(crate) fn new(context: &Context) -> Result<Self, String> {
-        let (clients, definition) = (&context.clients, &context.subscription.definition);
+        let clients = &context.clients;
+        let definition = &context.subscription.definition;
         let destination: Destination = definition.options.to.parse()?;
         // The list of this broker may differ from that of the controller.
         clients

@@ -84,11 +84,10 @@ pub fn run() -> io::Result<()> {
 async fn follow_configs() -> io::Result<()> {
     let mut input = BufReader::new(tokio::io::stdin()).lines();
     // Ctrl-C and systemd signal all processes of the broker.
-    let (mut terminate, mut interrupt) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
-    let (clients, reports) = (Rc::new(Clients::default()), Rc::new(Reports::default()));
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let clients = Rc::new(Clients::default());
+    let reports = Rc::new(Reports::default());
     spawn_local(report(reports.clone()));
     let mut subscriptions = BTreeMap::new();
     loop {

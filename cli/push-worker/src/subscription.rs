@@ -156,7 +156,8 @@ impl Membership<'_> {
     ) -> Result<(), String> {
         let mut ticks = interval(COMMIT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut timer, mut received) = (pin!(sleep_until(self.started)), Vec::new());
+        let mut timer = pin!(sleep_until(self.started));
+        let mut received = Vec::new();
         loop {
             let wake_at = self.begin_calls();
             if let Some(at) = wake_at.filter(|at| *at != timer.deadline()) {
@@ -195,7 +196,8 @@ impl Membership<'_> {
         while !self.status.is_gone() {
             match self.dispatcher.poll(self.now()) {
                 NextCall::Ready(call) => {
-                    let (endpoint, began_at_ms) = (self.endpoint.clone(), clock::wall().millis());
+                    let endpoint = self.endpoint.clone();
+                    let began_at_ms = clock::wall().millis();
                     let calling = async move {
                         let result = endpoint.call(&call.records).await;
                         Completion::Call {
@@ -364,7 +366,8 @@ impl Membership<'_> {
             return;
         }
         self.is_looking_up_success = true;
-        let (consumer, partitions) = (self.consumer.clone(), self.context.subscription.partitions);
+        let consumer = self.consumer.clone();
+        let partitions = self.context.subscription.partitions;
         let lookup = spawn_blocking(move || consumer.last_success(partitions));
         let lookup = lookup.map(|done| Completion::SuccessLookup {
             began_at_ms: done.ok().flatten(),

@@ -162,7 +162,8 @@ impl fmt::Display for Binding {
         let permission = or_unknown(self.permission.map(label));
         let operation = or_unknown(self.operation.map(label));
         let resource = or_unknown(self.resource.map(label));
-        let (principal, name) = (text(&self.principal), text(&self.name));
+        let principal = text(&self.principal);
+        let name = text(&self.name);
         write!(
             f,
             "{permission} {principal} {operation} on {resource} {name}"

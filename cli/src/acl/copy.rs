@@ -123,11 +123,10 @@ fn report(outcomes: &Outcomes, dry_run: bool, printer: &mut Printer) -> Result<(
     printer.rows(&columns, &rows, "neither cluster has ACLs")?;
 
     let count = |outcome| outcomes.values().filter(|found| **found == outcome).count();
-    let (new, exist) = (count(Outcome::New), count(Outcome::Exists));
-    let (only, done) = (
-        count(Outcome::TargetOnly),
-        if dry_run { "to copy" } else { "copied" },
-    );
+    let new = count(Outcome::New);
+    let exist = count(Outcome::Exists);
+    let only = count(Outcome::TargetOnly);
+    let done = if dry_run { "to copy" } else { "copied" };
     note(&format!(
         "{new} {done}, {exist} {} already, {only} only in the target",
         agreeing(exist, "exists", "exist")

@@ -115,7 +115,8 @@ mod tests {
             };
             assert!(fits, "{user} {name} {host}: {found:?}");
         };
-        let (topic, group) = (Resource::Topic, Resource::Group);
+        let topic = Resource::Topic;
+        let group = Resource::Group;
         check("*", topic, "*", "*", Ok(""));
         check(
             "CN=*.acme.test,O=Acme\\, Inc.",

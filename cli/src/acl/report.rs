@@ -147,7 +147,8 @@ fn command(
         Resource::Cluster => "--cluster".to_owned(),
         other => format!("--{} {}", label(other), quoted(name)),
     };
-    let (user, operation) = (quoted(user), label(operation?));
+    let user = quoted(user);
+    let operation = label(operation?);
     (refusal.rule == NO_ACL)
         .then(|| format!("klamm acl add --user {user} {resource} --allow {operation}"))
 }

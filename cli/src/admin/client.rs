@@ -59,7 +59,8 @@ pub(crate) struct HttpOptions {
 impl HttpOptions {
     /// The same options for Kafka's protocol.
     pub(crate) fn connection(&self) -> Connection {
-        let (file, property) = (self.client_config.clone(), self.property.clone());
+        let file = self.client_config.clone();
+        let property = self.property.clone();
         Connection::from_properties(Vec::new(), self.timeout).for_other_cluster(
             self.bootstrap.clone(),
             file,

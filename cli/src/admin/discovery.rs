@@ -32,7 +32,8 @@ pub(super) fn discover(
     if selection == BrokerSelection::Own {
         brokers = vec![bootstrap_broker(&cluster, &brokers)?];
     }
-    let (mut found, mut problems) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut problems = Vec::new();
     for (broker, entries) in brokers
         .iter()
         .zip(describe_ports(&cluster, &brokers, selection)?)
@@ -93,7 +94,8 @@ fn describe_ports(
     brokers: &[&MetadataBroker],
     selection: BrokerSelection,
 ) -> Result<Vec<Option<Vec<ConfigEntry>>>, CliError> {
-    let (admin, resource) = (cluster.admin()?, ResourceSpecifier::Topic(PORTS_TOPIC));
+    let admin = cluster.admin()?;
+    let resource = ResourceSpecifier::Topic(PORTS_TOPIC);
     let options = brokers
         .iter()
         .map(|broker| cluster.admin_options().broker_id(broker.id()));
@@ -144,7 +146,8 @@ fn reachable_port(entries: &[ConfigEntry], kind: PortKind, host: &str) -> Result
     let url = urls
         .iter()
         .find_map(|url| reachable_url(url, host, &addresses, is_local));
-    let (name, setting) = (kind.name(), kind.setting());
+    let name = kind.name();
+    let setting = kind.setting();
     match (url, urls.first()) {
         (Some(url), _) => Ok(Port { url, is_local }),
         (None, Some(url)) => Err(format!(

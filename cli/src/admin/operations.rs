@@ -40,7 +40,8 @@ impl Admin {
     /// if an earlier port has received it, too.
     pub(crate) fn send(&self, method: Method, path: &str, body: &str) -> Result<Reply, CliError> {
         self.on_first_reachable(|port| {
-            let (client, url) = (self.client()?, url(port, path));
+            let client = self.client()?;
+            let url = url(port, path);
             let mut request = Request::builder().method(method.clone()).uri(&url);
             if let Some(login) = client.properties.authorization(&url) {
                 request = request.header(AUTHORIZATION, login);

@@ -24,7 +24,9 @@ pub(crate) fn unresponsive_ports(
     }
     let (sender, answers) = sync_channel(ports.len());
     for port in ports {
-        let (client, port, sender) = (client.clone(), port.clone(), sender.clone());
+        let client = client.clone();
+        let port = port.clone();
+        let sender = sender.clone();
         std::thread::spawn(move || {
             // Any status will do: the HTTP port does not have this path.
             let has_answered = client.get(&port, "/health/live").is_ok();
@@ -33,7 +35,8 @@ pub(crate) fn unresponsive_ports(
         });
     }
     drop(sender);
-    let (mut unresponsive, mut deadline) = (ports.to_vec(), None::<Deadline>);
+    let mut unresponsive = ports.to_vec();
+    let mut deadline = None::<Deadline>;
     while let Some((port, has_answered)) = match deadline {
         Some(deadline) => answers.recv_timeout(deadline.left()).ok(),
         None => answers.recv().ok(),

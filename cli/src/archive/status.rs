@@ -43,7 +43,9 @@ const COSTS: &[Column] = &[
 
 pub(super) fn run(admin: &Admin, topics: &[String]) -> Result<(), CliError> {
     let mut printer = Printer::new(admin.options.output);
-    let (mut partitions, mut costs, mut silent) = (Vec::new(), Vec::new(), Vec::new());
+    let mut partitions = Vec::new();
+    let mut costs = Vec::new();
+    let mut silent = Vec::new();
     let ports = admin.ports()?;
     for port in &ports {
         let answer = match admin.get_from(port, "/archive") {

@@ -68,7 +68,8 @@ impl EmbeddedLoad<'_> {
         let share = Share::new(0, 1, 1, self.has_consumer.into());
         let load = Load::prepare(&plan, &cluster, &topic, share, stamp::new_run(), observer);
         let load = load.map_err(failed)?;
-        let (origin, interrupt) = (clock::now() + START, Interrupt::default());
+        let origin = clock::now() + START;
+        let interrupt = Interrupt::default();
         let follow = |run: &Run| {
             let result = meanwhile(origin, &|| interrupt.request());
             let planned = self.schedule.due(self.schedule.total());
@@ -156,7 +157,8 @@ mod tests {
 
     #[test]
     fn messages_go_to_the_partitions_in_turn_and_each_is_measured() {
-        let (mock, notes) = (Mock::start(), Arc::new(Notes::default()));
+        let mock = Mock::start();
+        let notes = Arc::new(Notes::default());
         let load = load(&mock, 1);
         assert_eq!(load.plan().expect("valid").linger_ms().to_string(), "0.5");
         load.run(Some(notes.clone()), |_, _| ()).expect("it runs");

@@ -147,7 +147,9 @@ fn drawing(outcome: &Outcome) -> String {
             curve(&mut svg, scale, latencies, colour);
         }
         let y = TOP + 16.0 * (index as f64 + 1.0);
-        let (from, to, at) = (LEFT + 14.0, LEFT + 40.0, LEFT + 46.0);
+        let from = LEFT + 14.0;
+        let to = LEFT + 40.0;
+        let at = LEFT + 46.0;
         put(
             &mut svg,
             &format!(
@@ -163,7 +165,8 @@ fn drawing(outcome: &Outcome) -> String {
 
 /// Draws the grid lines of both axes, with their labels.
 fn lines(svg: &mut String, scale: Scale) {
-    let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
+    let right = WIDTH - RIGHT;
+    let bottom = HEIGHT - BOTTOM;
     let mut exponent = scale.low;
     while exponent <= scale.high {
         let ms = 10_f64.powf(exponent);

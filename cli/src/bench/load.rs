@@ -202,7 +202,8 @@ impl Load<'_> {
         sent: &[ProducerResults],
         received: &[ConsumerResults],
     ) -> Outcome {
-        let (plan, run) = (self.plan, &*self.run);
+        let plan = self.plan;
+        let run = &*self.run;
         let config = self.cluster.config();
         let mut outcome = Outcome::new(Parameters {
             rate: plan.rate,

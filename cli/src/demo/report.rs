@@ -176,7 +176,8 @@ mod tests {
     fn results() -> Results {
         let deliveries = Deliveries::default();
         for sequence in 0..4_000 {
-            let (partition, due) = (i32::from(sequence % 2 == 1), ms(sequence));
+            let partition = i32::from(sequence % 2 == 1);
+            let due = ms(sequence);
             let at = match (partition, sequence) {
                 (0, 1_000..1_500) => ms(1_500),
                 _ => due + ms(1),

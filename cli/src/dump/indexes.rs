@@ -79,7 +79,8 @@ fn left_over(path: &Path, bytes: usize) -> Option<Line> {
 
 fn offset_index(path: &Path, bytes: &[u8]) -> Vec<Line> {
     let (rows, rest) = inspect::offset_index(bytes);
-    let (base, batches) = (base_of(path), batches_beside(path));
+    let base = base_of(path);
+    let batches = batches_beside(path);
     let mut lines = Vec::new();
     for row in rows {
         let offset = base + i64::from(row.relative);
@@ -125,7 +126,8 @@ fn time_index(path: &Path, bytes: &[u8]) -> Vec<Line> {
     let mut lines = Vec::new();
     let mut latest = i64::MIN;
     for row in rows {
-        let (timestamp, offset) = (row.timestamp.millis(), base + i64::from(row.relative));
+        let timestamp = row.timestamp.millis();
+        let offset = base + i64::from(row.relative);
         let line = Line::of(path).field("timestamp", timestamp);
         lines.push(line.field("offset", offset));
         if times.get(&offset) != Some(&timestamp) {

@@ -35,7 +35,8 @@ pub(crate) struct GroupOffsets {
 
 /// Like [`committed`], with the oldest records.
 pub(crate) fn read(cluster: &Cluster, group: &str) -> Result<GroupOffsets, CliError> {
-    let (what, name) = (format!("offsets of group {group}"), to_c_string(group)?);
+    let what = format!("offsets of group {group}");
+    let name = to_c_string(group)?;
     let api = native::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_LISTCONSUMERGROUPOFFSETS;
     let event = call(cluster, &what, api, None, |client, options, queue| {
         // SAFETY: all pointers are valid, and no list stands for all partitions. librdkafka copies

@@ -164,7 +164,8 @@ impl NativeNewTopic {
         });
         let created = Self(object?);
         for (key, value) in topic.settings {
-            let (key_text, value) = (to_c_string(key)?, to_c_string(value)?);
+            let key_text = to_c_string(key)?;
+            let value = to_c_string(value)?;
             // SAFETY: the topic is ours, and librdkafka copies the texts.
             let code = unsafe {
                 native::rd_kafka_NewTopic_set_config(created.0, key_text.as_ptr(), value.as_ptr())

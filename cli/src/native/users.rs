@@ -96,7 +96,8 @@ pub(crate) fn delete(
     mechanism: Mechanism,
 ) -> Result<Vec<Answer>, CliError> {
     let changes = users.iter().map(|user| {
-        let (name, mechanism) = (to_c_string(user)?, native_mechanism(mechanism));
+        let name = to_c_string(user)?;
+        let mechanism = native_mechanism(mechanism);
         // SAFETY: librdkafka copies the name.
         let change =
             unsafe { native::rd_kafka_UserScramCredentialDeletion_new(name.as_ptr(), mechanism) };
@@ -119,7 +120,8 @@ fn request(cluster: &Cluster, users: &[&str]) -> Result<DescribeOutcome, CliErro
     let mut users: Vec<_> = users.iter().map(|user| user.as_ptr()).collect();
     let api = Request::RD_KAFKA_ADMIN_OP_DESCRIBEUSERSCRAMCREDENTIALS;
     let event = call_unchecked(cluster, api, None, |client, options, queue| {
-        let (first, count) = (users.as_mut_ptr(), users.len());
+        let first = users.as_mut_ptr();
+        let count = users.len();
         // SAFETY: all pointers are valid, and librdkafka copies the names before it returns.
         unsafe {
             native::rd_kafka_DescribeUserScramCredentials(client, first, count, options, queue);
@@ -188,7 +190,8 @@ fn alter(cluster: &Cluster, changes: &[Change]) -> Result<Vec<Answer>, CliError>
     let mut changes: Vec<_> = changes.iter().map(|change| change.0).collect();
     let api = Request::RD_KAFKA_ADMIN_OP_ALTERUSERSCRAMCREDENTIALS;
     let event = call(cluster, WHAT, api, None, |client, options, queue| {
-        let (first, count) = (changes.as_mut_ptr(), changes.len());
+        let first = changes.as_mut_ptr();
+        let count = changes.len();
         // SAFETY: all pointers are valid, and librdkafka copies the changes before it returns.
         unsafe {
             native::rd_kafka_AlterUserScramCredentials(client, first, count, options, queue);

@@ -17,7 +17,8 @@ const COLUMNS: &[Column] = &[
 ];
 
 pub(super) fn run(admin: &Admin, printer: &mut Printer) -> Result<(), CliError> {
-    let (mut all, mut silent) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut silent = Vec::new();
     let ports = admin.ports()?;
     for port in &ports {
         match admin.get_from(port, "/latency") {

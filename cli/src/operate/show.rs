@@ -46,7 +46,8 @@ fn rate(bytes_per_second: u64) -> String {
 }
 
 fn space(broker: &Broker) -> Option<String> {
-    let (free, total) = (size(broker.free_bytes?), size(broker.total_bytes?));
+    let free = size(broker.free_bytes?);
+    let total = size(broker.total_bytes?);
     Some(format!("{free} of {total}"))
 }
 
@@ -173,7 +174,8 @@ pub(super) fn version(
     if printer.is_json() {
         return printer.say(&version.json, "");
     }
-    let (finalized, supported) = (version.levels.finalized, version.levels.supported);
+    let finalized = version.levels.finalized;
+    let supported = version.levels.supported;
     let mut text = format!("klamm.version is {finalized}");
     if finalized < supported {
         text += &format!(

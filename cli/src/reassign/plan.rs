@@ -23,7 +23,8 @@ impl Plan {
             };
             let names = items(dirs).iter().filter(|dir| dir.is_string());
             if names.count() != items(&entry["replicas"]).len() {
-                let (topic, partition) = (entry["topic"].as_str(), &entry["partition"]);
+                let topic = entry["topic"].as_str();
+                let partition = &entry["partition"];
                 return Err(format!(
                     "{}-{partition} needs one of its log_dirs for each of its replicas",
                     topic.unwrap_or_default()

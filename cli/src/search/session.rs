@@ -213,7 +213,8 @@ impl<'a> Session<'a> {
                 .seconds
                 .map(|seconds| format!(" for {seconds} s"));
             let age = age.unwrap_or_default();
-            let (partition, offset) = (transaction.partition, transaction.first_offset);
+            let partition = transaction.partition;
+            let offset = transaction.first_offset;
             self.note(&format!(
                 "partition {partition}, from offset {offset}: {name} has been open{age}"
             ));
@@ -234,7 +235,8 @@ impl<'a> Session<'a> {
         if let Some(problem) = &details.problem {
             self.undecoded += 1;
             if self.undecoded <= DECODE_NOTES_MAX {
-                let (partition, offset) = (message.partition(), message.offset());
+                let partition = message.partition();
+                let offset = message.offset();
                 self.printer.flush()?;
                 self.note(&format!(
                     "partition {partition}, offset {offset}: {}",
@@ -306,7 +308,8 @@ fn bar() -> ProgressBar {
 }
 
 fn summary(progress: &Progress) -> String {
-    let (searched, matched) = (progress.searched, progress.matched);
+    let searched = progress.searched;
+    let matched = progress.matched;
     // With `--follow`, the search goes beyond the planned total.
     let total = progress.total.max(searched);
     format!("{searched} of {total} offsets searched, {matched} found")

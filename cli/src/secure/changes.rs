@@ -128,7 +128,8 @@ impl Renew {
         let mut files = Vec::new();
         let mut text = "Copy these files to their machines. Running brokers use a new keystore within 5 s.\n\n".to_owned();
         for broker in &brokers {
-            let (name, addresses) = (&broker.name, broker.addresses()?);
+            let name = &broker.name;
+            let addresses = broker.addresses()?;
             let mut hosts = Vec::new();
             for host in addresses.iter().flat_map(Member::names) {
                 hosts.extend((!hosts.contains(&host)).then_some(host));
@@ -211,7 +212,8 @@ fn check_issuer(keystore: &Path, ca: &Certificate) -> Result<(), SecureError> {
 
 /// The CA, and the certificate that its clients have.
 fn open_authority(dir: &Path, now: Timestamp) -> Result<(Authority, Certificate), SecureError> {
-    let (path, key_path) = (dir.join("ca.pem"), dir.join("ca-key.pem"));
+    let path = dir.join("ca.pem");
+    let key_path = dir.join("ca-key.pem");
     let trusted =
         read_trusted(read(&path)?.as_bytes(), None).map_err(|error| unusable(&path, error))?;
     let certificate = Certificate::parse(&trusted[0]).map_err(|error| unusable(&path, error))?;

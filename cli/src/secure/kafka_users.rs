@@ -79,11 +79,10 @@ impl KafkaUsers {
 
 fn line(name: &str, mechanism: ScramMechanism, credential: &ScramCredential) -> String {
     let encode = |bytes: &Vec<u8>| BASE64.encode(bytes);
-    let (salt, iterations) = (encode(&credential.salt), credential.iterations);
-    let (stored, server) = (
-        encode(&credential.stored_key),
-        encode(&credential.server_key),
-    );
+    let salt = encode(&credential.salt);
+    let iterations = credential.iterations;
+    let stored = encode(&credential.stored_key);
+    let server = encode(&credential.server_key);
     let mechanism = mechanism.name();
     format!(
         "{name}={mechanism}=[salt={salt},stored_key={stored},server_key={server},iterations={iterations}]\n"
@@ -168,7 +167,9 @@ impl Change {
     fn decode(mut value: &[u8]) -> Option<Self> {
         let fields = &mut value;
         let mut number = || fields.try_get_varint().ok();
-        let (frame_version, kind, _version) = (number()?, number()?, number()?);
+        let frame_version = number()?;
+        let kind = number()?;
+        let _version = number()?;
         match (frame_version, kind) {
             (1, 11) => Some(Self::Set(
                 String::from_utf8(bytes(fields)?).ok()?,

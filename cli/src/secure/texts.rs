@@ -83,7 +83,8 @@ admin=SCRAM-SHA-256=[password={password}]
 
 /// The administrator's settings for Java clients.
 pub(super) fn java_client(members: &Members, secrets: &Secrets, ca: &str) -> String {
-    let (servers, password) = (members.list(Member::for_clients), &secrets.password);
+    let servers = members.list(Member::for_clients);
+    let password = &secrets.password;
     format!(
         "\
 # For Java clients, and Kafka's tools with --command-config.
@@ -105,7 +106,8 @@ ssl.truststore.certificates={}
 
 /// The administrator's settings for `klamm` and other clients with librdkafka.
 pub(super) fn librdkafka_client(members: &Members, secrets: &Secrets) -> String {
-    let (servers, password) = (members.list(Member::for_clients), &secrets.password);
+    let servers = members.list(Member::for_clients);
+    let password = &secrets.password;
     format!(
         "\
 # For `klamm --client-config`, kcat and other clients with librdkafka.

@@ -55,7 +55,8 @@ impl Create {
             return Err(CliError::Usage(format!("-c cannot change {ENABLE}")));
         }
         let cluster = Cluster::connect(&admin.options.connection())?;
-        let (topic, resource) = (&self.topic, Resource::Topic(self.topic.clone()));
+        let topic = &self.topic;
+        let resource = Resource::Topic(self.topic.clone());
         let sample = json!(read_sample(&cluster, topic)?).to_string();
         if has_table(&cluster, &resource)? {
             return Err(CliError::Refused {
@@ -182,7 +183,8 @@ fn read_sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
         &partitions,
         &SeekPosition::BeforeEnd(per_partition as i64),
     )?;
-    let (mut sample, mut bytes) = (Sample::default(), 0);
+    let mut sample = Sample::default();
+    let mut bytes = 0;
     let deadline = Deadline::after(cluster.timeout());
     while !unread.is_empty() && sample.records.len() < Sample::RECORDS_MAX {
         match consumer.poll(cluster.timeout()) {
@@ -206,7 +208,8 @@ fn read_sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
             Some(Err(_)) if !deadline.has_passed() => {}
             Some(Err(_)) | None if !sample.records.is_empty() => break,
             Some(Err(_)) | None => {
-                let (what, seconds) = (format!("records of {topic}"), cluster.timeout().as_secs());
+                let what = format!("records of {topic}");
+                let seconds = cluster.timeout().as_secs();
                 return Err(CliError::TimedOut { what, seconds });
             }
         }

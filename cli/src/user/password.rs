@@ -28,7 +28,8 @@ pub(super) fn read(user: &str, file: Option<&Path>) -> Result<String, CliError> 
 fn prompt_twice(user: &str) -> Result<String, CliError> {
     // Turn off the echo before the prompt, so that early keystrokes are hidden, too.
     let _hidden = EchoGuard::new()?;
-    let (interrupt, lines) = (Interrupt::catch()?, Lines::of(None)?);
+    let interrupt = Interrupt::catch()?;
+    let lines = Lines::of(None)?;
     ask(&format!("New password for {}", printable(user)))?;
     let password = answer(&lines, &interrupt)?;
     ask("Repeat the password")?;

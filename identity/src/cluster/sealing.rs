@@ -34,7 +34,8 @@ impl ClusterSecrets {
         let bytes = STANDARD.decode(text).ok()?;
         let (nonce, sealed) = bytes.split_first_chunk::<NONCE_LEN>()?;
         self.iter().find_map(|secret| {
-            let (nonce, mut sealed) = (Nonce::assume_unique_for_key(*nonce), sealed.to_vec());
+            let nonce = Nonce::assume_unique_for_key(*nonce);
+            let mut sealed = sealed.to_vec();
             let content = key(secret).open_in_place(nonce, Aad::empty(), &mut sealed);
             content.ok().map(|content| content.to_vec())
         })

@@ -20,7 +20,8 @@ fn keys(
     store_password: &str,
     key_password: &str,
 ) -> Result<Vec<KeyEntry>, KeyStoreError> {
-    let (store_password, key_password) = (secret(store_password), secret(key_password));
+    let store_password = secret(store_password);
+    let key_password = secret(key_password);
     let passwords = Passwords {
         store: store_password.as_ref(),
         key: key_password.as_ref(),

@@ -378,7 +378,8 @@ fn only_keys_for_signatures_are_used() {
         &format!(r#"{{"keys":[{encryption}]}}"#),
         Err(JwksError::NoKeys),
     );
-    let (one, two) = (key(r#","kid":"a","use":"sig""#), key(""));
+    let one = key(r#","kid":"a","use":"sig""#);
+    let two = key("");
     check(
         &format!(r#"{{"keys":[{encryption},{one},{two}]}}"#),
         Ok(r#"[Some("a"), None]"#),

@@ -349,7 +349,8 @@ fn an_unknown_user_is_refused_after_the_same_messages() {
     };
     assert_eq!(challenge("nobody"), challenge("nobody"));
     assert_ne!(challenge("nobody"), challenge("no-one"));
-    let (known, unknown) = (challenge("alice"), challenge("nobody"));
+    let known = challenge("alice");
+    let unknown = challenge("nobody");
     assert_eq!(known.len(), unknown.len());
     assert!(unknown.ends_with(",i=4096"));
 
@@ -604,7 +605,8 @@ fn mutated_scram_messages_are_never_accepted() {
         p=jZZAXRH1dgo+dfw1HESybb9kY/UX8lK9wmVyhVJ/O8Q=";
     let mut dice = ChaCha8Rng::seed_from_u64(1);
     for round in 0..20_000 {
-        let (mut first, mut last) = (first.to_vec(), last.to_vec());
+        let mut first = first.to_vec();
+        let mut last = last.to_vec();
         let changed = if round % 2 == 0 {
             &mut first
         } else {

@@ -21,10 +21,8 @@ pub struct ScramClient {
 impl ScramClient {
     /// Begins a login. `is_token` says that the user is the id of a delegation token.
     pub fn new(mechanism: ScramMechanism, user: &str, is_token: bool, random: [u8; 18]) -> Self {
-        let (user, nonce) = (
-            user.replace('=', "=3D").replace(',', "=2C"),
-            BASE64.encode(random),
-        );
+        let user = user.replace('=', "=3D").replace(',', "=2C");
+        let nonce = BASE64.encode(random);
         let extension = if is_token { ",tokenauth=true" } else { "" };
         Self {
             mechanism,
@@ -84,7 +82,8 @@ mod tests {
     fn the_example_of_the_standard_is_reproduced() {
         let nonce = "rOprNGfwEbeRWgbNEkqO";
         let mut client = ScramClient::new(ScramMechanism::Sha256, "user", false, [0; 18]);
-        (client.nonce, client.bare) = (nonce.to_owned(), format!("n=user,r={nonce}"));
+        client.nonce = nonce.to_owned();
+        client.bare = format!("n=user,r={nonce}");
         assert!(!client.accepts(b"v="));
         let both = format!("r={nonce}%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0");
         let challenge = |count: u32| format!("{both},s=W22ZaJ0SNY7soEsUEjb6gQ==,i={count}");

@@ -204,7 +204,8 @@ impl<'a> PathSearch<'a> {
 
     /// Checks one certificate of a path. All certificates above it have been checked already.
     fn check_link(&self, path: &[&X509Certificate<'_>], index: usize) -> Result<(), Reason> {
-        let (certificate, issuer) = (path[index], path[index + 1]);
+        let certificate = path[index];
+        let issuer = path[index + 1];
         self.count_step()?;
         if !self.is_signed_by(certificate.as_raw(), issuer) {
             return Err(Reason::Signature);

@@ -129,10 +129,8 @@ fn verify_pss(
     if mask.mgf.to_id_string() != MGF1 || parameters.trailer_field() != 1 {
         return None;
     }
-    let (hash, mask_hash) = (
-        hash_of(parameters.hash_algorithm_oid())?,
-        hash_of(&mask.hash)?,
-    );
+    let hash = hash_of(parameters.hash_algorithm_oid())?;
+    let mask_hash = hash_of(&mask.hash)?;
 
     // 2. Recover the encoded message: the masked data, a hash, and the byte 0xbc.
     let (encoded, bits) = recover(key, signature)?;

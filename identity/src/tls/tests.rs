@@ -128,8 +128,11 @@ fn certificates_need_a_trusted_issuer_and_the_right_purpose() {
 
 #[test]
 fn revoked_certificates_are_rejected() {
-    let (ca, other) = (Ca::new("ca"), Ca::new("other"));
-    let (alice, bob, carol) = (ca.issue("alice"), ca.issue("bob"), other.issue("carol"));
+    let ca = Ca::new("ca");
+    let other = Ca::new("other");
+    let alice = ca.issue("alice");
+    let bob = ca.issue("bob");
+    let carol = other.issue("carol");
     // Even being in the truststore does not help Alice.
     let trusted = [
         ca.certificate(),
@@ -154,7 +157,8 @@ fn revoked_certificates_are_rejected() {
 #[test]
 fn x509_v1_certificates_of_openssl_are_accepted() {
     let mut listener = listener(&stored_ca());
-    let (ec, rsa) = (stored_key!("v1.pem"), stored_key!("v1-rsa.pem"));
+    let ec = stored_key!("v1.pem");
+    let rsa = stored_key!("v1-rsa.pem");
     for version in [&TLS12, &TLS13] {
         let client = Client::new(version);
         assert_eq!(
@@ -202,7 +206,8 @@ fn x509_v1_certificates_are_verified() {
 
 #[test]
 fn a_certificate_in_the_truststore_is_accepted_even_after_it_expired() {
-    let (alice, bob) = (self_signed_with("alice", expired), self_signed("bob"));
+    let alice = self_signed_with("alice", expired);
+    let bob = self_signed("bob");
     let listener = listener(&alice.chain);
     let client = Client::new(&TLS13);
     assert_eq!(

@@ -77,7 +77,8 @@ impl Matcher {
     ) -> bool {
         let decoding = LazyCell::new(|| self.decoders.decode(record));
         let key = LazyCell::new(|| self.keys.decode(record));
-        let (decoded, decoded_key) = (|| &*decoding, || &*key);
+        let decoded = || &*decoding;
+        let decoded_key = || &*key;
         let subject = Subject::new(partition, record, &decoded, &decoded_key);
         if !self.query.matches(&subject) {
             let has_failed = LazyCell::get(&decoding).is_some_and(DecodeOutcome::has_failed)

@@ -90,7 +90,8 @@ fn split_zone(text: &str) -> Option<(&str, i64)> {
         4 => digits.split_at(2),
         _ => return None,
     };
-    let (hours, minutes): (i64, i64) = (hours.parse().ok()?, minutes.parse().ok()?);
+    let hours: i64 = hours.parse().ok()?;
+    let minutes: i64 = minutes.parse().ok()?;
     let ahead = hours * 60 + minutes;
     let is_zone = minutes < 60 && ahead <= 18 * 60;
     let sign = if zone.starts_with('-') { -1 } else { 1 };

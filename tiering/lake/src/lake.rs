@@ -139,7 +139,8 @@ impl Lake {
         if listed.is_some_and(|listed| listed.plan >= plan.plan()) {
             return Ok(());
         }
-        let (files, mut keys) = (&self.errors.files, Vec::new());
+        let files = &self.errors.files;
+        let mut keys = Vec::new();
         let prefix = format!("{}data/", files.folder.root);
         let listed = files.list(&prefix, |object| {
             let name = TableFileName::of(&object.key, files.folder.topic_id);
@@ -256,7 +257,8 @@ impl Lake {
         files: Vec<NewFile>,
     ) -> Result<(), LakeError> {
         if !files.is_empty() {
-            let (condition, to) = (Condition::EarlierPlan, Progress::after(plan));
+            let condition = Condition::EarlierPlan;
+            let to = Progress::after(plan);
             self.errors
                 .append(Append {
                     partition,

@@ -284,7 +284,8 @@ impl Table {
         version: &Version,
         mut each: impl FnMut(ObjectKey),
     ) -> Result<(), LakeError> {
-        let (files, metadata) = (&self.files, &version.metadata);
+        let files = &self.files;
+        let metadata = &version.metadata;
         let mut add = |uri: &str| files.folder.key_of(uri).into_iter().for_each(&mut each);
         metadata
             .previous_files()

@@ -148,7 +148,8 @@ fn region_in_environment() -> Option<String> {
 }
 
 pub(crate) fn credentials(keys: &S3Keys) -> Credentials {
-    let (id, secret) = (&keys.access_key_id, &keys.secret_access_key);
+    let id = &keys.access_key_id;
+    let secret = &keys.secret_access_key;
     Credentials::new(id, secret, None, None, "settings")
 }
 

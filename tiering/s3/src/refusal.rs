@@ -86,7 +86,8 @@ impl RequestTarget<'_> {
 
     /// Formats the error in one line, with its details at the end.
     fn text(self, answer: Answer<'_>) -> String {
-        let (status, bucket) = (answer.status, self.bucket);
+        let status = answer.status;
+        let bucket = self.bucket;
         let mut text = match (answer.code, answer.message) {
             (Some(code), Some(message)) => format!("{code}: {message}"),
             (Some(one), None) | (None, Some(one)) => one.to_owned(),

@@ -67,7 +67,8 @@ impl Signer {
     /// # Errors
     /// There are no credentials.
     pub async fn sign(&self, request: &mut Request<Bytes>, service: &str) -> Result<(), String> {
-        let (region, credentials) = (self.region().await?, self.credentials().await?);
+        let region = self.region().await?;
+        let credentials = self.credentials().await?;
         let header = |text: &str| {
             HeaderValue::from_str(text).map_err(|_| "the credentials for AWS are damaged")
         };
@@ -109,7 +110,8 @@ impl Signer {
     /// # Errors
     /// There are no credentials.
     pub async fn msk_token(&self) -> Result<String, String> {
-        let (region, found) = (self.region().await?, self.credentials().await?);
+        let region = self.region().await?;
+        let found = self.credentials().await?;
         let keys = (
             found.access_key_id(),
             found.secret_access_key(),

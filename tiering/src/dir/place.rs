@@ -269,7 +269,8 @@ fn sync_directory(path: &Path) -> io::Result<()> {
 }
 
 fn tag_of(metadata: &fs::Metadata) -> ObjectTag {
-    let (seconds, nanos) = (metadata.mtime(), metadata.mtime_nsec());
+    let seconds = metadata.mtime();
+    let nanos = metadata.mtime_nsec();
     ObjectTag(format!("{seconds}.{nanos:09}-{}", metadata.len()))
 }
 

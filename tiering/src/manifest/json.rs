@@ -231,7 +231,8 @@ fn take_sealed(fields: &Fields<'_>) -> Result<SealedRange, ManifestError> {
 }
 
 fn take_object(fields: &Fields<'_>) -> Result<ArchivedObject, ManifestError> {
-    let (base, end) = (fields.offset("base")?, fields.offset("end")?);
+    let base = fields.offset("base")?;
+    let end = fields.offset("end")?;
     let name = ObjectName::new(base, end, fields.epoch("epoch")?, fields.number("plan")?);
     let is_known = !fields.0["records"].is_null();
     Ok(ArchivedObject {

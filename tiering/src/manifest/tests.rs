@@ -17,7 +17,8 @@ fn owner() -> ArchiveOwner {
 }
 
 fn object(base: i64, end: i64, is_known: bool) -> ArchivedObject {
-    let (base, end) = (Offset::new(base), Offset::new(end));
+    let base = Offset::new(base);
+    let end = Offset::new(end);
     let details = ObjectDetails {
         records: 9,
         min_timestamp: Timestamp(1_700_000_000_000),
@@ -90,7 +91,8 @@ fn the_json_is_readable() {
 
 #[test]
 fn every_cut_is_refused() {
-    let (head, list) = (head().encode(), list().encode());
+    let head = head().encode();
+    let list = list().encode();
     // The last byte is only the line ending.
     for cut in 0..head.len() - 1 {
         assert!(ManifestHead::decode(&head[..cut]).is_err(), "cut at {cut}");

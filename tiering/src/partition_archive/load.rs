@@ -34,7 +34,8 @@ impl PartitionArchive {
             FoundHead::Missing => None,
             FoundHead::Read { head, .. } => Some(head),
             FoundHead::Damaged(_, error) => {
-                let (topic, partition) = (&owner.topic, owner.group.partition.0);
+                let topic = &owner.topic;
+                let partition = owner.group.partition.0;
                 tracing::warn!(%topic, partition, %error,
                     "the manifest of an archive is unusable, so the store is listed instead");
                 None

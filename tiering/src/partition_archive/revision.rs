@@ -41,7 +41,8 @@ impl PartitionArchive {
     /// # Errors
     /// The store does not answer, or objects are missing.
     pub async fn survey(&self, epoch: LeaderEpoch) -> Result<Revision, ArchiveError> {
-        let (range, group) = (self.range(), self.group());
+        let range = self.range();
+        let group = self.group();
         let listed = list(&*self.store, group, None, range.end).await?;
         let objects = listed
             .chain(range.clone())
@@ -96,7 +97,8 @@ impl PartitionArchive {
 
         // 2. Find the first sealed list that names a replaced object. It is dropped together with all later
         //    lists, because sealed lists have to precede the recent objects without a gap.
-        let (mut stale_lists, mut kept_end) = (Vec::new(), None);
+        let mut stale_lists = Vec::new();
+        let mut kept_end = None;
         for summary in sealed {
             let list = list_of(&*self.store, &self.owner, &summary).await?;
             let start = objects.first().map_or(end, ArchivedObject::base);

@@ -183,7 +183,9 @@ fn filter_all(
     batches: Vec<RecordBatch>,
     includes_last: bool,
 ) -> FilteredBatches {
-    let (count, mut kept, mut is_changed) = (batches.len(), Vec::new(), false);
+    let count = batches.len();
+    let mut kept = Vec::new();
+    let mut is_changed = false;
     for (batch, number) in batches.into_iter().zip(1..) {
         let before = *batch.header().as_bytes();
         let after = filter.filter(batch, includes_last && number == count);
@@ -216,7 +218,8 @@ impl<'a> Output<'a> {
         indexes: &'a [SegmentIndex],
         removes_aborted: bool,
     ) -> Self {
-        let (base, last) = (indexes[0].facts().base, &indexes[indexes.len() - 1]);
+        let base = indexes[0].facts().base;
+        let last = &indexes[indexes.len() - 1];
         // Transactions whose records are removed must leave the index, too. A consumer that is told of an
         // aborted transaction skips its producer's records until it sees the marker.
         let listing = indexes.iter().filter(|_| !removes_aborted);
@@ -265,7 +268,8 @@ impl<'a> Output<'a> {
             producers.unwrap_or_default(),
         );
         let content = std::mem::take(&mut self.content).freeze();
-        let (store, group) = (&*self.archive.store, self.archive.group());
+        let store = &*self.archive.store;
+        let group = self.archive.group();
         self.written.push(ArchivedObject {
             name,
             bytes: content.len() as u64,

@@ -42,8 +42,9 @@ impl Indexes {
         if let Some(index) = cached(&self.cache, &key) {
             return Some(Ok(index));
         }
-        let (store, lookup_cache, lookup_key) =
-            (self.store.clone(), self.cache.clone(), key.clone());
+        let store = self.store.clone();
+        let lookup_cache = self.cache.clone();
+        let lookup_key = key.clone();
         let work = || async move {
             // Another task may have fetched the index after we checked for it.
             match cached(&lookup_cache, &lookup_key) {
@@ -51,7 +52,8 @@ impl Indexes {
                 None => index_of(&*store, group, &name).await.map(Arc::new),
             }
         };
-        let (cache, key_in_cache) = (self.cache.clone(), key.clone());
+        let cache = self.cache.clone();
+        let key_in_cache = key.clone();
         let keep = move |index: Arc<SegmentIndex>, _guard| async move {
             let size = index.memory_bytes() as u64;
             cache.lock().insert(key_in_cache, index, size);

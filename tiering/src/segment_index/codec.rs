@@ -128,7 +128,8 @@ impl SegmentIndex {
     }
 
     fn is_in_order(&self) -> bool {
-        let (positions, times) = (self.positions.iter(), self.times.iter());
+        let positions = self.positions.iter();
+        let times = self.times.iter();
         let epochs = self.epochs.iter();
         is_increasing(positions.clone().map(|entry| entry.offset))
             && is_increasing(positions.map(|entry| entry.position))

@@ -134,7 +134,8 @@ mod tests {
     fn counted(plans: &[(i64, i64)]) -> TableCounts {
         let mut counts = TableCounts::empty(Offset::ZERO, true);
         for (base, end) in plans {
-            let (rows, base) = ((end - base - 1) as u64, Offset::new(*base));
+            let rows = (end - base - 1) as u64;
+            let base = Offset::new(*base);
             let plan = ObjectName::new(base, Offset::new(*end), LeaderEpoch(1), 1).unwrap();
             let error = LastError {
                 offset: base,

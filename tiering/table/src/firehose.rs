@@ -149,7 +149,8 @@ impl FirehoseImport {
 
     fn warn_of_missing_table(&mut self, schema: &Value) {
         let name = |field: &str| schema[field].as_str().unwrap_or("NAME");
-        let (database, table) = (name("DatabaseName"), name("TableName"));
+        let database = name("DatabaseName");
+        let table = name("TableName");
         self.warn(format!(
             "values become one column of JSON text; the stream wrote the columns of the table {table}. To keep them, save \
              the output of `aws glue get-table --database-name {database} --name {table}` and pass the file with --glue-table"

@@ -58,7 +58,8 @@ pub(crate) fn of_errors(plan: &TablePlan, config: &TableConfig) -> RowsLocation 
 }
 
 fn place(plan: &TablePlan, own: Option<&Prefix>, default: impl FnOnce() -> Prefix) -> RowsLocation {
-    let (partition, range) = (plan.partition.0, &plan.range);
+    let partition = plan.partition.0;
+    let range = &plan.range;
     match own {
         Some(prefix) => RowsLocation {
             prefix: prefix.clone(),

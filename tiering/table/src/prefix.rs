@@ -106,7 +106,8 @@ impl Prefix {
                 .map(|parts| FolderNames::of(&parts))
                 .collect::<Vec<_>>()
         };
-        let (own, others) = (names(self), names(other));
+        let own = names(self);
+        let others = names(other);
         // Files at the top of the archive would otherwise exclude every other prefix.
         own.is_empty() == others.is_empty()
             && own

@@ -23,7 +23,8 @@ fn concurrent_readers_of_a_chunk_cause_one_request() {
         let reader = Arc::new(reader(&world, 1 << 20, NO_READ_AHEAD));
         world.store.set_open(false);
         let read = || {
-            let (reader, object) = (reader.clone(), object.clone());
+            let reader = reader.clone();
+            let object = object.clone();
             async move { reader.read(GROUP, &object, Offset::ZERO, 1).await }
         };
         // The reader that causes the request is cancelled while it waits.

@@ -46,7 +46,8 @@ pub(crate) fn batches(base: i64) -> Vec<RecordBatch> {
     let mut batches = Vec::new();
     let mut offset = base;
     for nth in 0..60 {
-        let (count, size) = (1 + nth % 7, [1, 300, 2000, 20_000][nth / 2 % 4]);
+        let count = 1 + nth % 7;
+        let size = [1, 300, 2000, 20_000][nth / 2 % 4];
         batches.push(batch(offset, count, 1, codecs[nth % 5], size));
         offset += count as i64;
     }

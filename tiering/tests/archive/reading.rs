@@ -89,7 +89,8 @@ fn a_record_is_found_by_its_time() {
         let reader = reader(&world, 1 << 20, NO_READ_AHEAD);
         // The time of each record equals its offset.
         let check = async |time: i64, from: i64, expected: Option<i64>| {
-            let (time, from) = (Timestamp(time), Offset::new(from));
+            let time = Timestamp(time);
+            let from = Offset::new(from);
             let found = reader
                 .offset_for_timestamp(GROUP, &object, time, from)
                 .await

@@ -27,7 +27,8 @@ impl BatchFilter for Odd {
 
 /// The first offsets of all batches with records.
 async fn batches(archive: &PartitionArchive) -> Vec<i64> {
-    let (mut found, mut at) = (Vec::new(), archive.range().start);
+    let mut found = Vec::new();
+    let mut at = archive.range().start;
     while let Some(object) = archive.find(at).await.unwrap() {
         let mut input = archive.batches(object.name, object.bytes);
         while let Some(batches) = input.next().await.unwrap() {

@@ -67,7 +67,8 @@ fn a_placeholder_never_gets_the_name_of_an_incomplete_object() {
         let found = PartitionArchive::survivor(store, &owner).await;
         let before = found.unwrap().unwrap();
         // The cluster was lost before the index of the last object was written.
-        let (base, end) = (Offset::new(20), Offset::new(30));
+        let base = Offset::new(20);
+        let end = Offset::new(30);
         let name = ObjectName::new(base, end, before.epoch, before.plans + 1).unwrap();
         let records = Arc::new(Bytes::from_static(b"records"));
         let key = log_key(GROUP, &name);

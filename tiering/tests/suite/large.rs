@@ -17,7 +17,8 @@ fn a_large_object_is_visible_only_when_complete() {
     each(|store| async move {
         let at = key("log/large");
         let writing = {
-            let (store, at) = (store.clone(), at.clone());
+            let store = store.clone();
+            let at = at.clone();
             tokio::spawn(async move { store.put_if_absent(&at, Pattern::whole(SIZE_BYTES)).await })
         };
         while !writing.is_finished() {

@@ -33,7 +33,8 @@ fn a_listing_continues_across_the_pages_of_a_store() {
         let all: Vec<_> = (0..COUNT).map(|number| format!("k/{number:06}")).collect();
         let mut writing = JoinSet::new();
         for share in all.chunks(COUNT.div_ceil(WRITERS)) {
-            let (store, share) = (store.clone(), share.to_vec());
+            let store = store.clone();
+            let share = share.to_vec();
             writing.spawn(async move {
                 for text in share {
                     let created = store.put_if_absent(&key(&text), body("")).await;

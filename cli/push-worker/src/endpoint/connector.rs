@@ -81,7 +81,8 @@ impl<N: Network> Connector<N> {
             .to_ascii_lowercase();
         let port = uri.port_u16().unwrap_or(if has_tls { 443 } else { 80 });
         let policy = self.policy.as_ref().map(|policy| policy.lock().clone());
-        let (mut denial, mut failure) = (None, None);
+        let mut denial = None;
+        let mut failure = None;
         for address in self.network.resolve(&host, port).await? {
             if let Some(policy) = &policy {
                 let is_broker = self.is_broker(policy, address).await;

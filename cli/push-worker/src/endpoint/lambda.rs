@@ -11,9 +11,7 @@ pub(super) fn url(endpoint: Option<&str>, region: &str, function: &str) -> Strin
         "amazonaws.com"
     };
     let regional = format!("https://lambda.{region}.{domain}");
-    let (server, function) = (
-        endpoint.unwrap_or(&regional).trim_end_matches('/'),
-        utf8_percent_encode(function, RESERVED),
-    );
+    let server = endpoint.unwrap_or(&regional).trim_end_matches('/');
+    let function = utf8_percent_encode(function, RESERVED);
     format!("{server}/2015-03-31/functions/{function}/invocations")
 }

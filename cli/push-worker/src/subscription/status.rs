@@ -105,7 +105,8 @@ impl Status {
     }
 
     pub(super) fn publish(&mut self, dispatcher: &Dispatcher<Rc<Record>>) {
-        let (now, wall) = (Instant::now(), clock::wall().millis());
+        let now = Instant::now();
+        let wall = clock::wall().millis();
         if now - self.current_since >= RECENT_WINDOW / 2 {
             self.previous_delays = std::mem::take(&mut self.current_delays);
             self.current_since = now;

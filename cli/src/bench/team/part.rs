@@ -37,7 +37,8 @@ pub(in crate::bench) fn part() -> Result<(), CliError> {
     let Err(error) = follow_orders(&mut leader) else {
         return Ok(());
     };
-    let (why, code) = (error.to_string(), error.code());
+    let why = error.to_string();
+    let code = error.code();
     leader.say(&Report::Failed { why, code })
 }
 
@@ -167,7 +168,8 @@ impl Work<'_> {
     ) -> Result<Outcome, CliError> {
         let interrupt = Interrupt::catch()?;
         files::ask_for_precise_timers();
-        let (now, now_us) = (clock::now(), clock::unix_us());
+        let now = clock::now();
+        let now_us = clock::unix_us();
         let until = at_unix_us.checked_sub(now_us).ok_or_else(|| {
             let late_ms = (now_us - at_unix_us) / 1_000;
             refused(format!("the order to begin came {late_ms} ms too late"))

@@ -79,7 +79,8 @@ impl Request {
     /// The arguments as one would type them.
     fn to_arguments(&self) -> Result<Vec<String>, String> {
         let mut fields = self.0.clone();
-        let (mut words, mut positionals) = (Vec::new(), Vec::new());
+        let mut words = Vec::new();
+        let mut positionals = Vec::new();
         for argument in arguments() {
             let name = field_name(&argument);
             let Some(value) = fields.remove(&name) else {

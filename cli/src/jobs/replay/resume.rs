@@ -42,7 +42,8 @@ fn last_copy_in(
 ) -> Result<Option<Lineage>, CliError> {
     // Copies of another topic may have the same replay name, and their offsets say nothing here.
     let is_ours = |copy: &Lineage| copy.replay == options.name && copy.topic == options.topic;
-    let (mut to, mut count) = (offsets.end, FIRST_SEARCH_OFFSETS);
+    let mut to = offsets.end;
+    let mut count = FIRST_SEARCH_OFFSETS;
     while to > offsets.start {
         let from = to.saturating_sub(count).max(offsets.start);
         let spans = [Span {
@@ -65,7 +66,8 @@ fn last_copy_in(
         if last.is_some() {
             return Ok(last);
         }
-        (to, count) = (from, count.saturating_mul(10));
+        to = from;
+        count = count.saturating_mul(10);
     }
     Ok(None)
 }

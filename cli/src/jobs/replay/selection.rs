@@ -96,7 +96,8 @@ impl Selection {
         if let Some((from, until)) = self.from.zip(self.until)
             && until < from
         {
-            let (from, until) = (time::format(from), time::format(until));
+            let from = time::format(from);
+            let until = time::format(until);
             let text = format!("--until {until} is before --from {from}");
             return Err(CliError::Usage(text));
         }

@@ -58,7 +58,8 @@ fn a_changed_subject_or_signature_is_noticed_in_each_certificate() {
                 .windows(4)
                 .rposition(|name| name.eq_ignore_ascii_case(b"acme"));
             for byte in [subject.expect("each has the name"), chain[at].len() - 1] {
-                let (mut changed, mut bytes) = (chain.clone(), chain[at].to_vec());
+                let mut changed = chain.clone();
+                let mut bytes = chain[at].to_vec();
                 bytes[byte] ^= 0x20;
                 changed[at] = bytes.into();
                 assert!(verify(&changed).is_err(), "certificate {at}, byte {byte}");

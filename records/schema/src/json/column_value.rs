@@ -16,7 +16,8 @@ use crate::value::Value;
 pub(super) fn parse_kind(name: &str) -> Option<ColumnKind> {
     let decimal = |arguments: &str| {
         let (precision, scale) = arguments.split_once(',')?;
-        let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
+        let precision = precision.trim().parse().ok()?;
+        let scale = scale.trim().parse().ok()?;
         let is_valid = (1..=38).contains(&precision) && scale <= precision;
         is_valid.then_some(ColumnKind::Decimal { precision, scale })
     };

@@ -148,7 +148,8 @@ fn messages_are_decoded_by_their_file() {
 
 #[test]
 fn absent_fields_have_their_default_unless_they_have_presence() {
-    let (empty, null) = (Value::List(Vec::new()), Value::Null);
+    let empty = Value::List(Vec::new());
+    let null = Value::Null;
     let expected = vec![
         Value::BigInt(0),
         empty.clone(),

@@ -72,7 +72,8 @@ fn a_missing_field_is_null() {
         - value.x < 1 || value.x >= 1 || value.x ~ "" || value.x contains """#,
     );
     let mut empty = record("", "");
-    (empty.key, empty.value) = (None, None);
+    empty.key = None;
+    empty.value = None;
     check(
         &empty,
         "+ key == null && value == null && value.a == null\n- key == \"\"",

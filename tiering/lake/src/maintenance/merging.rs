@@ -153,7 +153,8 @@ impl Policy {
 
     /// Takes files until their total size reaches that of a merged file.
     fn first_bin<'a>(&self, files: impl Iterator<Item = &'a LiveFile>) -> Vec<&'a LiveFile> {
-        let (mut bin, mut bytes) = (Vec::new(), 0);
+        let mut bin = Vec::new();
+        let mut bytes = 0;
         for file in files.take(FILES_MAX) {
             bin.push(file);
             bytes += file.file().bytes;
@@ -281,7 +282,9 @@ mod tests {
     #[test]
     fn a_day_of_files_each_second_leaves_few_and_rewrites_each_byte_three_times_at_most() {
         for bytes in [3000, 40_000] {
-            let (mut small, mut rewritten, mut most) = (Vec::new(), 0, 0);
+            let mut small = Vec::new();
+            let mut rewritten = 0;
+            let mut most = 0;
             for second in 0..86_400 {
                 small.extend(vec![file(10, bytes, 9); 6]);
                 // Maintenance runs every five seconds.

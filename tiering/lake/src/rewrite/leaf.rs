@@ -79,10 +79,8 @@ impl<'a> Source<'a> {
             return Values::of(self.target.physical).write(column, &nulls, &nulls);
         };
         let is_same = self.shared == self.target.path.len();
-        let (with_value, depth) = (
-            definition_max(&leaf.path),
-            repetition_max(&leaf.path[..self.shared]),
-        );
+        let with_value = definition_max(&leaf.path);
+        let depth = repetition_max(&leaf.path[..self.shared]);
         let definition = |level| {
             let is_present = |steps: &usize| definition_max(&leaf.path[..*steps]) <= level;
             self.definition_after((1..=self.shared).take_while(is_present).count())
@@ -96,15 +94,18 @@ impl<'a> Source<'a> {
             .get_column_reader(index)?;
         let mut row = row_group.first;
         while row < row_group.first + row_group.rows() {
-            let (mut values, mut definitions, mut repetitions) =
-                (Values::of(leaf.physical), vec![], vec![]);
+            let mut values = Values::of(leaf.physical);
+            let mut definitions = vec![];
+            let mut repetitions = vec![];
             let rows = values.read(&mut reader, STEP_ROWS, &mut definitions, &mut repetitions)?;
             if rows == 0 {
                 return Err(parquet_error("a column has too few rows"));
             }
             // Levels that can only be 0 are not stored.
             let count = definitions.len().max(rows);
-            let (mut new_definitions, mut new_repetitions, mut are_kept) = (vec![], vec![], vec![]);
+            let mut new_definitions = vec![];
+            let mut new_repetitions = vec![];
+            let mut are_kept = vec![];
             let mut is_kept = true;
             for at in 0..count {
                 let [level, repetition] =

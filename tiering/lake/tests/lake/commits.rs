@@ -16,7 +16,9 @@ const FIRST: PartitionIndex = PartitionIndex(0);
 /// Lists plans up to `end` as a leader does. After a failure, and sometimes without one, another leader
 /// takes over, and the commit of the previous one may still arrive.
 async fn lead(world: &Arc<World>, partition: i32, end: i64) {
-    let (index, mut number, mut late) = (PartitionIndex(partition), 0, Vec::new());
+    let index = PartitionIndex(partition);
+    let mut number = 0;
+    let mut late = Vec::new();
     let mut pending: Option<ObjectName> = None;
     'leaders: for epoch in (0..).map(LeaderEpoch) {
         let lake = world.broker();
@@ -36,7 +38,8 @@ async fn lead(world: &Arc<World>, partition: i32, end: i64) {
         }
         while at.end.get() < end {
             let (plan, files) = world.write(partition, at, 5).await;
-            (number, pending) = (plan.plan(), Some(plan));
+            number = plan.plan();
+            pending = Some(plan);
             if world.below(5) == 0 {
                 let pause = Duration::from_millis(world.below(60));
                 late.push(tokio::spawn(async move {
@@ -62,11 +65,13 @@ async fn paused_leaders_lost_responses_and_two_keepers_leave_each_record_once() 
     let mut merged = 0;
     for seed in 0..8 {
         println!("seed {seed}");
-        let (world, is_over) = (World::new(seed), Cell::new(false));
+        let world = World::new(seed);
+        let is_over = Cell::new(false);
         world.lost_percent.store(30, Ordering::Relaxed);
         let keep = async || {
-            let (lake, mut maintenance, mut merged) =
-                (world.broker(), TableMaintenance::default(), 0);
+            let lake = world.broker();
+            let mut maintenance = TableMaintenance::default();
+            let mut merged = 0;
             while !is_over.get() {
                 merged += run_maintenance(&mut maintenance, &lake, 10_000)
                     .await
@@ -92,7 +97,8 @@ async fn paused_leaders_lost_responses_and_two_keepers_leave_each_record_once() 
 #[tokio::test(start_paused = true)]
 async fn a_closed_plan_is_never_listed() {
     let world = World::new(0);
-    let (old, new) = (world.broker(), world.broker());
+    let old = world.broker();
+    let new = world.broker();
     let at = world.fill(&old, 0, 1).await;
     let (plan, files) = world.write(0, at, 5).await;
     assert_eq!(
@@ -113,7 +119,8 @@ async fn a_closed_plan_is_never_listed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_errors_of_a_listed_plan_follow_it() {
-    let (world, lake) = (World::new(0), |world: &Arc<World>| world.broker());
+    let world = World::new(0);
+    let lake = |world: &Arc<World>| world.broker();
     let at = world.fill(&lake(&world), 0, 1).await;
     let (plan, mut files) = world.write(0, at, 5).await;
     files.retain(|file: &NewFile| !file.has_errors());
@@ -166,7 +173,8 @@ async fn rows_beyond_an_earlier_end_leave_merged_files_and_are_kept_aside() {
 #[tokio::test(start_paused = true)]
 async fn files_in_folders_are_listed_where_they_are() {
     let world = World::new(0);
-    let (lake, mut from) = (world.broker(), None);
+    let lake = world.broker();
+    let mut from = None;
     for number in 1..=3 {
         let plan = ObjectName::new(
             Offset::new(number * 10 - 10),

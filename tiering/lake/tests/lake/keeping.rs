@@ -11,8 +11,9 @@ const LARGE: u64 = 128 << 20;
 #[tokio::test(start_paused = true)]
 async fn files_and_metadata_stop_growing() {
     let world = World::new(0);
-    let (lake, mut maintenance, mut sizes) =
-        (world.broker(), TableMaintenance::default(), Vec::new());
+    let lake = world.broker();
+    let mut maintenance = TableMaintenance::default();
+    let mut sizes = Vec::new();
     for _ in 0..6 {
         world.fill(&lake, 0, 40).await;
         world.pass(HOUR);
@@ -34,7 +35,8 @@ async fn files_and_metadata_stop_growing() {
 #[tokio::test(start_paused = true)]
 async fn a_reader_has_an_hour_after_its_snapshot_has_expired() {
     let world = World::new(0);
-    let (lake, mut maintenance) = (world.broker(), TableMaintenance::default());
+    let lake = world.broker();
+    let mut maintenance = TableMaintenance::default();
     world.fill(&lake, 0, 64).await;
     let version = lake.rows.current().await.unwrap();
     let read = lake.rows.select(&version, |_| true).await.unwrap();
@@ -67,7 +69,8 @@ async fn a_reader_has_an_hour_after_its_snapshot_has_expired() {
 #[tokio::test(start_paused = true)]
 async fn the_files_of_a_plan_are_deleted_only_when_it_can_no_longer_be_listed() {
     let world = World::new(0);
-    let (lake, mut maintenance) = (world.broker(), TableMaintenance::default());
+    let lake = world.broker();
+    let mut maintenance = TableMaintenance::default();
     let at = world.fill(&lake, 0, 1).await;
     let before = world.keys(".parquet").await;
     let (plan, _) = world.write(0, at, 5).await;
@@ -95,7 +98,8 @@ async fn the_files_of_a_plan_are_deleted_only_when_it_can_no_longer_be_listed() 
 #[tokio::test(start_paused = true)]
 async fn a_day_that_is_over_becomes_one_file() {
     let world = World::new(0);
-    let (lake, mut maintenance) = (world.broker(), TableMaintenance::default());
+    let lake = world.broker();
+    let mut maintenance = TableMaintenance::default();
     for partition in 0..3 {
         world.fill(&lake, partition, 4).await;
     }
@@ -112,7 +116,8 @@ async fn a_day_that_is_over_becomes_one_file() {
 #[tokio::test(start_paused = true)]
 async fn a_damaged_file_is_reported_and_the_others_are_merged() {
     let world = World::new(0);
-    let (lake, mut maintenance) = (world.broker(), TableMaintenance::default());
+    let lake = world.broker();
+    let mut maintenance = TableMaintenance::default();
     world.fill(&lake, 0, 65).await;
     let key = world.keys(".parquet").await.pop_last().unwrap();
     let mut content = world.get_range(&key, 0..u64::MAX).await.unwrap().to_vec();

@@ -120,7 +120,9 @@ impl World {
             partitioning: in_lake.then(PartitionScheme::default),
             ..TableConfig::default()
         };
-        let (at, schema, aborted) = (self.now(), TableSchema::default(), Vec::new());
+        let at = self.now();
+        let schema = TableSchema::default();
+        let aborted = Vec::new();
         let plan = TablePlan {
             topic: topic(),
             topic_id: TOPIC_ID,
@@ -130,7 +132,8 @@ impl World {
             schema,
             aborted,
         };
-        let (mut builder, mut batch) = (TableBuilder::new(plan, config), BatchBuilder::new());
+        let mut builder = TableBuilder::new(plan, config);
+        let mut batch = BatchBuilder::new();
         for offset in range.base().get()..range.end().get() {
             let value = if offset % 10 == 9 { "{" } else { "{}" };
             batch.append(

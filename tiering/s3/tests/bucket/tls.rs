@@ -15,10 +15,8 @@ const SIZE_IN_PARTS: u64 = 16 * 1024 * 1024;
 
 /// Creates a key and a self-signed certificate for 127.0.0.1.
 fn certificate(directory: &Path, name: &str) -> (PathBuf, PathBuf) {
-    let (key, certificate) = (
-        directory.join(format!("{name}.key")),
-        directory.join(format!("{name}.pem")),
-    );
+    let key = directory.join(format!("{name}.key"));
+    let certificate = directory.join(format!("{name}.pem"));
     let mut openssl = Command::new("openssl");
     openssl.args(["req", "-x509", "-nodes", "-days", "2", "-newkey", "ec"]);
     openssl.args(["-pkeyopt", "ec_paramgen_curve:prime256v1"]);

@@ -20,7 +20,8 @@ const AT: Timestamp = Timestamp(1_797_636_600_000);
 const ABORTED: ProducerId = ProducerId(7);
 
 fn plan(from: i64, to: i64) -> TablePlan {
-    let (from, to) = (Offset::new(from), Offset::new(to));
+    let from = Offset::new(from);
+    let to = Offset::new(to);
     TablePlan {
         topic: TopicName::new("orders").unwrap(),
         topic_id: TopicId::from_bytes([0xab; 16]),
@@ -220,7 +221,9 @@ fn records_beyond_the_folder_limit_go_to_the_hour_of_the_plan() {
     let times: Vec<_> = (1..11)
         .map(|hours| AT.plus_millis(-hours * HOUR_MS))
         .collect();
-    let (first, second, third) = ("2026-12-18/hr=20", "2026-12-18/hr=21", "2026-12-18/hr=22");
+    let first = "2026-12-18/hr=20";
+    let second = "2026-12-18/hr=21";
+    let third = "2026-12-18/hr=22";
     let expected = [(first, 1), (second, 1), (third, 1), ("2026-12-18/hr=23", 7)];
     check_folders(&times, 4, &expected);
 }
@@ -343,7 +346,8 @@ fn batches(samples: &[Sample]) -> (Vec<RecordBatch>, i64) {
         for record in &sample.records {
             let headers = record.headers.iter();
             let headers: Vec<_> = headers.map(|(k, v)| (k.as_str(), v.as_deref())).collect();
-            let (key, value) = (record.key.as_deref(), record.value.as_deref());
+            let key = record.key.as_deref();
+            let value = record.value.as_deref();
             builder.append(Timestamp(record.time), key, value, &headers);
         }
         let mut batch = builder.build();

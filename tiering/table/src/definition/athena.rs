@@ -12,7 +12,8 @@ pub(super) fn ddl(table: &TableDefinition) -> String {
 fn create(table: &TableDefinition, name: &str, place: &TableLocation) -> String {
     let column = |column: &Column| {
         let comment = comment::of(column).map(|comment| format!(" COMMENT {}", text(&comment)));
-        let (kind, comment) = (quoted_type(&column.kind), comment.unwrap_or_default());
+        let kind = quoted_type(&column.kind);
+        let comment = comment.unwrap_or_default();
         format!("  `{}` {kind}{comment}", column.name)
     };
     let columns: Vec<_> = table.columns.iter().map(column).collect();

@@ -33,7 +33,9 @@ impl IcebergDefinition {
 
     /// The statements for an engine.
     pub fn ddl(&self, engine: Engine) -> Result<String, NoDefinition> {
-        let (url, name, table) = (&self.catalog_url, &self.name, self.table(engine)?);
+        let url = &self.catalog_url;
+        let name = &self.name;
+        let table = self.table(engine)?;
         let query = format!("SELECT * FROM {table} LIMIT 10;\n");
         Ok(match engine {
             Engine::Athena => {

@@ -13,7 +13,8 @@ pub(super) fn ddl(table: &TableDefinition) -> String {
 fn create(table: &TableDefinition, name: &str, place: &TableLocation) -> String {
     let column = |column: &Column| {
         let comment = comment::of(column).map(|comment| format!(" COMMENT {}", text(&comment)));
-        let (kind, comment) = (trino_type(&column.kind), comment.unwrap_or_default());
+        let kind = trino_type(&column.kind);
+        let comment = comment.unwrap_or_default();
         format!("  \"{}\" {kind}{comment}", column.name)
     };
     let mut columns: Vec<_> = table.columns.iter().map(column).collect();
@@ -56,7 +57,8 @@ fn declare_key(name: &str, key: &Projection) -> String {
             last,
             step,
         } => {
-            let (format, first) = (text(format), text(first));
+            let format = text(format);
+            let first = text(first);
             let mut more = format!(
                 ", partition_projection_format = {format}, partition_projection_range = ARRAY[{first}, '{last}']"
             );

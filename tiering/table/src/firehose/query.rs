@@ -59,7 +59,9 @@ pub(super) fn keys(query: &str) -> Vec<(String, String)> {
 
 /// Splits text at each separator outside of strings and brackets, and trims the parts.
 fn split(text: &str, separator: char) -> Vec<&str> {
-    let (mut depth, mut is_quoted, mut is_escaped) = (0_i64, false, false);
+    let mut depth = 0_i64;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let parts = text.split(|c| {
         match c {
             '"' if !is_escaped => is_quoted = !is_quoted,

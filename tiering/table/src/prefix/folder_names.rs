@@ -60,7 +60,8 @@ impl FolderNames {
 
     /// Whether some name matches both patterns.
     fn intersects(&self, other: &Self) -> bool {
-        let (own, others) = (&self.0, &other.0);
+        let own = &self.0;
+        let others = &other.0;
         // Dynamic programming from the ends: `row[other_index]` says whether some text matches both
         // `own[index..]` and `others[other_index..]`. `next` is the row for `index + 1`.
         let mut next = vec![false; others.len() + 1];
@@ -126,7 +127,8 @@ mod tests {
             assert_eq!(names(one).overlap(&names(other)), expected, "{one} {other}");
             assert_eq!(names(other).overlap(&names(one)), expected, "{other} {one}");
         };
-        let (year, field) = ("!{timestamp:yyyy}", "!{partitionKeyFromQuery:a}");
+        let year = "!{timestamp:yyyy}";
+        let field = "!{partitionKeyFromQuery:a}";
         check("lake", "lake", true);
         check("lake", "lakes", false);
         check(year, "2026", true);

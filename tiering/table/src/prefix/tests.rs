@@ -86,7 +86,8 @@ fn invalid_prefixes_are_refused_with_a_reason() {
 #[test]
 fn a_repeated_plan_has_the_same_random_string() {
     let string = |number| {
-        let (base, end) = (Offset::ZERO, Offset::new(5));
+        let base = Offset::ZERO;
+        let end = Offset::new(5);
         random_string(&TablePlan {
             topic: TopicName::new("a").unwrap(),
             topic_id: TopicId::ZERO,

@@ -26,7 +26,8 @@ pub(super) fn candidates(
     depth: Depth,
     mut can_hold: impl FnMut(&ColumnKind, &ColumnKind) -> bool,
 ) -> Vec<Vec<usize>> {
-    let (mut own, mut claims) = (Vec::new(), Vec::new());
+    let mut own = Vec::new();
+    let mut claims = Vec::new();
     for field in fields {
         let source = source_of(field);
         let mut find = |is_wanted: &dyn Fn(&Column) -> bool| {

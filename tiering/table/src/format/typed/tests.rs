@@ -239,7 +239,8 @@ fn wide_decimal(precision: u8) -> String {
 
 #[test]
 fn avro_decimals_are_numbers_unless_their_column_is_binary() {
-    let (connect, wide) = (wide_decimal(64), wide_decimal(50));
+    let connect = wide_decimal(64);
+    let wide = wide_decimal(50);
     let fields = format!(
         r#"{{"name": "a", "type": ["null", {connect}]}}, {{"name": "b", "type": {{"type": "map", "values": {wide}}}}},
         {{"name": "c", "type": ["int", {connect}]}}"#

@@ -160,7 +160,8 @@ impl Keys {
         let mut rest = path.strip_prefix(&self.root)?;
         for folder in &self.folders {
             let (end, _) = rest.match_indices('/').nth(folder.levels() - 1)?;
-            let (name, after) = (&rest[..end], &rest[end + 1..]);
+            let name = &rest[..end];
+            let after = &rest[end + 1..];
             if let Some(time) = folder.time_of(name) {
                 return Some(TimeFound {
                     before: &path[..path.len() - rest.len()],

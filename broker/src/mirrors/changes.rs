@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use klamm_metadata::controller::{Decision, LinkChange};
-use klamm_metadata::{Controller as Decider, MirrorLink, Refusal};
+use klamm_metadata::image::{ConfigResource, SUCCESSOR_SETTING};
+use klamm_metadata::{
+    Controller as Decider, MetadataRecord, MirrorLink, MirrorPhase, Refusal, ResourceKind,
+};
 use klamm_mirror::Definition;
 use klamm_mirror::fence::RecordedFence;
 use klamm_protocol::ErrorCode;
@@ -82,6 +85,17 @@ impl Context {
         }
         self.change(|decider| {
             let mut decision = decider.replace_links(&changes)?;
+            // A forced promotion overrides a switch. If the successor's request stayed, the topic would yield again.
+            for linked in topics {
+                let settings = decider
+                    .image
+                    .configs(ResourceKind::Topic, linked.topic.name.as_str());
+                if linked.link.phase == MirrorPhase::Forcing
+                    && settings.contains_key(SUCCESSOR_SETTING)
+                {
+                    decision.records.push(linked.switch_request_removal());
+                }
+            }
             if !fences.is_empty() {
                 let noted = edit_definition(decider, &first.link.mirror, |definition| {
                     for (topic, fence) in fences {
@@ -100,6 +114,15 @@ impl Context {
 }
 
 impl LinkedTopic {
+    /// The record that removes another cluster's request to take over this topic.
+    pub(super) fn switch_request_removal(&self) -> MetadataRecord {
+        MetadataRecord::Config {
+            resource: ConfigResource::new(ResourceKind::Topic, self.topic.name.as_str()),
+            key: SUCCESSOR_SETTING.to_owned(),
+            value: None,
+        }
+    }
+
     pub(super) fn link_change(&self, edit: impl FnOnce(&mut MirrorLink)) -> LinkChange {
         let mut link = MirrorLink::clone(&self.link);
         edit(&mut link);

@@ -152,3 +152,21 @@ def test_a_resync_saves_a_whole_partition_and_a_forced_promotion_ends_one_that_w
         klamm.mirror("promote", "old", "--force")
         klamm.write("waiting", ["own"])
         assert len(klamm.values("waiting")) == 21
+
+
+def test_a_forced_promotion_ends_a_switch_whose_successor_is_lost():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm()
+        west.create("orders")
+        west.write("orders", ["before"])
+        east.follow(west, name="west")
+        east.wait_for_copy(west, "orders")
+        west.follow(east, "--skip-existing", "--no-acls", name="east")
+        # East's first step of a switch. It is lost before the next one.
+        west.configure("orders", "klamm.mirror.successor", f"{east.admin.list_topics(timeout=60).cluster_id} 1")
+        west.wait_for_topic("orders", "east", state="yielding")
+        east.cluster.kill()
+
+        west.mirror("promote", "east", "orders", "--force", "--yes")
+        assert not west.settings("orders").get("klamm.mirror.successor")
+        assert west.write("orders", ["after"]) == [1]

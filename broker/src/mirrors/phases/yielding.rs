@@ -18,10 +18,10 @@ use std::sync::Arc;
 
 use klamm_data_plane::entropy;
 use klamm_metadata::controller::LinkChange;
-use klamm_metadata::image::{ConfigResource, SUCCESSOR_SETTING};
+use klamm_metadata::image::SUCCESSOR_SETTING;
 use klamm_metadata::{
-    Fence, FenceState, LinkedPartition, MetadataImage, MetadataRecord, MirrorLink, MirrorPhase,
-    ResourceKind, TopicImage,
+    Fence, FenceState, LinkedPartition, MetadataImage, MirrorLink, MirrorPhase, ResourceKind,
+    TopicImage,
 };
 use klamm_mirror::promotion::{StepError, check_ready_to_yield};
 use klamm_mirror::report::ReportKind;
@@ -196,13 +196,9 @@ impl Step<'_> {
                 .map(|linked| linked.link_change(&edit))
                 .collect();
             let mut decision = decider.replace_links(&changes)?;
-            for linked in self.topics {
-                decision.records.push(MetadataRecord::Config {
-                    resource: ConfigResource::new(ResourceKind::Topic, linked.topic.name.as_str()),
-                    key: SUCCESSOR_SETTING.to_owned(),
-                    value: None,
-                });
-            }
+            decision
+                .records
+                .extend(self.topics.iter().map(LinkedTopic::switch_request_removal));
             Ok(decision)
         });
         Ok(finished.await?)

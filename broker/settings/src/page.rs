@@ -33,7 +33,7 @@ At startup, a broker reads three sources. Each source overrides the sources befo
    starts a comment, and a trailing backslash continues the line. The file may be in UTF-8, Latin-1, or UTF-16 with a
    byte-order mark.
 2. **Environment variables,** such as `KLAMM_LOG_DIRS` for `log.dirs`. Write the name in upper case, and add the prefix
-   `KLAMM_`. A dot in the original name becomes `_`, an underscore `__`, and a hyphen `___`. Do not repeat
+   `KLAMM_`. Replace a dot with `_`, an underscore with `__`, and a hyphen with `___`. Do not repeat
    the prefix for Klamm's own settings: `klamm.log.level` becomes `KLAMM_LOG_LEVEL`. The
    [container image](docker.md#settings) also reads `KAFKA_*` variables.
 3. **The command line,** with `--set NAME=VALUE`. You can repeat this option.

@@ -224,7 +224,7 @@ const fn plain(name: &'static str, kind: Kind, default: &'static str) -> Setting
 }
 
 const SESSION: &str = "A member is removed from the group if it sends no heartbeat for this long.";
-const HEARTBEAT: &str = "How often a member sends a heartbeat. By default, the coordinator shortens the interval during rebalances. A coordinator with few members also uses a shorter interval. Setting a value on the group or the broker makes the interval fixed.";
+const HEARTBEAT: &str = "How often a member sends a heartbeat. By default, the coordinator shortens the interval during rebalances. The interval is also shorter while the coordinator's groups have few members in total. Setting a value on the group or the broker makes the interval fixed.";
 const ASSIGNMENT: &str =
     "The minimum time before the coordinator recomputes the group's assignment.";
 

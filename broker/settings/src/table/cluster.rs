@@ -15,7 +15,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("An alternative to `controller.quorum.voters`, with entries of the form `host:port`."),
     unset("process.roles", Kind::String)
         .internal()
-        .says("The node's roles in Kafka. Every Klamm node has both roles, `broker` and `controller`. A new node refuses to start if its only role is `controller`. If its only role is `broker`, a new node refuses to start when `controller.quorum.voters` or `controller.quorum.bootstrap.servers` lists a controller. In both cases, a node that already has Klamm data logs a warning and runs alone. Ignored if `klamm.seed.brokers` is set."),
+        .says("The node's roles in Kafka. Every Klamm node has both roles, `broker` and `controller`. A new node refuses to start if its only role is `controller`. A new node with only the role `broker` also refuses to start if it is configured to use a controller (`controller.quorum.voters` or `controller.quorum.bootstrap.servers`). To fix this, give the node both roles. A node that already has Klamm data does not refuse: it logs a warning and runs standalone. Ignored if `klamm.seed.brokers` is set."),
     string("klamm.peer.listener", ":9192")
         .valid(ValidValues::NonEmpty)
         .says("Address on which the broker listens for other brokers, as `host:port`. An empty host means all addresses, and port 0 means any free port. The port is opened only if there are seed brokers (see `klamm.seed.brokers`). Set `klamm.cluster.secret` to encrypt and authenticate the connections. Without a secret, use a network that only brokers can reach."),
@@ -77,5 +77,5 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Whether leadership automatically moves back to a preferred replica when its broker returns. If you disable this, use `klamm topic elect-leaders`."),
     long("klamm.leader.restore.delay.ms", "12000")
         .valid(ValidValues::AtLeast(0))
-        .says("How long a broker must be reachable before leadership moves back to its preferred replicas. A broker that has just started is the last choice in leader elections until the same delay has passed. The delay gives clients time to reconnect. After a failed connection, librdkafka avoids a broker for up to 10 s (`reconnect.backoff.max.ms`)."),
+        .says("How long a broker must be reachable before leadership moves back to its preferred replicas. Leader elections also prefer other brokers for this long after a broker starts. The delay gives clients time to reconnect. After a failed connection, librdkafka avoids a broker for up to 10 s (`reconnect.backoff.max.ms`)."),
 ];

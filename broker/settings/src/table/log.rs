@@ -34,7 +34,7 @@ pub(super) const ROWS: &[Setting] = &[
     long("klamm.metadata.snapshot.bytes", "2097152")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(1024))
-        .says("When the metadata log reaches this size, the controller appends a snapshot. Brokers can then delete the older entries. In a large cluster, the controller also waits until the log is three times the size of the last snapshot."),
+        .says("When the metadata log reaches this size, the controller appends a snapshot. Brokers can then delete the older entries. The threshold rises to three times the size of the last snapshot, if that is larger."),
     long("log.retention.check.interval.ms", "300000")
         .unit(Unit::Millis)
         .valid(ValidValues::AtLeast(1))

@@ -47,7 +47,7 @@ pub(super) const ROWS: &[Metric] = &[
     counter("klamm_acknowledged_losses_total", |from, to| {
         to.add(&[], from.counters.acknowledged_losses.get());
     })
-    .says("Number of times that a log on this broker lost records that had been visible to consumers. The counter also increases when an unclean election discards a log, unless the new leader is known to have all the discarded records. The value should be 0."),
+    .says("Number of times that a log on this broker lost records that had been visible to consumers. Possible losses count too. After an unclean election, this broker may have to discard its log without knowing whether the new leader has all the records. The value should be 0."),
     gauge("klamm_recent_loss", |from, to| {
         to.add(&[], u64::from(from.history.has_recent_loss()));
     })

@@ -94,5 +94,5 @@ pub(super) const ROWS: &[Metric] = &[
     counter("klamm_unowned_transactions_total", |from, to| {
         to.add(&[], from.counters.unowned_transactions.get());
     })
-    .says("Hanging transactions that were aborted because no coordinator knew about them. This can happen after a power failure. Covers the partitions that this broker leads."),
+    .says("Hanging transactions that were aborted automatically because no coordinator knew about them. This can happen after a power failure. Covers the partitions that this broker leads."),
 ];

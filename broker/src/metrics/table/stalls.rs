@@ -9,7 +9,7 @@ pub(super) const ROWS: &[Metric] = &[
         to.add_histogram(&[], &from.counters.pass_times);
     })
     .unit(Unit::Seconds)
-    .says("Duration of a pass, which is the data plane's work between two polls of its sockets. A pass covers all of that work, whereas `klamm_turn_seconds` measures only the handling of requests. New requests have to wait until the current pass ends."),
+    .says("Duration of a pass, which is the data plane's work between two polls of its sockets. A pass includes background tasks as well as requests. `klamm_turn_seconds` measures only the requests. New requests have to wait until the current pass ends."),
     counter("klamm_data_plane_stalls_total", |from, to| {
         to.add(&[], from.counters.stalls.count.get());
     })

@@ -12,14 +12,15 @@ use klamm_protocol::messages::describe_transactions_response::TransactionState;
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
-use klamm_protocol::messages::{TransactionalId, text_of};
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_protocol::messages::{TopicName, TransactionalId, text_of};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::clock::{self, Deadline};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
-use crate::error::CliError;
+use crate::error::{CliError, PARTLY};
 use crate::output::{Printer, TypedColumn, cell, note, printable};
 use crate::wire::{ConnectBroker, WireClient, check, only};
 
@@ -117,7 +118,7 @@ fn list(client: &mut WireClient<'_>, printer: &mut Printer) -> Result<(), CliErr
     }
     open.sort_by_key(|transaction| std::cmp::Reverse(transaction.seconds));
     let completeness = match failed {
-        0 => check_coordinators_are_online(client.cluster),
+        0 => check_coordinators_are_online(client),
         _ => Err(CliError::Partly {
             failed,
             total: brokers.len() as u64,
@@ -133,13 +134,30 @@ fn list(client: &mut WireClient<'_>, printer: &mut Printer) -> Result<(), CliErr
 }
 
 /// No broker lists the transactions of a coordinator whose partition has no leader.
-fn check_coordinators_are_online(cluster: &Cluster) -> Result<(), CliError> {
-    let partitions = cluster
-        .topic("__transaction_state")
-        .map_or(&[][..], |topic| topic.partitions());
+fn check_coordinators_are_online(client: &mut WireClient<'_>) -> Result<(), CliError> {
+    const TOPIC: &str = "__transaction_state";
+    // Asked by name, because the list of all topics silently leaves out those that the user may not describe.
+    let named = MetadataRequestTopic::default().with_name(Some(TopicName(text_of(TOPIC))));
+    let request = MetadataRequest::default()
+        .with_topics(Some(vec![named]))
+        .with_allow_auto_topic_creation(false);
+    let topic = only(TOPIC, client.call_any(&request)?.topics)?;
+    match ErrorCode::from_code(topic.error_code) {
+        // The first transactional producer creates the topic.
+        Some(ErrorCode::UnknownTopicOrPartition) => return Ok(()),
+        Some(ErrorCode::TopicAuthorizationFailed) => {
+            let text = format!(
+                "cannot check whether all coordinators are online: that needs Describe on the topic {TOPIC}"
+            );
+            return Err(CliError::rejected(PARTLY, text));
+        }
+        _ => check(TOPIC, topic.error_code, None)?,
+    }
+    let asked_brokers = client.broker_ids();
+    let partitions = topic.partitions;
     match partitions
         .iter()
-        .filter(|partition| partition.leader() < 0)
+        .filter(|partition| !asked_brokers.contains(&partition.leader_id.0))
         .count()
     {
         0 => Ok(()),

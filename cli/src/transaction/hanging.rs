@@ -40,6 +40,9 @@ pub(super) struct Abort {
     /// The offset of the transaction's first record
     #[arg(long, value_name = "OFFSET")]
     start_offset: i64,
+    /// Refuse unless the transaction's last record is at least this old
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = duration)]
+    older_than: Duration,
 }
 
 /// An open transaction as one partition knows it.
@@ -127,6 +130,16 @@ impl Abort {
                 why: format!("this transaction does not hang: use `klamm transaction abort {id}`"),
             });
         }
+        // ACLs can hide a live transaction from this user, but no live transaction outlasts the longest timeout.
+        if open.idle_seconds.unsigned_abs() < self.older_than.as_secs() {
+            return Err(CliError::Refused {
+                what: subject,
+                why: format!(
+                    "the transaction may still be running, since its last record is only {} s old: see --older-than",
+                    open.idle_seconds
+                ),
+            });
+        }
         // If the transaction has ended meanwhile, the marker would abort the producer's next one.
         let open = self.look_up(client, leader)?;
         let response = client.call(leader, &open.abort_marker())?;
@@ -195,7 +208,7 @@ impl PartitionTransaction {
 fn all_coordinated(
     client: &mut WireClient<'_>,
 ) -> Result<BTreeMap<i64, OpenTransaction>, CliError> {
-    check_coordinators_are_online(client.cluster)?;
+    check_coordinators_are_online(client)?;
     let mut all = BTreeMap::new();
     for broker in client.broker_ids() {
         all.extend(

@@ -151,5 +151,26 @@ def test_a_hanging_transaction_is_found_and_aborted():
 
         (found,) = eventually("it hangs", lambda: rows(kafka, "transaction find-hanging payments --older-than 0s"))
         assert found["start_offset"] == 0 and rows(kafka, "transaction find-hanging") == []
-        rows(kafka, "transaction abort-hanging payments --partition 0 --start-offset 0")
+        rows(kafka, "transaction abort-hanging payments --partition 0 --start-offset 0 --older-than 0s")
         eventually("consumers continue", lambda: kafka.values("payments") == ["held up"])
+
+
+def test_nothing_counts_as_hanging_if_the_coordinators_cannot_be_checked():
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    with Testbed() as bed:
+        klamm = bed.klamm(1, {"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"})
+        assert rows(klamm, "transaction list") == []
+        klamm.create("payments")
+        producer = klamm.producer(transactional_id="billing", transaction_timeout_ms=600_000)
+        producer.init_transactions(120)
+        producer.begin_transaction()
+        klamm.write("payments", ["open"], producer=producer)
+        abort = "transaction abort-hanging payments --partition 0 --start-offset 0"
+
+        # An ACL for another user hides the resource from this one.
+        rows(klamm, "acl add --user other --topic __transaction_state --allow describe")
+        for line in ["transaction list", "transaction find-hanging", abort]:
+            check_refused(klamm, line, "Describe on the topic __transaction_state", code=4)
+        rows(klamm, "acl remove --user other --topic __transaction_state --allow describe")
+        rows(klamm, "acl add --user other --transactional-id billing --allow describe")
+        check_refused(klamm, abort, "may still be running")

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
-use crate::output::{Printer, TypedColumn, cell, printable};
+use crate::output::{Printer, TypedColumn, cell, note, printable};
 use crate::wire::{ConnectBroker, WireClient, check, only};
 
 /// `klamm quota`.
@@ -109,15 +109,12 @@ impl Quota {
             Action::List => printer.rows(COLUMNS, &list(client)?, "there are no quotas"),
             Action::Set { clients, limits } => alter(client, &clients.entity(), &limits, printer),
             Action::Unset { clients, quotas } => {
+                let entity = clients.entity();
+                warn_unless_set(client, &entity, &quotas);
                 let removals = quotas
                     .iter()
                     .map(|name| OpData::default().with_key(text_of(name)).with_remove(true));
-                alter(
-                    client,
-                    &clients.entity(),
-                    &Vec::from_iter(removals),
-                    printer,
-                )
+                alter(client, &entity, &Vec::from_iter(removals), printer)
             }
         }
     }
@@ -147,6 +144,23 @@ fn list(client: &mut WireClient<'_>) -> Result<Vec<QuotaRow>, CliError> {
     }
     rows.sort_by_cached_key(|row| (row.entity.clone(), row.quota.clone()));
     Ok(rows)
+}
+
+/// Brokers accept the removal of a quota that does not exist, which would hide a typing mistake.
+fn warn_unless_set(client: &mut WireClient<'_>, entity: &Entity, quotas: &[String]) {
+    // A user may be allowed to change quotas, but not to list them.
+    let Ok(existing) = list(client) else { return };
+    for quota in quotas {
+        if !existing
+            .iter()
+            .any(|row| row.entity == *entity && row.quota == *quota)
+        {
+            note(&format!(
+                "{entity} has no quota {}: see `klamm quota list`",
+                printable(quota)
+            ));
+        }
+    }
 }
 
 fn alter(

@@ -63,9 +63,11 @@ function problemsOfPage({ name, problems }) {
 /** @param {{topics: TopicSummary[]}} data */
 function topicProblems({ topics }) {
   const offline = topics.filter((topic) => topic.without_leader);
+  const silent = topics.filter((topic) => !topic.without_leader && topic.records === null);
   const underReplicated = sum(topics, (topic) => topic.under_replicated);
   return [
     ...offline.map(({ topic, without_leader }) => `Topic ${topic} has ${plural(without_leader, 'partition')} without a leader`),
+    ...silent.map(({ topic }) => `A leader of topic ${topic} does not answer`),
     ...(underReplicated ? [plural(underReplicated, 'under-replicated partition')] : []),
   ];
 }

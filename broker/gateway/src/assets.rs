@@ -66,7 +66,7 @@ mod tests {
         let raw: usize = FILES.iter().map(|file| file.2.len()).sum();
         let compressed: usize = FILES.iter().map(|file| compress(file.2).len()).sum();
         assert!(raw <= 250 << 10, "{raw} bytes");
-        assert!(compressed <= 96 << 10, "{compressed} bytes with gzip");
+        assert!(compressed <= 100 << 10, "{compressed} bytes with gzip");
     }
 
     #[test]

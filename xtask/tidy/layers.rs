@@ -164,7 +164,11 @@ fn pure_crates_link_nothing_that_performs_io() {
 #[test]
 fn the_broker_library_does_not_use_the_command_line() {
     // `Cargo.toml` cannot restrict a dependency to the binary.
-    const BINARY: [&str; 2] = ["broker/src/main.rs", "broker/src/cli.rs"];
+    const BINARY: [&str; 3] = [
+        "broker/src/main.rs",
+        "broker/src/cli.rs",
+        "broker/src/cli/help.rs",
+    ];
     let findings: Vec<_> = files(&[".rs"])
         .iter()
         .filter(|file| file.path.starts_with("broker/src/"))

@@ -155,7 +155,13 @@ mod tests {
             .collect();
         assert!(of_broker.len() > 10, "{of_broker:?}");
         for name in of_broker {
-            assert!(modules.contains(&format!("mod {name};")), "{name}");
+            let module = match name {
+                "copies" => "log_copies",
+                "moves" => "log_dir_moves",
+                "pushes" => "push",
+                same => same,
+            };
+            assert!(modules.contains(&format!("mod {module};")), "{name}");
         }
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct ArchiveSurvey {
 /// The part of one table that is written here.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TableSurvey {
-    /// Data files in the whole table, if this broker is its keeper.
+    /// Data files in the whole table, if this broker is its committer.
     pub(crate) files: Option<u64>,
     pub(crate) rows: u64,
     pub(crate) errors: u64,

@@ -406,8 +406,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "batches-wait-behind-the-first",
         loses: "a batch is checked while the one before it waits for the coordinator, and is out of order",
         file: "broker/src/handler/produce/admit.rs",
-        guard: "(transaction.clone(), self.connection.hold())",
-        without: "(transaction.clone(), drop(self.connection.hold()))",
+        guard: "transaction.clone();\n        let hold = self.connection.hold();",
+        without: "transaction.clone();\n        let hold = drop(self.connection.hold());",
         noticed_by: Simulation::Whole,
     },
     Guard {

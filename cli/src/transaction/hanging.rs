@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use klamm_protocol::ErrorCode;
 use klamm_protocol::foreign::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use klamm_protocol::messages::describe_producers_request::{
     DescribeProducersRequest, TopicRequest,
 };
-use klamm_protocol::messages::{ProducerId, TopicName, text_of};
+use klamm_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
+use klamm_protocol::messages::{ProducerId, TopicName, TransactionalId, text_of};
 use rdkafka::metadata::MetadataPartition;
 use serde::Serialize;
 use serde_json::json;
@@ -130,7 +132,8 @@ impl Abort {
                 why: format!("this transaction does not hang: use `klamm transaction abort {id}`"),
             });
         }
-        // ACLs can hide a live transaction from this user, but no live transaction outlasts the longest timeout.
+        // An ACL for a single id can still hide a live transaction. The age catches most of those, but is no proof,
+        // because producers choose the timestamps.
         if open.idle_seconds.unsigned_abs() < self.older_than.as_secs() {
             return Err(CliError::Refused {
                 what: subject,
@@ -145,6 +148,18 @@ impl Abort {
         let response = client.call(leader, &open.abort_marker())?;
         let topic = only(&subject, only(&subject, response.markers)?.topics)?;
         check(&subject, only(&subject, topic.partitions)?.error_code, None)?;
+        // A mirror topic acknowledges the marker without writing it.
+        if open_in_partitions(client, leader, &self.topic, vec![self.partition])?
+            .iter()
+            .any(|remaining| remaining.is_same(&open))
+        {
+            return Err(CliError::Refused {
+                what: subject,
+                why:
+                    "the transaction is still open; if this is a mirror topic, end it at the source"
+                        .to_owned(),
+            });
+        }
         printer.say(
             &json!(open),
             &format!(
@@ -209,6 +224,7 @@ fn all_coordinated(
     client: &mut WireClient<'_>,
 ) -> Result<BTreeMap<i64, OpenTransaction>, CliError> {
     check_coordinators_are_online(client)?;
+    check_may_see_all_ids(client)?;
     let mut all = BTreeMap::new();
     for broker in client.broker_ids() {
         all.extend(
@@ -218,6 +234,23 @@ fn all_coordinated(
         );
     }
     Ok(all)
+}
+
+/// Coordinators silently leave out the ids that the user may not describe. Asking for an unused id shows whether the
+/// user has that permission in general.
+fn check_may_see_all_ids(client: &mut WireClient<'_>) -> Result<(), CliError> {
+    let unused = TransactionalId(text_of("~klamm-permission-check"));
+    let response = client
+        .call_any(&DescribeTransactionsRequest::default().with_transactional_ids(vec![unused]))?;
+    if only("transactions", response.transaction_states)?.error_code
+        == ErrorCode::TransactionalIdAuthorizationFailed.code()
+    {
+        return Err(CliError::Refused {
+            what: "cannot tell hanging transactions from live ones".to_owned(),
+            why: "that needs Describe on all transactional ids".to_owned(),
+        });
+    }
+    Ok(())
 }
 
 fn open_in_partitions(

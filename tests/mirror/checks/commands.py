@@ -175,3 +175,19 @@ def test_nothing_counts_as_hanging_if_the_coordinators_cannot_be_checked():
         rows(klamm, "acl remove --user other --topic __transaction_state --allow describe")
         rows(klamm, "acl add --user other --transactional-id billing --allow describe")
         check_refused(klamm, abort, "may still be running")
+        rows(klamm, "acl add --user other --transactional-id * --allow describe")
+        check_refused(klamm, f"{abort} --older-than 0s", "Describe on all transactional ids")
+
+
+def test_an_abort_in_a_mirror_topic_is_not_reported_as_done():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm()
+        west.create("payments")
+        producer = west.producer(transactional_id="billing", transaction_timeout_ms=600_000)
+        producer.init_transactions(120)
+        producer.begin_transaction()
+        west.write("payments", ["open"], producer=producer)
+        east.follow(west)
+        eventually("the record is copied", lambda: east.records("payments", "read_uncommitted"))
+        abort = "transaction abort-hanging payments --partition 0 --start-offset 0 --older-than 0s"
+        check_refused(east, abort, "still open")

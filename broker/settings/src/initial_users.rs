@@ -1,6 +1,6 @@
 //! `klamm.initial.users`: the first users of a new cluster, or the file that contains them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use klamm_identity::initial_users::{InitialUser, InvalidUser, parse};
 use klamm_identity::secret::Secret;
@@ -23,7 +23,7 @@ pub enum InitialUsersError {
     /// The file cannot be read.
     #[error(
         "cannot read the first users of the new cluster: {error} klamm.initial.users={}",
-        path.display()
+        shown(path)
     )]
     Unreadable {
         /// The file.
@@ -31,17 +31,23 @@ pub enum InitialUsersError {
         /// The system's error.
         error: std::io::Error,
     },
-    /// The value is not shown: it may be a user and a password in another format.
-    #[error(
-        "klamm.initial.users is neither an existing file nor a user such as alice=SCRAM-SHA-512=[password=...]"
-    )]
-    Unrecognized,
     /// A line is malformed.
     #[error("klamm.initial.users contains an invalid user: {0}")]
     Invalid(#[from] InvalidUser),
     /// There is no line with a user. Nobody could log in, and filling the file later would not help.
     #[error("klamm.initial.users contains no user: add one, or remove the setting")]
     Empty,
+}
+
+/// A value that does not look like a path may be a user and a password in another format, such as `alice:secret`.
+fn shown(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_usual = |letter: char| letter.is_alphanumeric() || "/._-".contains(letter);
+    match path.is_absolute() || text.chars().all(is_usual) {
+        true => text,
+        false => "[hidden]; expected a file, or a user such as alice=SCRAM-SHA-512=[password=...]"
+            .to_owned(),
+    }
 }
 
 impl InitialUsers {
@@ -60,9 +66,6 @@ impl InitialUsers {
     pub fn read(&self) -> Result<Vec<InitialUser>, InitialUsersError> {
         let users = match self {
             Self::Inline(users) => parse(users.expose())?,
-            Self::File(path) if path.is_relative() && !path.exists() => {
-                return Err(InitialUsersError::Unrecognized);
-            }
             Self::File(path) => {
                 let users = read_text(path).map_err(|error| InitialUsersError::Unreadable {
                     path: path.clone(),

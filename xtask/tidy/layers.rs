@@ -101,7 +101,10 @@ fn crates_use_only_their_own_and_lower_layers() {
     let members = members();
     let mut findings = Vec::new();
     for user in product() {
-        for used in members.iter().filter(|one| user.uses.contains(&one.name)) {
+        for used in members
+            .iter()
+            .filter(|member| user.uses.contains(&member.name))
+        {
             // Tools for tests have no layer, so the product must not link them at all.
             if layer(used) < layer(&user) {
                 findings.push(format!("{} uses {}", user.folder, used.folder));

@@ -38,7 +38,7 @@ pub static BROKER_SETTINGS: Table = Table::new(&[
 
 /// Whether this is a security setting, which can be set for one listener.
 pub(super) fn is_security(row: &Setting) -> bool {
-    security::ROWS.iter().any(|one| one.name == row.name)
+    security::ROWS.iter().any(|known| known.name == row.name)
 }
 
 /// The parts of the table in the documentation, with their titles.

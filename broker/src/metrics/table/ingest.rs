@@ -8,7 +8,9 @@ use super::{Metric, Sources, Unit, counter, gauge, histogram};
 
 fn protocols(from: &Sources) -> impl Iterator<Item = (&'static str, &ProtocolCounters)> {
     let counters = from.counters.ingest.get().into_iter();
-    counters.flat_map(|counters| Protocol::ALL.map(|one| (one.label(), counters.of(one))))
+    counters.flat_map(|counters| {
+        Protocol::ALL.map(|protocol| (protocol.label(), counters.of(protocol)))
+    })
 }
 
 pub(super) const ROWS: &[Metric] = &[

@@ -34,7 +34,7 @@ pub(super) const ROWS: &[Metric] = &[
     gauge("klamm_mirror_partitions", |from, to| {
         for mirror in &from.survey.mirrors {
             for state in TopicState::KNOWN {
-                let count = mirror.partitions.iter().filter(|one| *one == state).count();
+                let count = mirror.partitions.iter().filter(|current| *current == state).count();
                 to.add(&[&mirror.name, &state.to_string()], count as u64);
             }
         }
@@ -78,7 +78,7 @@ pub(super) const ROWS: &[Metric] = &[
     gauge("klamm_mirror_groups", |from, to| {
         for mirror in &from.survey.mirrors {
             for place in GroupPlace::KNOWN {
-                let count = mirror.groups.iter().filter(|one| *one == place).count();
+                let count = mirror.groups.iter().filter(|current| *current == place).count();
                 to.add(&[&mirror.name, &place.to_string()], count as u64);
             }
         }

@@ -119,7 +119,8 @@ pub enum Trigger {
 pub struct Handover {
     /// The offsets to commit in this cluster.
     pub commit: Offsets,
-    /// The copied offsets that clients may use from now on. They have yet to be [checked](Group::fit_into_copy).
+    /// The copied offsets that clients may use from now on.
+    /// They have yet to be [checked](MirroredGroup::fit_into_copy).
     pub unchecked: Offsets,
     /// The partitions whose copied offsets are deleted, because the source has deleted them.
     pub delete: PartitionSet,

@@ -217,7 +217,7 @@ impl Scene {
                         && (record.state, record.lock) == (RecordState::Open, None),
                     "{offset}"
                 );
-                record.delivery_count = record.delivery_count + 1;
+                record.delivery_count += 1;
                 record.lock = Some((member, self.now + LOCK));
                 assert_eq!(record.delivery_count, range.delivery_count);
                 count += 1;

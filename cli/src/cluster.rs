@@ -118,7 +118,11 @@ impl Cluster {
     /// # Errors
     /// There is no such topic.
     pub(crate) fn topic(&self, name: &str) -> Result<&MetadataTopic, CliError> {
-        let found = self.topics().find(|topic| topic.name() == name);
+        let found = self
+            .metadata
+            .topics()
+            .iter()
+            .find(|topic| topic.name() == name);
         found.ok_or_else(|| CliError::Refused {
             what: format!("topic {name}"),
             why: "there is no such topic, or this client may not see it: see `klamm topic list`"

@@ -84,7 +84,7 @@ impl Find {
         let coordinated = all_coordinated(client)?;
         let mut hanging = self.open_in_topics(client)?;
         hanging.retain(|open| {
-            open.idle_seconds.unsigned_abs() >= self.older_than.as_secs()
+            open.is_idle_for(self.older_than)
                 && open.find_in(&coordinated).is_none()
                 && before.iter().any(|earlier| earlier.is_same(open))
         });
@@ -134,7 +134,7 @@ impl Abort {
         }
         // An ACL for a single id can still hide a live transaction. The age catches most of those, but is no proof,
         // because producers choose the timestamps.
-        if open.idle_seconds.unsigned_abs() < self.older_than.as_secs() {
+        if !open.is_idle_for(self.older_than) {
             return Err(CliError::Refused {
                 what: subject,
                 why: format!(
@@ -186,6 +186,10 @@ impl Abort {
 }
 
 impl PartitionTransaction {
+    fn is_idle_for(&self, time: Duration) -> bool {
+        self.idle_seconds.unsigned_abs() >= time.as_secs()
+    }
+
     fn is_same(&self, other: &Self) -> bool {
         self.start_offset == other.start_offset
             && self.partition == other.partition

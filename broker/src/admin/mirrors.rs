@@ -6,6 +6,7 @@ use klamm_admin_api::to_json;
 use klamm_http::Parameters;
 use klamm_mirror::first_names;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::archive::{StateOf, job_response};
 use super::call::{Call, Failure, Outcome, json, malformed};
@@ -52,11 +53,19 @@ pub(super) async fn change(mut call: Call<'_>) -> Outcome {
                 .await?
         }
         "delete" => {
+            // This action has no options, and accepts any body. But it must not mistake a dry run for an order.
+            let options: Value = body(&mut call).await.unwrap_or_default();
+            if options["dry_run"] == true {
+                return Err(no_dry_run(&action));
+            }
             call.ask(async move |broker| broker.mirrors.delete(&name).await)
                 .await?
         }
         _ => {
             let command: MirrorCommand = body(&mut call).await?;
+            if command.dry_run && matches!(action.as_str(), "pause" | "resume" | "take") {
+                return Err(no_dry_run(&action));
+            }
             let word = action.clone();
             let flags = [
                 (command.force, " by force"),
@@ -83,6 +92,10 @@ pub(super) async fn change(mut call: Call<'_>) -> Outcome {
         }
     };
     respond(&call, &action, changed).await
+}
+
+fn no_dry_run(action: &str) -> Failure {
+    malformed(format!("{action} has no dry run; nothing was changed"))
 }
 
 /// `POST /mirror-verification?topic=NAME`: starts to compare the partitions that this broker leads.

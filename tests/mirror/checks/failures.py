@@ -2,6 +2,7 @@
 
 import json
 import os
+from http.client import HTTPConnection
 
 from testbed import Testbed
 
@@ -137,6 +138,12 @@ def test_wrong_commands_change_nothing():
         assert "the mirror old selects a" in klamm.refusal("create", "second", *create[2:], "a")
         assert "has no topic taken" in klamm.refusal("promote", "old", "taken")
         assert "another cluster" in klamm.refusal("set", "old", "--from", bed.klamm().addresses)
+        for action in ["pause", "resume", "take", "delete"]:
+            admin = HTTPConnection("127.0.0.1", klamm.brokers[0].admin_port)
+            admin.request("POST", f"/mirrors/old/{action}", json.dumps({"dry_run": True, "groups": ["billing"]}))
+            response = admin.getresponse()
+            assert response.status == 400 and b"has no dry run" in response.read(), (action, response.status)
+        assert "old" in klamm.mirror("list")
 
 
 def test_the_check_names_what_differs():

@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::{ArgGroup, Args};
+use klamm_admin_api::cluster::{Broker, Brokers};
 use klamm_admin_api::job::{Erasure, ErasureRequest, ErasureStep, FoundRecords, PartitionResult};
 use klamm_model::wording::counted;
 use serde_json::json;
@@ -136,12 +137,29 @@ impl Erase {
 
     fn check_all_brokers_take_part(&self) -> Result<(), CliError> {
         if self.admin.covers_cluster() {
-            return Ok(());
+            return self.check_each_broker_has_a_port();
         }
         // `covers_cluster` hides errors such as a wrong password. Repeat its request to report them.
         self.admin.get("/cluster/brokers")?;
         let reason = "nothing was erased: all brokers have to run and take part, because each may have a copy";
         Err(CliError::rejected(PARTLY, reason.to_owned()))
+    }
+
+    /// A broker that is named twice, perhaps by two addresses, would be counted in place of a missing one.
+    fn check_each_broker_has_a_port(&self) -> Result<(), CliError> {
+        let mut reached = BTreeSet::new();
+        for port in self.admin.ports()? {
+            let body = self.admin.get_from(&port, "/cluster/brokers/self")?;
+            reached.insert(BrokerResponse::<Broker>::parse(&body)?.broker);
+        }
+        let cluster = self.admin.query::<Brokers>("/cluster/brokers")?;
+        let mut ids = cluster.brokers.iter().map(|broker| broker.broker);
+        let Some(missing) = ids.find(|id| !reached.contains(id)) else {
+            return Ok(());
+        };
+        let reason =
+            format!("nothing was erased: none of the admin ports belongs to broker {missing}");
+        Err(CliError::rejected(PARTLY, reason))
     }
 
     fn request(&self) -> Result<ErasureRequest, CliError> {

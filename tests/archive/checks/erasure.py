@@ -101,6 +101,10 @@ def erase(cluster, topic):
     words = ["erase", topic, "--key", KEY, "--offsets", "-"]
     assert "RECORDS" in cluster.klamm(*words, "--dry-run", stdin=listed)
     assert "add --yes" in cluster.try_klamm(*words, stdin=listed).stderr
+    first, second, _ = (broker.admin_port for broker in cluster.brokers)
+    first_twice = f"127.0.0.1:{first},localhost:{first},127.0.0.1:{second}"
+    refused = cluster.try_klamm(*words, "--yes", "--admin", first_twice, stdin=listed)
+    assert "none of the admin ports belongs to broker" in refused.stderr, refused
     assert "Erased" in cluster.klamm(*words, "--yes", stdin=listed)
     again = cluster.try_klamm(*words, "--yes", stdin=listed)
     assert again.returncode == 0 and "has no such records" in again.stdout + again.stderr, again

@@ -47,11 +47,11 @@ pub(super) const ROWS: &[Metric] = &[
     counter("klamm_acknowledged_losses_total", |from, to| {
         to.add(&[], from.counters.acknowledged_losses.get());
     })
-    .says("Number of times that a log on this broker lost records that had been visible to consumers. Possible losses count too. After an unclean election, this broker may have to discard its log without knowing whether the new leader has all the records. The value should be 0."),
+    .says("Number of times that a log on this broker lost records that had been visible to consumers. The counter also rises if a loss cannot be ruled out: after an unclean election, this broker may have to discard its log without knowing whether the new leader has all the records. The value should be 0."),
     gauge("klamm_recent_loss", |from, to| {
         to.add(&[], u64::from(from.history.has_recent_loss()));
     })
-    .says("1 if `klamm_acknowledged_losses_total` or `klamm_unclean_elections_total` has increased recently. The value stays 1 for 15 minutes after a scrape sees the increase. Increases before the first scrape also count."),
+    .says("1 if `klamm_acknowledged_losses_total` or `klamm_unclean_elections_total` has increased recently. The value stays 1 for 15 minutes after a scrape sees the increase. This includes an increase between the broker's start and its first scrape."),
     gauge("klamm_withdrawn", |from, to| {
         to.add(&[], u64::from(from.survey.cluster.has_withdrawn));
     })

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 use klamm_protocol::messages::describe_transactions_response::TransactionState;
@@ -135,23 +136,23 @@ fn list(client: &mut WireClient<'_>, printer: &mut Printer) -> Result<(), CliErr
 
 /// No broker lists the transactions of a coordinator whose partition has no leader.
 fn check_coordinators_are_online(client: &mut WireClient<'_>) -> Result<(), CliError> {
-    const TOPIC: &str = "__transaction_state";
     // Asked by name, because the list of all topics silently leaves out those that the user may not describe.
-    let named = MetadataRequestTopic::default().with_name(Some(TopicName(text_of(TOPIC))));
+    let named =
+        MetadataRequestTopic::default().with_name(Some(TopicName(text_of(TRANSACTIONS_TOPIC))));
     let request = MetadataRequest::default()
         .with_topics(Some(vec![named]))
         .with_allow_auto_topic_creation(false);
-    let topic = only(TOPIC, client.call_any(&request)?.topics)?;
+    let topic = only(TRANSACTIONS_TOPIC, client.call_any(&request)?.topics)?;
     match ErrorCode::from_code(topic.error_code) {
         // The first transactional producer creates the topic.
         Some(ErrorCode::UnknownTopicOrPartition) => return Ok(()),
         Some(ErrorCode::TopicAuthorizationFailed) => {
             let text = format!(
-                "cannot check whether all coordinators are online: that needs Describe on the topic {TOPIC}"
+                "cannot check whether all coordinators are online: that needs Describe on the topic {TRANSACTIONS_TOPIC}"
             );
             return Err(CliError::rejected(PARTLY, text));
         }
-        _ => check(TOPIC, topic.error_code, None)?,
+        _ => check(TRANSACTIONS_TOPIC, topic.error_code, None)?,
     }
     let asked_brokers = client.broker_ids();
     let partitions = topic.partitions;

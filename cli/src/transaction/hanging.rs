@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::foreign::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
@@ -75,8 +76,10 @@ impl Find {
         printer: &mut Printer,
     ) -> Result<(), CliError> {
         if self.topics.is_empty() {
+            // No transaction writes to the coordinators' own topic, and looking there would need Read on it.
+            let names = client.cluster.topics().map(|topic| topic.name().to_owned());
             self.topics
-                .extend(client.cluster.topics().map(|topic| topic.name().to_owned()));
+                .extend(names.filter(|name| name != TRANSACTIONS_TOPIC));
         }
         // The partitions are asked before and after the coordinators. Otherwise a transaction that begins or ends
         // between two requests would look as if it hung.

@@ -172,7 +172,8 @@ def test_nothing_counts_as_hanging_if_the_coordinators_cannot_be_checked():
         rows(klamm, "acl add --user other --topic __transaction_state --allow describe")
         for line in ["transaction list", "transaction find-hanging", abort]:
             check_refused(klamm, line, "Describe on the topic __transaction_state", code=4)
-        rows(klamm, "acl remove --user other --topic __transaction_state --allow describe")
+        rows(klamm, "acl add --user ANONYMOUS --topic __transaction_state --allow describe")
+        assert rows(klamm, "transaction find-hanging") == []
         rows(klamm, "acl add --user other --transactional-id billing --allow describe")
         check_refused(klamm, abort, "may still be running")
         rows(klamm, "acl add --user other --transactional-id * --allow describe")

@@ -103,7 +103,10 @@ function mirrorProblems({ mirrors }) {
 
 /** @param {{subscriptions: Subscription[]}} data */
 function pushProblems({ subscriptions }) {
-  return subscriptions.filter(({ state }) => state === 'failing').map((failing) => `Subscription ${stateOf(failing)}`);
+  // Brokers also pause a subscription on their own, when its endpoint is gone.
+  return subscriptions
+    .filter(({ state }) => ['failing', 'paused'].includes(state))
+    .map((stopped) => `Subscription ${stateOf(stopped)}`);
 }
 
 /** @param {{name: string, state: string, reason: string?}} subject */

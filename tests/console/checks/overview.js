@@ -37,13 +37,15 @@ test("a dead broker and its partitions need attention", degraded, async ({ page,
   await becomes(() => fact(page, "Brokers ready"), "2 of 3");
 });
 
-test("a failing subscription needs attention", withPush, async ({ page, cluster }) => {
+test("a failing or paused subscription needs attention", withPush, async ({ page, cluster }) => {
   await cluster.create("orders", { partitions: 3 });
   await cluster.klamm(["push", "create", "alarms", "--topic", "orders", "--to", `${cluster.url}/no-such-path`]);
   await cluster.produce("orders", ORDERS);
   await openConsole(page, cluster, "/");
   await heading(page, "Needs attention").waitFor();
   await shows(page.getByRole("main"), /Subscription alarms is failing/);
+  await cluster.klamm(["push", "pause", "alarms"]);
+  await shows(page.getByRole("main"), /Subscription alarms is paused/);
 });
 
 test("a user without permissions is told what was not checked", secured, async ({ page, cluster }) => {

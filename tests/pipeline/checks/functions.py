@@ -63,7 +63,7 @@ def test_from_devices_through_a_function_to_a_table_and_a_replay():
         bed.create("dead")
         # All bad readings come from one device. Once the other devices are done, a bad reading at the start of a
         # batch has no success that proves it to be at fault, and waits for the end of the patience.
-        retries = ["--dead-letters", "dead", "--attempts", 2, "--patience", "5s"]
+        retries = ["--dead-letters", "dead", "--attempts", 2, "--retry-pauses", "1s", "--patience", "2s"]
         bed.push("check", "readings", f"lambda:{REGION}:check", *retries)
         fleet = [stack.enter_context(Device(bed, f"d{n}", broker=bed.brokers[n % 3])) for n in range(devices)]
         for n in range(count):

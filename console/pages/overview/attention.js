@@ -103,9 +103,9 @@ function mirrorProblems({ mirrors }) {
 
 /** @param {{subscriptions: Subscription[]}} data */
 function pushProblems({ subscriptions }) {
-  // Brokers also pause a subscription on their own, when its endpoint is gone.
+  // A user pauses a subscription on purpose. Brokers pause it when its endpoint is gone.
   return subscriptions
-    .filter(({ state }) => ['failing', 'paused'].includes(state))
+    .filter(({ state, reason }) => state === 'failing' || (state === 'paused' && !reason?.startsWith('paused by')))
     .map((stopped) => `Subscription ${stateOf(stopped)}`);
 }
 

@@ -1,6 +1,8 @@
 // The first page: its figures, the problems that it collects, and that it claims no more than it has checked.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { Cluster } from "../bed/cluster.js";
 import { fact, goTo, heading, link, openConsole, rows, shows } from "../bed/console.js";
 import { group } from "../bed/suite.js";
@@ -37,7 +39,7 @@ test("a dead broker and its partitions need attention", degraded, async ({ page,
   await becomes(() => fact(page, "Brokers ready"), "2 of 3");
 });
 
-test("a failing or paused subscription needs attention", withPush, async ({ page, cluster }) => {
+test("a failing subscription needs attention until a user pauses it", withPush(), async ({ page, cluster }) => {
   await cluster.create("orders", { partitions: 3 });
   await cluster.klamm(["push", "create", "alarms", "--topic", "orders", "--to", `${cluster.url}/no-such-path`]);
   await cluster.produce("orders", ORDERS);
@@ -45,7 +47,23 @@ test("a failing or paused subscription needs attention", withPush, async ({ page
   await heading(page, "Needs attention").waitFor();
   await shows(page.getByRole("main"), /Subscription alarms is failing/);
   await cluster.klamm(["push", "pause", "alarms"]);
-  await shows(page.getByRole("main"), /Subscription alarms is paused/);
+  await shows(page.getByRole("main"), ALL_IS_WELL);
+});
+
+test("a subscription whose endpoint is gone needs attention", withPush(), async ({ page, cluster }) => {
+  const endpoint = createServer((_request, response) => response.writeHead(410).end());
+  await once(endpoint.listen(0, "127.0.0.1"), "listening");
+  try {
+    const { port } = /** @type {import("node:net").AddressInfo} */ (endpoint.address());
+    const url = `http://127.0.0.1:${port}`;
+    await cluster.create("orders", { partitions: 3 });
+    await cluster.klamm(["push", "create", "alarms", "--topic", "orders", "--to", url]);
+    await cluster.produce("orders", ORDERS);
+    await openConsole(page, cluster, "/");
+    await shows(page.getByRole("main"), /Subscription alarms is paused: the endpoint has answered 410/);
+  } finally {
+    endpoint.close();
+  }
 });
 
 test("a user without permissions is told what was not checked", secured, async ({ page, cluster }) => {
@@ -57,6 +75,7 @@ test("a user without permissions is told what was not checked", secured, async (
   assert.doesNotMatch(await page.getByRole("main").innerText(), ALL_IS_WELL);
 });
 
+/** Each test gets a cluster of its own, because the overview shows all subscriptions. */
 function withPush() {
-  return Cluster.start({ settings: { "klamm.push.allow": "127.0.0.1" } });
+  return () => Cluster.start({ settings: { "klamm.push.allow": "127.0.0.1" } });
 }

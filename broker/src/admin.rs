@@ -4,7 +4,7 @@
 //! time. So it responds even if the data plane hangs. Only this machine can reach the port by
 //! default, and web pages that are open there are kept away (`WebGuard`). If there are ACLs,
 //! clients need permissions (`access_check`). The thread also answers the requests that the gateways of
-//! all brokers pass on (`relay`).
+//! all brokers pass on (`admin_channel`).
 //!
 //! Invariants: a bug here ends a connection, never the broker. The number of connections, their duration and the
 //! size of requests are bounded. At the limit, a new connection closes the oldest one.
@@ -50,8 +50,8 @@ use tokio::task::{JoinHandle, LocalSet};
 
 use self::access_check::AccessCheck;
 use self::routes::Routes;
+use crate::admin_channel::RelayedRequest;
 use crate::broker::data_plane_handle::DataPlaneHandle;
-use crate::relay::RelayedRequest;
 
 /// The limit of concurrent connections. A further connection closes the oldest one.
 const CONNECTIONS_MAX: usize = 16;

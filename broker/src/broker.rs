@@ -26,6 +26,7 @@ use klamm_settings::logging::LogControl;
 
 use crate::access::AuditLog;
 use crate::accounts::Accounts;
+use crate::admin_channel::AdminChannel;
 use crate::cleaner::Cleaner;
 use crate::controller::Controller;
 use crate::controller::older_copy::OlderCopy;
@@ -36,7 +37,6 @@ use crate::mirrors::Mirrors;
 use crate::operations::Operations;
 use crate::push::PushSupervisor;
 use crate::recovery::Recovery;
-use crate::relay::Relay;
 use crate::repairs::Repairs;
 use crate::replays::Replays;
 use crate::sharing::ShareQueues;
@@ -69,7 +69,7 @@ pub(crate) struct Broker {
     /// The latencies of the last hour.
     pub(crate) latencies: RefCell<History>,
     /// Passes requests of other brokers to the admin port, once this broker serves.
-    pub(crate) admin: OnceCell<Relay>,
+    pub(crate) admin: OnceCell<AdminChannel>,
     /// The URLs of the open ports, with their kinds: `admin` or `http`.
     pub(crate) web_ports: RefCell<Vec<(&'static str, String)>>,
     /// The URLs of the ports for devices.

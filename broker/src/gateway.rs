@@ -19,16 +19,16 @@ use klamm_identity::http::HttpLogin;
 use klamm_model::BrokerId;
 use klamm_settings::HTTP_LISTENER;
 
+use crate::admin_channel::AdminChannel;
 use crate::broker::Broker;
 use crate::broker::data_plane_handle::{DataPlaneHandle, STOPPING};
-use crate::relay::Relay;
 
 /// The broker, for the threads of the gateway and of the ports for devices.
 #[derive(Clone)]
 pub(crate) struct BrokerHost {
     pub(crate) own: BrokerId,
     pub(crate) data_plane: DataPlaneHandle,
-    pub(crate) admin: Relay,
+    pub(crate) admin: AdminChannel,
     pub(crate) counters: Arc<Counters>,
 }
 

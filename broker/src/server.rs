@@ -60,6 +60,7 @@ pub use self::simulated::SimulatedBroker;
 use self::start::{AdminShare, StartedBroker};
 use self::systemd::Systemd;
 use crate::admin;
+use crate::admin_channel::AdminChannel;
 use crate::broker::data_plane_handle::{self, DataPlaneHandle, Question};
 use crate::broker::{Broker, follow};
 use crate::closer::Closer;
@@ -67,7 +68,6 @@ use crate::controller;
 pub use crate::controller::LoadError;
 use crate::gateway::BrokerHost;
 use crate::recovery::{lost_cluster, old_disks};
-use crate::relay::Relay;
 pub use crate::replays::ReplayProgram;
 use crate::upkeep;
 
@@ -276,13 +276,13 @@ pub struct BinaryHooks {
 pub fn run(config: BrokerConfig, log: LogControl, outside: BinaryHooks) -> Result<(), ServeError> {
     let clock = Clock::start();
     let (data_plane, asked) = DataPlaneHandle::new();
-    let (relay, relayed) = Relay::new();
+    let (admin_channel, relayed) = AdminChannel::new();
     let mut admin_state = AdminState {
         url: None,
         health: Arc::new(Health::new(clock.now())),
         counters: Arc::default(),
         data_plane: (data_plane.clone(), asked),
-        relay,
+        admin_channel,
         log: log.clone(),
     };
     let subject = admin::Subject {
@@ -330,7 +330,7 @@ struct AdminState {
     health: Arc<Health>,
     counters: Arc<Counters>,
     data_plane: (DataPlaneHandle, mpsc::Receiver<Question>),
-    relay: Relay,
+    admin_channel: AdminChannel,
     log: LogControl,
 }
 
@@ -519,7 +519,7 @@ async fn serve(
         health,
         counters,
         data_plane: (data_plane, asked),
-        relay,
+        admin_channel,
         log,
     } = admin_state;
     tasks::spawn(health::beat(health.clone(), clock));
@@ -584,7 +584,7 @@ async fn serve(
         let host = BrokerHost {
             own: shard.node_id,
             data_plane,
-            admin: broker.admin.get_or_init(|| relay).clone(),
+            admin: broker.admin.get_or_init(|| admin_channel).clone(),
             counters: shard.counters().clone(),
         };
         if let Some(ports) = device_ports {

@@ -64,7 +64,10 @@ const BROKER: &[Layer] = &[
     &[
         ("appending", "appends to a partition on any broker"),
         ("jobs", "starts processes that are clients of the cluster"),
-        ("relay", "carries requests to the admin port's thread"),
+        (
+            "admin_channel",
+            "carries requests to the admin port's thread",
+        ),
         ("closer", "closes files on a thread of its own"),
     ],
 ];

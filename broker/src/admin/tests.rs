@@ -53,7 +53,7 @@ impl Port {
         };
         start(
             Some(listener),
-            crate::relay::Relay::new().1,
+            crate::admin_channel::AdminChannel::new().1,
             subject,
             protection,
         )

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{ServeError, listeners};
 use crate::admin::{self, Protection, Subject};
-use crate::relay::RelayedRequest;
+use crate::admin_channel::RelayedRequest;
 
 /// Starts the admin port's thread, and returns the port's URL. The thread also runs without a port,
 /// for `relayed` requests.

@@ -12,9 +12,9 @@ pub(crate) type RelayedRequest = (AdminRequest, oneshot::Sender<AdminResponse>);
 
 /// A channel to the admin port's thread.
 #[derive(Clone, Debug)]
-pub(crate) struct Relay(mpsc::Sender<RelayedRequest>);
+pub(crate) struct AdminChannel(mpsc::Sender<RelayedRequest>);
 
-impl Relay {
+impl AdminChannel {
     /// Creates the sender, and the receiver for the admin port.
     pub(crate) fn new() -> (Self, mpsc::Receiver<RelayedRequest>) {
         let (sender, receiver) = mpsc::channel(QUEUED_MAX);

@@ -206,10 +206,9 @@ impl Consensus {
         self.draw_election_timeout(false);
     }
 
-    /// Called when a follower has written the entries up to `through`, though not fsynced them.
-    /// They no longer count as in flight. raft-rs itself waits for the fsync, and would stop
-    /// sending when its window is full.
-    pub(crate) fn peer_wrote(&mut self, peer: ReplicaId, through: LogIndex) {
+    /// Stops counting the entries up to `through` as in flight to a follower, and sends the next ones.
+    /// raft-rs itself waits for the follower's fsync, and would stop sending when its window is full.
+    pub(crate) fn free_window(&mut self, peer: ReplicaId, through: LogIndex) {
         let last_index = self.last_index().0;
         let Some(progress) = self.progress(peer) else {
             return;

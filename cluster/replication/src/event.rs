@@ -49,6 +49,15 @@ pub enum Event {
         /// The last entry sent.
         through: LogIndex,
     },
+    /// The appends up to `through` have entered the relay, which limits the bytes in transit by itself. They no
+    /// longer count as in flight, and the replica sends the next ones. Otherwise the window of messages would be
+    /// full long before the first answer arrives.
+    Relayed {
+        /// The recipient.
+        to: ReplicaId,
+        /// The last entry sent.
+        through: LogIndex,
+    },
     /// An append was not sent, because its entries have to be loaded from the disk first. The replica
     /// sends no more to this follower until [`Event::EntriesLoaded`], or until it answers a heartbeat.
     NotSent {

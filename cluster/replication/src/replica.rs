@@ -213,6 +213,7 @@ impl Replica {
             Event::Tick => self.tick(now, effects),
             Event::Received(envelope, entries) => self.receive(now, envelope, entries, effects),
             Event::SentThrough { to, through } => self.consensus.sent_through(to, through),
+            Event::Relayed { to, through } => self.consensus.free_window(to, through),
             Event::NotSent { to, first } => self.consensus.pause_at(to, first),
             Event::EntriesLoaded(peer) => self.consensus.resume(peer),
             Event::LogBegins { first } => self.consensus.log_begins(first),

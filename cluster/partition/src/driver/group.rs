@@ -63,6 +63,17 @@ impl PartitionDriver {
         );
     }
 
+    /// Reports that appends have entered the relay: see [`Event::Relayed`].
+    pub fn relayed(
+        &mut self,
+        now: Instant,
+        to: ReplicaId,
+        through: LogIndex,
+        outcomes: &mut Vec<Outcome>,
+    ) {
+        self.step(now, Event::Relayed { to, through }, outcomes);
+    }
+
     /// Proposes new voters and learners for the group. Has no effect unless
     /// [`can_change_members`](Self::can_change_members); the caller repeats it.
     pub fn change_members(&mut self, now: Instant, wanted: Members, outcomes: &mut Vec<Outcome>) {
@@ -153,6 +164,12 @@ impl PartitionDriver {
     pub fn written_by(&self, count: usize) -> LogIndex {
         let replica = self.replica.get();
         replica.map_or(LogIndex::ZERO, |replica| replica.written_by(count))
+    }
+
+    /// See [`Replica::streams_to`].
+    pub fn streams_to(&self, follower: ReplicaId) -> bool {
+        let replica = self.replica.get();
+        replica.is_some_and(|replica| replica.streams_to(follower))
     }
 
     /// See [`Replica::followers`].

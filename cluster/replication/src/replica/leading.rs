@@ -85,7 +85,7 @@ impl Replica {
 
     pub(super) fn peer_wrote(&mut self, peer: ReplicaId, through: LogIndex) {
         self.peers.wrote(peer, through);
-        self.consensus.peer_wrote(peer, through);
+        self.consensus.free_window(peer, through);
     }
 
     pub(super) fn peer_restarted(&mut self, peer: ReplicaId) {
@@ -165,6 +165,12 @@ impl Replica {
         };
         let electorate = self.configurations.electorate(self.id);
         !electorate.have_majority(|voter| voter == self.id || follows(voter))
+    }
+
+    /// Whether this replica leads, and sends entries to a follower without waiting for each answer. It does not
+    /// while it searches for the last entry on which their logs agree.
+    pub fn streams_to(&self, follower: ReplicaId) -> bool {
+        self.consensus.matched(follower).is_some()
     }
 
     /// The other members, and the last entry that each is known to have written. Only a leader

@@ -54,6 +54,7 @@ impl Replica {
             | Event::Synced { .. }
             | Event::JournalSynced(_)
             | Event::SentThrough { .. }
+            | Event::Relayed { .. }
             | Event::NotSent { .. }
             | Event::EntriesLoaded(_)
             | Event::LogBegins { .. }

@@ -102,6 +102,20 @@ fn a_follower_catches_up_without_heartbeats_if_every_message_is_cut() {
     }
 }
 
+#[test]
+fn relayed_appends_leave_the_window_of_messages_but_acknowledge_nothing() {
+    let mut world = elected();
+    for index in 2..1_000 {
+        let effects = world.run("propose 1");
+        assert!(
+            effects.contains("send 1->2 term=1 visible=#1 append 1"),
+            "at {index}: {effects}"
+        );
+        world.run(&format!("written {index}"));
+        world.run(&format!("relayed 2 {index}"));
+    }
+}
+
 /// Creates a leader of three voters with one entry, which has begun to offer sleep.
 const QUIET_LEADER: [&str; 22] = [
     "replica voters=3",
@@ -381,6 +395,10 @@ fn event(command: &str, arguments: &[&str], term: Term) -> Event {
             first: LogIndex(number(arguments[0])),
         },
         "peer-restarted" => Event::PeerRestarted(ReplicaId::new(number(arguments[0])).unwrap()),
+        "relayed" => Event::Relayed {
+            to: ReplicaId::new(number(arguments[0])).unwrap(),
+            through: LogIndex(number(arguments[1])),
+        },
         "sent-through" => Event::SentThrough {
             to: ReplicaId::new(number(arguments[0])).unwrap(),
             through: LogIndex(number(arguments[1])),

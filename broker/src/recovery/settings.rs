@@ -6,6 +6,7 @@ use std::rc::Rc;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::ResourceKind;
 use klamm_metadata::controller::{AlterResource, EntityParts, QuotaAlteration, QuotaOp};
+use klamm_metadata::topic_config::RELAY_SETTING;
 use klamm_protocol::ErrorCode;
 use serde_json::{Map, Value, json};
 
@@ -64,10 +65,24 @@ async fn restore_configs(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), E
         }
     };
     let groups = saved["groups"].as_object().into_iter().flatten();
-    let mut resources = vec![resource(ResourceKind::Broker, "", &saved["brokers"])];
+    let brokers = resource(ResourceKind::Broker, "", &saved["brokers"]);
+    // The new cluster may lack the racks for the relay. That must not cost it the other defaults.
+    if saved["brokers"].get(RELAY_SETTING).is_some() {
+        let mut others = brokers.clone();
+        others.changes.retain(|(key, _)| key != RELAY_SETTING);
+        replace_configs(recovery, &[others]).await?;
+    }
+    let mut resources = vec![brokers];
     resources.extend(groups.map(|(id, configs)| resource(ResourceKind::Group, id, configs)));
+    replace_configs(recovery, &resources).await
+}
+
+async fn replace_configs(
+    recovery: &Rc<Recovery>,
+    resources: &[AlterResource<(String, Option<String>)>],
+) -> Result<(), ErrorCode> {
     let altered = controller::change(&recovery.controller, |decider| {
-        decider.alter_configs(&resources, false)
+        decider.alter_configs(resources, false)
     });
     for refusal in altered
         .await?

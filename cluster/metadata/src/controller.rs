@@ -31,6 +31,7 @@ mod mirrors;
 mod partitions;
 mod push;
 mod reassignments;
+mod relay;
 mod replays;
 mod room;
 mod tables;

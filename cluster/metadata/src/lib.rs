@@ -50,6 +50,8 @@ pub use record::{CorruptRecord, ListenerAddress, MetadataRecord, PeerAddress};
 pub use refusal::Refusal;
 pub use setting::{ConfigError, Setting, Table};
 pub use site::{CrowdingScore, Site};
-pub use topic_config::{CleanupPolicy, Configs, TOPIC_SETTINGS, TableSettings, TopicConfig};
+pub use topic_config::{
+    CleanupPolicy, Configs, RelayMode, TOPIC_SETTINGS, TableSettings, TopicConfig,
+};
 pub use topic_ids::TopicIds;
 pub use user::UserImage;

@@ -11,12 +11,14 @@ use crate::layers::BrokerLayers;
 use crate::setting::{ConfigError, Value};
 
 mod obsolete;
+mod relay;
 mod remote;
 mod table;
 mod tables;
 mod throttled;
 
 pub use obsolete::{OBSOLETE_SETTINGS, obsolete};
+pub use relay::{RELAY_SETTING, RelayMode, RelayRefusal};
 pub use remote::{RemoteConfig, RemoteRefusal};
 pub use table::TOPIC_SETTINGS;
 pub use tables::TableSettings;
@@ -86,6 +88,10 @@ pub struct TopicConfig {
     pub unclean_leader_election_enable: bool,
     /// `errors.deadletterqueue.group.enable`.
     pub takes_dead_letters: bool,
+    /// `klamm.relay`.
+    pub relay: RelayMode,
+    /// Whether the brokers have an object store for the relay. This is not a topic setting.
+    pub has_relay_store: bool,
     /// The settings for remote storage.
     pub remote: RemoteConfig,
     /// The settings of the topic's table.
@@ -205,6 +211,8 @@ impl TopicConfig {
         min_insync_replicas: 0,
         unclean_leader_election_enable: false,
         takes_dead_letters: false,
+        relay: RelayMode::None,
+        has_relay_store: false,
         remote: RemoteConfig::NONE,
         table: TableSettings::NONE,
         leader_throttled: ThrottledReplicas::NONE,
@@ -253,6 +261,7 @@ impl TopicConfig {
             "follower.replication.throttled.replicas" => {
                 self.follower_throttled = ThrottledReplicas::of(value);
             }
+            RELAY_SETTING => self.relay = RelayMode::of(text(value)),
             "remote.storage.enable" => self.remote.is_enabled = *value == Value::Boolean(true),
             "local.retention.ms" => self.remote.local_retention_ms = number(value),
             "local.retention.bytes" => self.remote.local_retention_bytes = number(value),

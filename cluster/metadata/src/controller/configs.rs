@@ -286,10 +286,14 @@ impl Controller<'_> {
                     .check_remote_after(&self.topic_defaults.with(before))
                     .map_err(ConfigError::from)?;
                 self.check_table(&resource.name, (configs, before), records)?;
+                self.check_relay(resource, configs)?;
             }
             ResourceKind::Group => GroupDefaults::of(&self.layers).check(configs)?,
             ResourceKind::ClientMetrics => drop(Subscription::parse(configs)?),
-            ResourceKind::Broker => self.check_broker(configs)?,
+            ResourceKind::Broker => {
+                self.check_broker(configs)?;
+                self.check_relay(resource, configs)?;
+            }
         }
         Ok(())
     }

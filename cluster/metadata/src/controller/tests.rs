@@ -159,7 +159,9 @@ impl World {
     pub(super) fn with<R>(&mut self, decide: impl FnOnce(&mut Controller<'_>) -> Decision<R>) -> R {
         let image = self.image.clone();
         let layers = layers(&image, &self.fixed);
-        let topic_defaults = TopicConfig::defaults(&layers).with_remote_storage(true);
+        let topic_defaults = TopicConfig::defaults(&layers)
+            .with_remote_storage(true)
+            .with_relay_store(true);
         let mut controller = Controller {
             image: &image,
             alive: &self.alive,

@@ -258,12 +258,14 @@ impl Controller<'_> {
         let mut configs = non_null(&topic.configs)?;
         configs.retain(|key, _| obsolete(key).is_none());
         let config = self.topic_defaults.with(&configs);
+        let resource = ConfigResource::new(ResourceKind::Topic, topic.name.as_str());
         // A topic with an id is being restored, and had these settings before. They may contradict
         // the defaults of this cluster, but without the topic, its archive would be removed.
         if id.is_none() {
             self.topic_defaults.check(&configs)?;
             let nothing = Configs::new();
             self.check_table(&topic.name, (&configs, &nothing), records)?;
+            self.check_relay(&resource, &configs)?;
         }
         let partitions = self.assign(topic, turn, room)?;
         match name.as_str() {
@@ -279,7 +281,7 @@ impl Controller<'_> {
         let id = id.unwrap_or_else(|| self.unused_id());
         records.push(MetadataRecord::Topic { name, id });
         for (key, value) in &configs {
-            let resource = ConfigResource::new(ResourceKind::Topic, topic.name.as_str());
+            let resource = resource.clone();
             let key = key.clone();
             let value = Some(value.clone());
             records.push(MetadataRecord::Config {

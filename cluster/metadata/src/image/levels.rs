@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 /// exchange.
 pub const KLAMM_VERSION: &str = "klamm.version";
 /// The highest level of [`KLAMM_VERSION`] that this broker supports.
-pub const KLAMM_VERSION_LEVEL: u16 = 17;
+pub const KLAMM_VERSION_LEVEL: u16 = 18;
 /// The level of [`KLAMM_VERSION`] that introduced unclean elections.
 pub const UNCLEAN_ELECTIONS_LEVEL: u16 = 2;
 /// The level of [`KLAMM_VERSION`] that introduced snapshots in the metadata log, and the claim of an
@@ -62,6 +62,9 @@ pub const TABLE_PARTITIONS_LEVEL: u16 = 16;
 /// The level of [`KLAMM_VERSION`] from which on push subscriptions can have credentials and a schedule for their
 /// retries. An older broker would call without the credentials, and could not read the schedule.
 pub const PUSH_OPTIONS_LEVEL: u16 = 17;
+/// The level of [`KLAMM_VERSION`] from which on the metadata can turn on the relay. An older controller would refuse
+/// each later change of the topic's settings, because one of them is unknown.
+pub const RELAY_LEVEL: u16 = 18;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use super::{Kind, Setting, SupportLevel, ValidValues};
-use crate::topic_config::RemoteRefusal;
+use crate::topic_config::{RelayRefusal, RemoteRefusal};
 
 /// A parsed value. It is printed in the same format as in Kafka (`ConfigDef.convertToString`).
 #[derive(Clone, Debug, PartialEq)]
@@ -66,6 +66,9 @@ pub enum ConfigError {
     /// The settings for remote storage contradict others.
     #[error(transparent)]
     Remote(#[from] RemoteRefusal),
+    /// The relay cannot be turned on.
+    #[error(transparent)]
+    Relay(#[from] RelayRefusal),
     /// These settings do not allow a table.
     #[error("{0}")]
     Table(String),

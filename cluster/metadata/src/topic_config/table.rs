@@ -1,6 +1,7 @@
 //! The table of topic settings: all settings of Kafka 4.4 (`LogConfig`, `TopicConfig`) with their
 //! defaults and ranges, the broker settings that provide their defaults, and Klamm's own.
 
+use super::{RELAY_SETTING, RelayMode};
 use crate::setting::{Kind, Setting, Synonym, Table, Unit, ValidValues, setting};
 
 /// All settings of a topic.
@@ -176,6 +177,10 @@ const REPLICATION: &[Setting] = &[
     topic("follower.replication.throttled.replicas", Kind::List, Some(""))
         .valid(ValidValues::ThrottledReplicas)
         .says("The replicas whose receiving rate is limited by `follower.replication.throttled.rate`. List `partition:broker` pairs such as `0:1,1:2`, or use `*` for all replicas. Followers that are close behind their leader are never throttled."),
+    topic(RELAY_SETTING, Kind::String, Some("none"))
+        .valid(ValidValues::OneOf(&RelayMode::NAMES))
+        .synonyms(&[Synonym::same(RELAY_SETTING)])
+        .says("Whether to [replicate through the object store](relay.md), which avoids the charge for traffic between zones. With `spare`, only followers that acknowledgements do not wait for use the store. With `all`, all followers in other racks use it, and producers wait about 0.3 seconds longer."),
     topic("klamm.mirror.successor", Kind::String, None)
         .internal()
         .says("The id of the standby cluster that takes over the topic in a [planned switch](standby.md#planned-switch). The standby sets this value automatically."),

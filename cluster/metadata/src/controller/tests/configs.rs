@@ -612,3 +612,49 @@ fn archived_records_are_deleted_only_on_request() {
         0
     );
 }
+
+#[test]
+fn the_relay_needs_two_racks_and_its_level_but_only_when_it_is_turned_on() {
+    let mut world = with_topic();
+    let relay = |mode| [change("klamm.relay", SET, Some(mode))];
+    let new_topic = |name| NewTopic {
+        configs: vec![("klamm.relay".to_owned(), Some("all".to_owned()))],
+        ..NewTopic::with_defaults(name)
+    };
+    for (id, rack) in [(2, "a"), (3, "b")] {
+        for (code, text) in [
+            alter(&mut world, TOPIC, "t1", &relay("spare")),
+            alter(&mut world, BROKER, "", &relay("all")),
+            told(world.create(new_topic("t2"))),
+        ] {
+            assert!(
+                code == 40 && text.contains("at least two racks"),
+                "{code} {text}"
+            );
+        }
+        assert_eq!(alter(&mut world, TOPIC, "t1", &relay("none")).0, 0);
+        world.start(Registration {
+            rack: Some(rack.to_owned()),
+            ..super::registration(id)
+        });
+    }
+    let (_, text) = told(world.create(new_topic("__consumer_offsets")));
+    assert!(text.contains("internal topics"), "{text}");
+    world.check_needs_level(crate::image::RELAY_LEVEL, |world| {
+        alter(world, TOPIC, "t1", &relay("spare")).0
+    });
+
+    world.alive.remove(&BrokerId(3));
+    world.unregister(3).unwrap();
+    assert_eq!(
+        alter(
+            &mut world,
+            TOPIC,
+            "t1",
+            &[change("retention.ms", SET, Some("5"))]
+        )
+        .0,
+        0
+    );
+    assert_eq!(alter(&mut world, TOPIC, "t1", &relay("all")).0, 40);
+}

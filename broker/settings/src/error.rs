@@ -263,9 +263,20 @@ pub enum SettingsConflict {
     /// No log directory is given, or one of them twice.
     #[error("log.dirs must name at least one directory, and none twice log.dirs={0}")]
     LogDirs(String),
-    /// The URL of the archive is invalid.
-    #[error("invalid archive settings: {reason} klamm.archive.url={text}")]
-    Archive {
+    /// The relay is the default for topics, but cannot work.
+    #[error(transparent)]
+    Relay(#[from] klamm_metadata::topic_config::RelayRefusal),
+    /// Records would be sent directly before their object is written.
+    #[error("klamm.relay.timeout.ms includes klamm.relay.window.ms, so it must be longer")]
+    RelayTimeout,
+    /// An object takes at most a quarter of the buffer, so each one would be too small to be written.
+    #[error("klamm.relay.buffer.bytes must be at least four times klamm.relay.min.bytes")]
+    RelayBuffer,
+    /// The URL of an object store is invalid.
+    #[error("invalid object store settings: {reason} {setting}={text}")]
+    Store {
+        /// The setting with the URL.
+        setting: &'static str,
         /// The value.
         text: String,
         /// The reason.

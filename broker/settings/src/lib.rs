@@ -30,6 +30,7 @@ mod page;
 mod push;
 mod quorum;
 mod registry;
+mod relay;
 mod resolve;
 mod scope;
 mod security;
@@ -51,6 +52,7 @@ pub use page::settings_page;
 pub use push::PushConfig;
 pub use quorum::QuorumError;
 pub use registry::{RegistryConfig, RegistryServer};
+pub use relay::RelayConfig;
 use resolve::checked_log_level;
 pub use security::{
     AuthorizerConfig, IdentityProvider, SaslConfig, SecurityConfig, TlsConfig, TokenConfig,

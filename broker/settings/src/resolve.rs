@@ -5,6 +5,7 @@ mod archive;
 mod coordinators;
 mod ingest;
 mod network;
+mod relay;
 mod security;
 
 use std::net::IpAddr;
@@ -36,7 +37,9 @@ pub(super) fn resolve(
     settings: &Settings,
     layers: BrokerLayers<'_>,
 ) -> Result<BrokerConfig, SettingsConflict> {
-    resolve_with(settings, layers, listeners(layers)?)
+    let config = resolve_with(settings, layers, listeners(layers)?)?;
+    relay::check_default(&config)?;
+    Ok(config)
 }
 
 /// The listeners for clients, the admin port, and the ports of the console and for devices.
@@ -65,8 +68,11 @@ pub(super) fn resolve_with(
 ) -> Result<BrokerConfig, SettingsConflict> {
     let r = Resolver { layers };
     let archive = r.archive()?;
+    let network = r.network(&listeners)?;
+    let relay = r.relay(&archive, &network)?;
     let topic_defaults = TopicConfig::defaults(&layers)
         .with_remote_storage(archive.place.is_some())
+        .with_relay_store(relay.place.is_some())
         .with_schema_registry(archive.registry.is_some())
         .with_rest_catalog(archive.catalogs.rest.is_some());
     Ok(BrokerConfig {
@@ -75,7 +81,7 @@ pub(super) fn resolve_with(
         tokens: r.tokens(),
         authorizer: r.authorizer()?.map(Arc::new),
         cluster: r.cluster(&listeners)?,
-        network: r.network(&listeners)?,
+        network,
         listeners,
         balance: r.balance(),
         throttles: r.throttles(),
@@ -85,6 +91,7 @@ pub(super) fn resolve_with(
         memory: r.memory(),
         cleaner: r.cleaner(),
         archive,
+        relay,
         fetch: r.fetch(),
         producers: r.producers(),
         quotas: r.quotas(),

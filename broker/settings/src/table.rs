@@ -15,6 +15,7 @@ mod ingest;
 mod log;
 mod mirrors;
 mod network;
+mod relay;
 mod security;
 mod topic_defaults;
 mod transactions;
@@ -30,6 +31,7 @@ pub static BROKER_SETTINGS: Table = Table::new(&[
     log::ROWS,
     cleaner::ROWS,
     archive::ROWS,
+    relay::ROWS,
     mirrors::ROWS,
     groups::ROWS,
     transactions::ROWS,
@@ -52,6 +54,7 @@ pub(super) const PARTS: &[(&str, &[Setting])] = &[
     ("Housekeeping of the log", log::ROWS),
     ("Compaction", cleaner::ROWS),
     ("The archive", archive::ROWS),
+    ("The relay", relay::ROWS),
     ("Mirrors", mirrors::ROWS),
     ("Producers, consumer groups and offsets", groups::ROWS),
     ("Transactions", transactions::ROWS),

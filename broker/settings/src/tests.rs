@@ -27,6 +27,7 @@ mod memory;
 mod prefixes;
 mod providers;
 mod quorum;
+mod relay;
 mod security;
 
 #[test]

@@ -50,6 +50,8 @@ pub struct BrokerConfig {
     pub cleaner: CleanerConfig,
     /// The archive.
     pub archive: ArchiveConfig,
+    /// Replication through an object store.
+    pub relay: crate::RelayConfig,
     /// Limits for client connections and requests.
     pub network: NetworkConfig,
     /// Fetch requests.

@@ -143,10 +143,6 @@ impl Resolver<'_> {
 
     fn archive_place(&self) -> Result<Option<ArchivePlace>, SettingsConflict> {
         let text = self.text("klamm.archive.url");
-        let impossible = |reason: String| SettingsConflict::Archive {
-            text: text.clone(),
-            reason,
-        };
         if text == "none" {
             return Ok(None);
         }
@@ -156,8 +152,19 @@ impl Resolver<'_> {
             let dir = self.log_dirs()?.swap_remove(0).join(OWN_DIRECTORY);
             return Ok(is_alone.then_some(ArchivePlace::Directory(dir)));
         }
+        self.place("klamm.archive.url").map(Some)
+    }
+
+    /// The directory or bucket that a setting names.
+    pub(super) fn place(&self, setting: &'static str) -> Result<ArchivePlace, SettingsConflict> {
+        let text = self.text(setting);
+        let impossible = |reason: String| SettingsConflict::Store {
+            setting,
+            text: text.clone(),
+            reason,
+        };
         if let Some(path) = text.strip_prefix("dir:").filter(|path| !path.is_empty()) {
-            return Ok(Some(ArchivePlace::Directory(PathBuf::from(path))));
+            return Ok(ArchivePlace::Directory(PathBuf::from(path)));
         }
         let Some(bucket) = text.strip_prefix("s3://") else {
             return Err(impossible(
@@ -168,7 +175,7 @@ impl Resolver<'_> {
         settings
             .check()
             .map_err(|error| impossible(error.to_string()))?;
-        Ok(Some(ArchivePlace::Bucket(Box::new(settings))))
+        Ok(ArchivePlace::Bucket(Box::new(settings)))
     }
 
     fn bucket(&self, path: &str) -> Result<S3Settings, SettingsConflict> {

@@ -35,6 +35,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("cluster/mirror", "admin-api metadata model protocol"),
     ("cluster/operations", "admin-api metadata model"),
     ("cluster/partition", "metadata model replication storage"),
+    ("cluster/relay", "metadata model replication"),
     ("cluster/replication", "model"),
     ("records/schema", "model"),
     // Decodes the records of the coordinators, too.
@@ -49,7 +50,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("cli/push-worker", "admin-api push identity model s3 view"),
     // A setting may name an object store; the rules for topic settings are metadata.
     ("broker/settings", "push identity metadata model mqtt properties tiering"),
-    ("broker/data-plane", "identity metadata model partition protocol replication settings storage"),
+    ("broker/data-plane", "identity metadata model partition protocol relay replication settings storage"),
     ("broker/archive", "admin-api data-plane lake metadata model partition protocol settings storage table tiering"),
     // These use the data plane's sockets and frames, but never its state.
     ("broker/client", "data-plane model protocol"),
@@ -58,7 +59,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("broker/gateway", "client data-plane http identity metadata model protocol search settings view"),
     ("broker/ingest", "client data-plane http identity metadata model mqtt protocol settings view"),
     ("broker", "admin-api archive cli client coordinator data-plane push gateway http identity ingest lake metadata \
-                mirror model operations partition protocol push-worker replication s3 settings mirror-client storage table tiering"),
+                mirror model operations partition protocol push-worker relay replication s3 settings mirror-client storage table tiering"),
 ];
 
 /// External crates, each with the only folders whose crates may use it directly.

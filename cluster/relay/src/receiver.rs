@@ -1,0 +1,43 @@
+//! The receiving end of a lane.
+//!
+//! Reads from the store finish in any order. A section that was late arrives twice: over the connection, and from the
+//! store. The receiver passes each section on once, in the order of the numbers.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::SectionNumber;
+
+/// The sections of one connection that have arrived, and are not handled yet.
+#[derive(Debug, Default)]
+pub struct Receiver {
+    next: SectionNumber,
+    waiting: BTreeMap<SectionNumber, Bytes>,
+}
+
+impl Receiver {
+    /// Whether the section has not arrived yet.
+    pub fn lacks(&self, section: SectionNumber) -> bool {
+        section >= self.next && !self.waiting.contains_key(&section)
+    }
+
+    /// Adds a section, unless it has arrived before.
+    pub fn insert(&mut self, section: SectionNumber, frames: Bytes) {
+        if self.lacks(section) {
+            self.waiting.insert(section, frames);
+        }
+    }
+
+    /// Takes the next section, if it has arrived.
+    pub fn pop(&mut self) -> Option<Bytes> {
+        let frames = self.waiting.remove(&self.next)?;
+        self.next.0 += 1;
+        Some(frames)
+    }
+
+    /// The size of the waiting sections.
+    pub fn size_bytes(&self) -> usize {
+        self.waiting.values().map(Bytes::len).sum()
+    }
+}

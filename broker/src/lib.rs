@@ -31,6 +31,7 @@ mod operations;
 mod peer_port;
 mod push;
 mod recovery;
+mod relay_store;
 mod repairs;
 mod replays;
 mod sharing;

@@ -304,7 +304,7 @@ fn successor(shard: &Shard, partition: &Partition) -> Option<BrokerId> {
     let mut able = driver.followers().filter_map(|(replica, _)| {
         let holder = partition.broker_of(replica)?;
         let can_lead = voters.contains(&replica)
-            && driver.has_caught_up(replica)
+            && partition.has_caught_up(replica)
             && shard.peers.can_lead(holder, partition.group());
         can_lead.then_some(holder)
     });

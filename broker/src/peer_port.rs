@@ -19,8 +19,9 @@ use klamm_data_plane::peer::incoming::IncomingConnection;
 use klamm_data_plane::peer::replies::Replies;
 use klamm_data_plane::peer::socket::{self, Frames, LinkError};
 use klamm_data_plane::peer::wire::{
-    self, FRAME_BYTES_MAX, Frame, Greeting, GreetingRefusal, Levels, Purpose,
+    self, FRAME_BYTES_MAX, Frame, Greeting, GreetingRefusal, Levels, Purpose, RelayFrame,
 };
+use klamm_data_plane::shard::relay::IncomingLane;
 use klamm_data_plane::tasks;
 use klamm_data_plane::wakeup::Alarm;
 use klamm_identity::cluster::user_of;
@@ -180,6 +181,7 @@ async fn read_link(
     let replies = Replies::new(writer);
     let incoming = Rc::new(IncomingConnection::new(&greeting, &replies));
     shard.incoming_link(from, &incoming, greeting.address);
+    let lane = IncomingLane::new(shard, from, &incoming, &replies);
     let mut frames = Frames::new(reader, FRAME_BYTES_MAX);
     let mut alarm = Alarm::new(shard.clock, shard.clock.now());
     let mut silences = 0;
@@ -208,7 +210,7 @@ async fn read_link(
             }
             Err(error) => break error,
         }
-        let handle = || handle_frame(broker, from, &mut frames, &replies);
+        let handle = || handle_frame(broker, from, &mut frames, &replies, &lane);
         let handled = repeat_for(TURN_TIME, shard.clock, handle);
         // Sends the resulting messages together.
         shard.peers.flush();
@@ -230,8 +232,12 @@ fn handle_frame(
     from: BrokerId,
     frames: &mut Frames,
     replies: &Rc<Replies>,
+    lane: &Rc<IncomingLane>,
 ) -> Result<bool, LinkError> {
     let shard = &broker.shard;
+    if lane.is_at_barrier() && lane.step() {
+        return Ok(true);
+    }
     let Some(frame) = frames.next_buffered()? else {
         return Ok(false);
     };
@@ -242,6 +248,7 @@ fn handle_frame(
                 shard.peers.note_leader(from, led);
             }
         }
+        Frame::Relay(body) => lane.take_frame(RelayFrame::decode(body)?)?,
         Frame::Unfit(replicas) => shard.update_unfit(from, replicas),
         Frame::Request { number, body } => answer(broker, replies, number, body),
         Frame::Reply { .. } => {

@@ -345,6 +345,8 @@ struct Threads {
     disk: Arc<dyn Disk>,
     /// The archive's threads, and the functions that the binary provides.
     archive: (Handle, BinaryHooks),
+    /// The threads for the relay's encryption and requests.
+    relay: Handle,
     /// The thread for TLS handshakes with clients.
     handshakes: Handle,
     /// The thread for TLS handshakes with other brokers.
@@ -386,6 +388,13 @@ impl Threads {
         let archive = archive_runtime()?;
         let handle = archive.handle().clone();
         runtimes.push(archive);
+        let can_relay = config.cluster.is_some()
+            && config.identity.rack.is_some()
+            && config.relay.place.is_some();
+        let runtime = can_relay.then(relay_runtime).transpose()?;
+        // Other brokers only ever find out that they cannot relay, which needs no threads of their own.
+        let relay = runtime.as_ref().map_or(&handle, Runtime::handle).clone();
+        runtimes.extend(runtime);
         let runtime = handshake_runtime("klamm-handshake")?;
         let handshakes = runtime.handle().clone();
         runtimes.push(runtime);
@@ -401,6 +410,7 @@ impl Threads {
                 cleaner,
                 disk,
                 archive: (handle, outside),
+                relay,
                 handshakes,
                 peer_handshakes,
             },
@@ -419,6 +429,17 @@ fn archive_runtime() -> io::Result<Runtime> {
         .max_blocking_threads(ARCHIVE_THREADS_MAX)
         .thread_name("klamm-archive")
         .on_thread_start(background::lower_priority)
+        .enable_all()
+        .build()
+}
+
+/// The runtime for the relay. Producers wait for it, so it has normal priority, and does not share the archive's
+/// thread. With two threads, a section is decrypted while an object is encrypted.
+fn relay_runtime() -> io::Result<Runtime> {
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .max_blocking_threads(ARCHIVE_THREADS_MAX)
+        .thread_name("klamm-relay")
         .enable_all()
         .build()
 }

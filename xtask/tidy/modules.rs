@@ -69,6 +69,7 @@ const BROKER: &[Layer] = &[
             "carries requests to the admin port's thread",
         ),
         ("closer", "closes files on a thread of its own"),
+        ("relay_store", "the objects of the relay"),
     ],
 ];
 

@@ -6,6 +6,7 @@ pub mod history;
 pub mod ingest;
 pub mod logins;
 pub mod meter;
+pub mod relay;
 pub mod store_requests;
 pub mod traffic;
 
@@ -18,6 +19,7 @@ use klamm_protocol::{APIS, ApiKey, ErrorCode, Response};
 use self::count::{Count, Histogram};
 use self::ingest::IngestCounters;
 use self::logins::Logins;
+use self::relay::RelayCounters;
 use self::store_requests::Requests;
 use self::traffic::{Flow, Traffic};
 
@@ -105,6 +107,8 @@ pub struct Counters {
     pub archive_read_bytes: Count,
     /// Requests to the archive's object store.
     pub archive_requests: Arc<Requests>,
+    /// Requests and fallbacks of the relay.
+    pub relay: RelayCounters,
     /// Records that were deleted before they were archived, because the disk was full.
     pub archive_dropped_records: Count,
     /// Times from the results of transactions until all of their partitions had a marker.
@@ -351,6 +355,7 @@ impl Default for Counters {
             table_deleted_files: Count::default(),
             archive_read_bytes: Count::default(),
             archive_requests: Arc::default(),
+            relay: RelayCounters::default(),
             archive_dropped_records: Count::default(),
             marking_times: Histogram::of_times(),
             unowned_transactions: Count::default(),

@@ -12,6 +12,7 @@ pub mod holders;
 mod in_sync;
 mod link;
 pub mod load;
+mod relaying;
 pub(crate) mod replicas;
 mod waiters;
 mod work;
@@ -40,6 +41,7 @@ use self::flushing::FlushState;
 use self::holders::Holders;
 use self::in_sync::InSyncTracker;
 use self::load::Load;
+use self::relaying::RelayState;
 use self::waiters::Waiters;
 pub use self::waiters::{News, Waiter};
 pub use self::work::Work;
@@ -91,6 +93,7 @@ pub struct Partition {
     /// Whether the replica's clock is running.
     ticks: Cell<bool>,
     pub(crate) flushing: FlushState,
+    pub(crate) relay: RelayState,
     /// Change of leadership since the last call of `take_leadership`.
     leadership: Cell<Option<Leadership>>,
     /// Whether the replica has caught up after a loss of power since the last call of
@@ -129,6 +132,7 @@ impl Partition {
         (traffic, load): (Arc<TopicTraffic>, Load),
     ) -> Self {
         Self {
+            relay: RelayState::new(&id.topic, &config),
             id,
             topic_id,
             holders: RefCell::new(holders),
@@ -270,6 +274,7 @@ impl Partition {
 
     /// Changes the topic's settings.
     pub(crate) fn set_config(&self, now: Instant, topic: Rc<TopicConfig>, log: LogConfig) {
+        self.relay.configure(&self.id.topic, &topic);
         self.config.replace(topic);
         let mut outcomes = Vec::new();
         self.driver.borrow_mut().set_config(now, log, &mut outcomes);

@@ -250,7 +250,8 @@ impl Peers {
         self.is_alive(broker) && !self.lost.borrow().contains_key(&broker)
     }
 
-    fn link(&self, broker: BrokerId) -> Option<Rc<Link>> {
+    /// The link to another broker, whether it is connected or not.
+    pub(crate) fn link(&self, broker: BrokerId) -> Option<Rc<Link>> {
         self.links.borrow().get(&broker).cloned()
     }
 
@@ -353,6 +354,7 @@ impl Peers {
         broker: BrokerId,
         ended: &Rc<IncomingConnection>,
     ) -> bool {
+        ended.end();
         let mut all = self.incoming.borrow_mut();
         let is_current = all
             .get(&broker)

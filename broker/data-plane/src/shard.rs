@@ -22,6 +22,7 @@ pub mod log_starts;
 pub mod lost_cluster;
 mod metadata_log;
 mod reading;
+pub mod relay;
 mod syncing;
 mod ticks;
 pub mod topics;
@@ -53,6 +54,7 @@ use self::hosting::HostingState;
 use self::journals::Journals;
 use self::links::Links;
 use self::lost_cluster::LostCluster;
+use self::relay::{Relay, RelayStore};
 use self::syncing::Syncs;
 use self::ticks::Ticks;
 use self::topics::Topics;
@@ -132,6 +134,7 @@ pub struct Shard {
     pub health: Arc<Health>,
     /// Why this broker lets others lead, as last reviewed.
     withdrawal_causes: RefCell<Vec<withdrawal::Cause>>,
+    relay: Relay,
     links: Links,
     /// The brokers with which this one takes part in elections.
     pub electors: RefCell<Electors>,
@@ -176,6 +179,8 @@ pub struct ShardParts {
     pub health: Arc<Health>,
     /// The threads for work that may block.
     pub background: Background,
+    /// The object store of the relay.
+    pub relay_store: Rc<dyn RelayStore>,
 }
 
 impl Shard {
@@ -200,6 +205,7 @@ impl Shard {
             copy_throttles: CopyThrottles::new(parts.clock),
             health: parts.health,
             withdrawal_causes: RefCell::default(),
+            relay: Relay::new(&parts.config.relay, parts.relay_store),
             links: Links::default(),
             electors: RefCell::default(),
             clocks: Clocks::default(),
@@ -453,7 +459,7 @@ impl Shard {
     }
 
     /// Applies the current settings and links of their topics to partitions.
-    pub fn reconfigure<'a>(&self, partitions: impl Iterator<Item = &'a Rc<Partition>>) {
+    pub fn reconfigure<'a>(self: &Rc<Self>, partitions: impl Iterator<Item = &'a Rc<Partition>>) {
         let config = self.config();
         let image = self.image();
         let now = self.clock.now();
@@ -468,12 +474,15 @@ impl Shard {
             known = Some((name, settings.clone()));
             let log_config = opening::log_config(&settings, &config);
             partition.set_config(now, settings, log_config);
+            // With `none`, no later message looks at the routes, so followers have to leave their lanes now.
+            self.review_routes(partition, now);
             let link = image.link(partition.topic_id()).cloned();
             if link != partition.link() {
                 partition.set_link(link);
             }
             changed.push(partition.clone());
         }
+        self.peers.flush();
         // A new `flush.messages` may have made records visible immediately.
         self.settle(&changed);
     }

@@ -164,6 +164,7 @@ fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
         cleaner: pool("klamm-cleaner", 1),
         disk,
         archive: (runtime.clone(), outside),
+        relay: runtime.clone(),
         handshakes: runtime.clone(),
         peer_handshakes: runtime,
     }

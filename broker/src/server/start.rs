@@ -54,6 +54,7 @@ use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
 use crate::push::PushSupervisor;
 use crate::recovery::{lost_cluster, old_disks};
+use crate::relay_store::RelayObjects;
 use crate::replays::Replays;
 use crate::upkeep;
 
@@ -89,6 +90,7 @@ pub(super) async fn start(
         cleaner,
         disk,
         archive: (archive_runtime, outside),
+        relay: relay_runtime,
         handshakes: _,
         peer_handshakes,
     } = threads;
@@ -146,13 +148,20 @@ pub(super) async fn start(
         .into_iter()
         .map(|bound| (bound.listener, bound.advertised))
         .unzip();
-    let meter = Meter::new(clock, counters);
+    let meter = Meter::new(clock, counters.clone());
     let introduction = Introduction {
         cluster_id: owner.cluster_id.clone(),
         broker: owner.node_id,
         incarnation,
         address: peers.as_ref().map(|port| port.advertised.clone()),
     };
+    let relay_store = RelayObjects::new(
+        config.relay.clone(),
+        &introduction,
+        outside.open_bucket,
+        relay_runtime,
+        counters.relay.requests.clone(),
+    );
     let internal_address = peers.as_ref().or(private_port.as_ref());
     let internal_address = internal_address.map(|port| port.advertised.clone());
     let shard = Rc::new(Shard::new(ShardParts {
@@ -165,6 +174,7 @@ pub(super) async fn start(
         peers: Peers::new(introduction, Rc::new(encryption(&owner.cluster_id))),
         disks: Disks::new(config.identity.log_dirs.clone()),
         health: health.clone(),
+        relay_store: Rc::new(relay_store),
         log_dirs,
         background,
         config,

@@ -71,7 +71,7 @@ fn next_step(shard: &Shard, partition: &Partition) -> Option<Step> {
                 let group = partition.group();
                 shard.peers.can_lead(holder, group)
             });
-            can_lead && driver.has_caught_up(replica)
+            can_lead && partition.has_caught_up(replica)
         },
     };
     standing.next_step(wanted)
@@ -107,7 +107,7 @@ pub(crate) fn restore_preferred_leaders(shard: &Rc<Shard>) {
         let is_back = shard.peers.has_been_reached(preferred, delay, now)
             && shard.peers.can_lead(preferred, group)
             && image.duty(preferred).leads();
-        (is_back && driver.has_caught_up(replica)).then_some((group, preferred))
+        (is_back && partition.has_caught_up(replica)).then_some((group, preferred))
     });
     let successors: Vec<_> = successors.take(TRANSFERS_MAX).collect();
     for (group, successor) in successors {

@@ -39,7 +39,8 @@ pub(crate) async fn connect(
         .map(Some)
 }
 
-async fn open_without_probe(
+/// Opens a store without checking that it can hold an archive. `requests` counts its requests.
+pub async fn open_without_probe(
     place: ArchivePlace,
     open_bucket: BucketOpener,
     requests: Arc<Requests>,

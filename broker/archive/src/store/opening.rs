@@ -17,7 +17,7 @@ use klamm_tiering::{
     claim_archive, probe,
 };
 
-pub use super::connecting::{described, open_store};
+pub use super::connecting::{described, open_store, open_without_probe};
 use super::location;
 pub use super::open_error::OpenError;
 use super::open_error::WrongLocation;

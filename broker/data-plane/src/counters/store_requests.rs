@@ -1,4 +1,4 @@
-//! Counts requests to the archive's object store, which are billed.
+//! Counts requests to an object store, which are billed.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

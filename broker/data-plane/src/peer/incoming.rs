@@ -1,5 +1,6 @@
 //! The connection over which another broker sends to this one.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -15,11 +16,13 @@ use crate::wakeup::Wakeup;
 #[derive(Debug)]
 pub struct IncomingConnection {
     /// Identifies the process at the other end.
-    pub(super) incarnation: TopicId,
+    pub(crate) incarnation: TopicId,
     /// The way back, if the other broker's version reads messages from it.
     pub(super) replies: Option<Rc<Replies>>,
     /// Set when a newer connection replaces this one, whose messages no longer count.
     superseded: Wakeup,
+    /// Whether the connection has ended or was replaced.
+    is_over: Cell<bool>,
 }
 
 impl IncomingConnection {
@@ -29,6 +32,7 @@ impl IncomingConnection {
             incarnation: greeting.incarnation,
             replies: (greeting.level() >= Levels::RETURNED_REPLIES).then(|| replies.clone()),
             superseded: Wakeup::default(),
+            is_over: Cell::new(false),
         }
     }
 
@@ -45,7 +49,17 @@ impl IncomingConnection {
         poll_fn(|context| Poll::Ready(self.check_current(context))).await
     }
 
+    /// Whether the connection has ended or was replaced. For other tasks than the one that reads it.
+    pub(crate) fn is_over(&self) -> bool {
+        self.is_over.get()
+    }
+
+    pub(super) fn end(&self) {
+        self.is_over.set(true);
+    }
+
     pub(super) fn supersede(&self) {
+        self.end();
         self.superseded.set();
     }
 }

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use klamm_model::{BrokerId, Instant, TopicId};
 use klamm_partition::OutgoingMessage;
 use klamm_protocol::ErrorCode;
+use klamm_relay::SectionNumber;
 use klamm_replication::frame::Format;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::MissedTickBehavior;
@@ -27,7 +28,7 @@ use super::send_buffer::SendBuffer;
 use super::socket::{self, Frames, KEEPALIVE_INTERVAL, LinkError};
 use super::wire::{
     self, Address, FRAME_BYTES_MAX, Frame, Greeting, GreetingAcceptance, Group, LeaderAnnouncement,
-    Levels,
+    Levels, RelayFrame,
 };
 use crate::channel::{Channel, Writer};
 use crate::clock::Clock;
@@ -65,6 +66,8 @@ pub struct LinkState {
     pub connections: u64,
     /// The number of bytes written to all connections.
     pub sent_bytes: u64,
+    /// The number of bytes that have reached the broker through the relay's store instead.
+    pub relayed_bytes: u64,
 }
 
 /// A new connection, for [`Link::serve`].
@@ -77,6 +80,9 @@ pub(crate) struct NewConnection {
 pub(crate) trait MessageHandler {
     /// Handles one message, which is encoded as in `klamm_replication::frame`.
     fn take_message(&self, from: BrokerId, group: Group, envelope: Bytes);
+
+    /// Handles the answer to a pointer of the relay.
+    fn take_receipt(&self, from: BrokerId, section: SectionNumber, result: Result<(), String>);
 
     /// Called after all messages that have arrived together.
     fn messages_taken(&self);
@@ -99,6 +105,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// How many bytes may wait for a broker that does not read. Beyond that, the connection is
 /// replaced, and replicas continue from where the other broker is by then.
 const UNSENT_BYTES_MAX: usize = 256 << 20;
+
+const NOT_A_REPLY: LinkError = LinkError::ClosedHere("it sent something other than a reply");
 
 impl Link {
     pub(super) fn new(broker: BrokerId, address: Address, now: Instant) -> Self {
@@ -225,6 +233,19 @@ impl Link {
             let bytes = replies.send_message(group, message, format);
             self.state.borrow_mut().sent_bytes += bytes as u64;
         }
+    }
+
+    /// Queues a frame that consists of `head` and `rest`.
+    pub(crate) fn send_frame(&self, head: &Bytes, rest: &[Bytes]) {
+        self.send(|unsent| {
+            unsent.push(head);
+            rest.iter().for_each(|piece| unsent.push(piece));
+        });
+    }
+
+    /// Counts bytes that have reached the broker through the relay's store.
+    pub(crate) fn count_relayed(&self, bytes: usize) {
+        self.state.borrow_mut().relayed_bytes += bytes as u64;
     }
 
     pub(super) fn send_leaders(&self, leaders: &[LeaderAnnouncement]) {
@@ -443,10 +464,14 @@ impl Link {
                     handler.take_message(self.broker, group, envelope)
                 }
                 Frame::Reply { number, body } => self.pass_on_answer(number, Answer::decode(body)?),
+                Frame::Relay(body) => match RelayFrame::decode(body)? {
+                    RelayFrame::Receipt { section, result } => {
+                        handler.take_receipt(self.broker, section, result)
+                    }
+                    _ => return Err(NOT_A_REPLY),
+                },
                 Frame::Leaders(_) | Frame::Request { .. } | Frame::Unfit(_) => {
-                    return Err(LinkError::ClosedHere(
-                        "it sent something other than a reply",
-                    ));
+                    return Err(NOT_A_REPLY);
                 }
             }
         }
@@ -488,8 +513,6 @@ pub async fn ask_once(
     let mut replies = Frames::new(reader, FRAME_BYTES_MAX);
     match Frame::decode(replies.next().await?)? {
         Frame::Reply { body, .. } => Ok(Answer::decode(body)?),
-        _ => Err(LinkError::ClosedHere(
-            "it sent something other than a reply",
-        )),
+        _ => Err(NOT_A_REPLY),
     }
 }

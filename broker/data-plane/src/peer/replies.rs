@@ -7,6 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use klamm_partition::OutgoingMessage;
 use klamm_replication::frame::Format;
 
@@ -41,8 +42,12 @@ impl Replies {
 
     /// Sends the answer to the request with this number.
     pub fn send_answer(self: &Rc<Self>, number: u64, answer: &Answer) {
-        let frame = wire::reply(number, &answer.encode());
-        self.unsent.borrow_mut().push(&frame);
+        self.send_frame(&wire::reply(number, &answer.encode()));
+    }
+
+    /// Sends an encoded frame.
+    pub(crate) fn send_frame(self: &Rc<Self>, frame: &Bytes) {
+        self.unsent.borrow_mut().push(frame);
         self.flush();
     }
 

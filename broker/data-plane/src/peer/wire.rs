@@ -18,6 +18,7 @@
 //! reply      1 B (4), number 8 B, an answer as in `request`
 //! unfit      1 B (5), count 4 B, each replica of the sender that should not lead: topic id 16 B,
 //!            partition 4 B, 1 B (1: others are better leaders, 2: it is offline, 3: its disk hangs)
+//! relay      1 B (6), a frame as in `relay`
 //! client     length 4 B, principal, 1 B (1: logged in with a delegation token),
 //!            1 B (4 or 6: version of the address), address, port 2 B
 //! ```
@@ -30,6 +31,7 @@
 mod client;
 mod greeting;
 mod pieces;
+mod relay;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use klamm_model::{BrokerId, LeaderEpoch};
@@ -45,6 +47,8 @@ pub use self::pieces::{
     take_id, take_text,
 };
 pub(crate) use self::pieces::{put_address, put_broker, take_address, take_broker};
+pub use self::relay::RelayFrame;
+pub(crate) use self::relay::{barrier, pointer, put_message, receipt, section_head, take_message};
 
 /// Maximum size of a greeting, a welcome or a refusal, which contain only a few texts.
 pub const GREETING_BYTES_MAX: usize = 8 << 10;
@@ -56,6 +60,7 @@ const LEADERS: u8 = 2;
 const REQUEST: u8 = 3;
 const REPLY: u8 = 4;
 const UNFIT: u8 = 5;
+const RELAY: u8 = 6;
 
 const STEPS_DOWN: u8 = 1;
 const OFFLINE: u8 = 2;
@@ -95,6 +100,8 @@ pub enum Frame {
     },
     /// All replicas of the sender that should not lead. Replaces the previous list.
     Unfit(UnfitReplicas),
+    /// A frame about the connection's lane. Decoded by [`RelayFrame::decode`].
+    Relay(Bytes),
 }
 
 /// Why bytes from another broker cannot be decoded.
@@ -157,6 +164,7 @@ impl Frame {
                 let replicas = replicas.collect::<Result<_, _>>()?;
                 end(&bytes).map(|()| Self::Unfit(replicas))
             }
+            RELAY => Ok(Self::Relay(bytes)),
             REQUEST | REPLY => {
                 let number = bytes.try_get_u64()?;
                 Ok(match kind {

@@ -5,8 +5,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_metadata::RelayMode;
 use klamm_model::{Backoff, BrokerId};
 use klamm_partition::EntryLoad;
+use klamm_relay::{Event, SectionNumber};
 use klamm_replication::{PeerMessage, ReplicaId, frame};
 use klamm_storage::GroupId as Group;
 
@@ -16,7 +18,7 @@ use crate::partition::holders::METADATA_GROUP;
 use crate::partition::{Partition, Work};
 use crate::peer::incoming::IncomingConnection;
 use crate::peer::link::{Link, MessageHandler};
-use crate::peer::wire::{Address, GreetingAcceptance, Purpose};
+use crate::peer::wire::{Address, GreetingAcceptance, Levels, Purpose};
 use crate::peer::{SUCCESSION_TIME, UnfitReplicas, Unfitness};
 use crate::tasks;
 
@@ -88,11 +90,15 @@ impl Shard {
                 Ok((connected, welcome)) => {
                     backoff.reset();
                     self.learn_controller(&welcome);
+                    if welcome.level >= Levels::RELAY {
+                        self.handle_relay_event(Event::Connected(link.broker()));
+                    }
                     // Earlier messages are lost, so ask the replicas there again how much they
                     // have.
                     self.peers.link_is_up(&link);
                     self.note_restarted(link.broker());
                     link.serve(connected, &self, self.clock).await;
+                    self.handle_relay_event(Event::Disconnected(link.broker()));
                     self.link_is_down(link.broker());
                 }
                 Err(error) => self.peers.note_refusal(&error),
@@ -253,11 +259,15 @@ impl Shard {
     ///
     /// [`Peers::flush`]: crate::peer::Peers::flush
     pub(crate) fn send_outgoing(self: &Rc<Self>, partition: &Rc<Partition>) {
-        let outgoing = partition.driver_mut().take_outgoing();
-        for message in outgoing {
-            if let Some(broker) = partition.broker_of(message.envelope.to) {
-                self.peers.send(broker, partition.group(), &message);
+        if partition.relay_mode() == RelayMode::None {
+            let outgoing = partition.driver_mut().take_outgoing();
+            for message in outgoing {
+                if let Some(broker) = partition.broker_of(message.envelope.to) {
+                    self.peers.send(broker, partition.group(), &message);
+                }
             }
+        } else {
+            self.send_with_relay(partition);
         }
         while let Some(load) = partition.driver_mut().take_load() {
             tasks::spawn(self.clone().load_entries(partition.begin_work(), load));
@@ -283,6 +293,14 @@ impl Shard {
 impl MessageHandler for Rc<Shard> {
     fn take_message(&self, from: BrokerId, group: Group, envelope: Bytes) {
         Shard::take_message(self, from, group, envelope);
+    }
+
+    fn take_receipt(&self, from: BrokerId, section: SectionNumber, result: Result<(), String>) {
+        self.handle_relay_event(Event::Receipt {
+            from,
+            section,
+            result,
+        });
     }
 
     fn messages_taken(&self) {

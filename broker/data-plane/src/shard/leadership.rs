@@ -101,8 +101,7 @@ pub(crate) fn step_down(
     let successor = best_successor(shard, newcomers, partition);
     let is_better = |successor: &BrokerId| {
         let replica = partition.replica_on(*successor);
-        let has_caught_up =
-            replica.is_some_and(|successor| partition.driver().has_caught_up(successor));
+        let has_caught_up = replica.is_some_and(|successor| partition.has_caught_up(successor));
         has_caught_up && Unsuitability::of(shard, *successor, group).is_better_than(own)
     };
     successor
@@ -151,7 +150,7 @@ fn best_successor(
             unfitness,
             is_relieved,
         } = Unsuitability::of(shard, holder, partition.group());
-        let lacks = (!driver.has_caught_up(replica)).then_some(Reverse(written));
+        let lacks = (!partition.has_caught_up(replica)).then_some(Reverse(written));
         let newness = newcomers.iter().position(|newcomer| *newcomer == holder);
         is_able.then_some((unfitness, lacks, is_relieved, newness, replica, holder))
     });

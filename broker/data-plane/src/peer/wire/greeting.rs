@@ -42,7 +42,7 @@ impl Levels {
     /// The levels of this version.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 15,
+        newest: 16,
     };
     /// The level that every version supports.
     pub(crate) const FIRST: u8 = 1;
@@ -74,6 +74,8 @@ impl Levels {
     pub(crate) const TABLE_COMMITS: u8 = 14;
     /// The first level on which brokers take over the sessions of MQTT clients from each other.
     pub(crate) const MQTT_SESSIONS: u8 = 15;
+    /// The first level on which appends can go through the relay.
+    pub(crate) const RELAY: u8 = 16;
 
     /// The newest level that both brokers support; `None` if they have none in common.
     pub(crate) fn common(self, other: Self) -> Option<u8> {

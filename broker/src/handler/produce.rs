@@ -16,6 +16,7 @@ use bytes::Bytes;
 use klamm_data_plane::net::watchdog::REPLICAS_FOR_TAKEOVER;
 use klamm_data_plane::partition::{AckWhen, Partition};
 use klamm_data_plane::tasks;
+use klamm_metadata::RelayMode;
 use klamm_metadata::acl::Operation;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{ProduceRequest, ProduceTopic};
@@ -132,12 +133,14 @@ fn stage(
     timeout_ms: i32,
 ) {
     let admission = acks.map(|acks| Admission::new(&call, acks, transaction));
+    let mut waits_for_relay = false;
     for (part, batch) in batches.into_iter().enumerate() {
         let outcome = match (batch.partition, &admission) {
             (Ok(partition), Some(admission)) => {
                 if partition.holder_count() < REPLICAS_FOR_TAKEOVER {
                     call.slot.connection().watched.spare();
                 }
+                waits_for_relay |= partition.relay_mode() == RelayMode::All;
                 admission.admit(&partition, batch.records, batch.verdict, &pending, part)
             }
             (Ok(_), None) => Err(PartitionReply::error(ErrorCode::InvalidRequiredAcks)),
@@ -152,6 +155,9 @@ fn stage(
     }
     if let Some(admission) = admission {
         call.hold_back(admission.pause());
+    }
+    if waits_for_relay && acks == Some(Acks::All) {
+        call.slot.count_by_bytes();
     }
     pending.await_acknowledgement(call, timeout_ms);
 }

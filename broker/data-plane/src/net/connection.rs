@@ -202,7 +202,8 @@ impl Connection {
     fn may_accept(&self) -> bool {
         let has_room = || {
             let outbox = self.outbox.borrow();
-            outbox.in_flight() < self.shared.config.in_flight_max
+            let limit = self.shared.config.in_flight_max;
+            (outbox.in_flight() < limit || outbox.counted_in_flight() < limit)
                 && outbox.stored_bytes() < STORED_BYTES_MAX
         };
         !self.ending.get()

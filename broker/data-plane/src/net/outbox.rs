@@ -25,6 +25,8 @@ enum Slot {
 pub(crate) struct Outbox {
     first: u64,
     slots: VecDeque<Slot>,
+    /// The slots before this one do not count against the limit of requests in flight.
+    counted_from: u64,
     unsent: VecDeque<Piece>,
     unsent_bytes: usize,
     /// Bytes of completed responses that wait for an earlier one.
@@ -116,6 +118,17 @@ impl Outbox {
     /// Number of requests without a response.
     pub(crate) fn in_flight(&self) -> usize {
         self.slots.len()
+    }
+
+    /// Number of requests without a response that count against the connection's limit.
+    pub(crate) fn counted_in_flight(&self) -> usize {
+        let uncounted = self.counted_from.saturating_sub(self.first);
+        self.slots.len().saturating_sub(uncounted as usize)
+    }
+
+    /// Stops counting a request and all earlier ones against that limit.
+    pub(crate) fn stop_counting(&mut self, number: SlotNumber) {
+        self.counted_from = self.counted_from.max(number.0 + 1);
     }
 
     /// Bytes that can be written now.
@@ -221,6 +234,18 @@ mod tests {
         outbox.discard_all();
         outbox.complete(slot, vec![piece(b"late")]);
         assert_eq!((outbox.memory_bytes(), outbox.stored_bytes()), (0, 0));
+    }
+
+    #[test]
+    fn only_requests_behind_the_last_uncounted_one_count() {
+        let mut outbox = Outbox::default();
+        let slots: Vec<_> = (0..4).map(|_| outbox.take_slot()).collect();
+        outbox.stop_counting(slots[1]);
+        assert_eq!((outbox.in_flight(), outbox.counted_in_flight()), (4, 2));
+        for (slot, expected) in slots.into_iter().zip([2, 2, 1, 0]) {
+            outbox.complete(slot, []);
+            assert_eq!(outbox.counted_in_flight(), expected);
+        }
     }
 
     #[test]

@@ -11,6 +11,9 @@ use crate::counters::RequestKind;
 use crate::net::order::Order;
 use crate::net::outbox::SlotNumber;
 
+/// About the memory that a waiting request takes besides its own bytes.
+const BOOKKEEPING_BYTES: usize = 1 << 10;
+
 /// The place for one request's response. Dropping it without a response closes the connection,
 /// because the client could no longer match later responses to requests.
 #[derive(Debug)]
@@ -22,6 +25,8 @@ pub struct ReplySlot {
     kind: RequestKind,
     /// Whether later requests may have to wait for this one.
     is_unfinished: bool,
+    /// Whether `charged_bytes` includes [`BOOKKEEPING_BYTES`].
+    counts_by_bytes: bool,
     answered: bool,
 }
 
@@ -40,6 +45,7 @@ impl ReplySlot {
             charged_bytes,
             kind: RequestKind::Other,
             is_unfinished: false,
+            counts_by_bytes: false,
             answered: false,
         }
     }
@@ -81,7 +87,25 @@ impl ReplySlot {
 
     /// Size of the request in bytes, without its length field.
     pub fn request_bytes(&self) -> usize {
-        self.charged_bytes.saturating_sub(LENGTH_BYTES)
+        let bookkeeping = usize::from(self.counts_by_bytes) * BOOKKEEPING_BYTES;
+        self.charged_bytes
+            .saturating_sub(LENGTH_BYTES + bookkeeping)
+    }
+
+    /// Counts the request only against the broker's budget of bytes, and not against the connection's limit of
+    /// requests. For requests that wait so long that this limit would throttle an ordinary client.
+    pub fn count_by_bytes(&mut self) {
+        let connection = &self.connection;
+        if std::mem::replace(&mut self.counts_by_bytes, true) {
+            return;
+        }
+        // Otherwise the budget would admit millions of tiny requests.
+        connection.shared.budget.charge(BOOKKEEPING_BYTES);
+        self.charged_bytes += BOOKKEEPING_BYTES;
+        connection.outbox.borrow_mut().stop_counting(self.number);
+        if connection.paused.get() {
+            connection.changed.set();
+        }
     }
 
     /// Stops reading from the client until the given time. Responses are still sent.

@@ -4,10 +4,26 @@
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_model::{BrokerId, Offset};
+use klamm_partition::PartitionDriver;
+use klamm_replication::ReplicaId;
 
-/// The broker of an in-sync replica in the consumer's rack whose log contains the offset, as far as
-/// the partition's leader knows. `None` if the leader itself is in that rack, or no such replica
-/// is.
+/// A follower in the consumer's rack.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NearbyReplica {
+    pub(super) broker: BrokerId,
+    replica: ReplicaId,
+}
+
+impl NearbyReplica {
+    /// Whether the follower's log reaches the offset, as far as the leader knows.
+    pub(super) fn reaches(self, driver: &mut PartitionDriver, fetch_offset: i64) -> bool {
+        let from = Offset::checked(fetch_offset);
+        from.is_some_and(|from| driver.has_written_below(self.replica, from))
+    }
+}
+
+/// An in-sync replica in the consumer's rack whose log contains the offset, or will once the relay has delivered it.
+/// `None` if the leader itself is in that rack, or no such replica is.
 ///
 /// The offset matters because a consumer that gets `OFFSET_OUT_OF_RANGE` from a follower asks the
 /// leader again. If the leader sent it back to the follower, the consumer would never learn that
@@ -17,13 +33,14 @@ pub(super) fn replica(
     partition: &Partition,
     rack: &str,
     fetch_offset: i64,
-) -> Option<BrokerId> {
-    let mut driver = partition.driver_mut();
+) -> Option<NearbyReplica> {
+    let driver = partition.driver();
     if !driver.is_leader() || shard.rack().as_deref() == Some(rack) {
         return None;
     }
     // A follower's log starts where the leader's does.
     let from = Offset::checked(fetch_offset).filter(|from| *from >= driver.earliest_offset())?;
+    let is_in_log = from <= driver.log_end_offset();
     let image = shard.image();
     let stands_there = |broker: BrokerId| {
         let registered = image.broker(broker);
@@ -31,15 +48,20 @@ pub(super) fn replica(
             registered.is_some_and(|registration| registration.rack.as_deref() == Some(rack));
         same_rack && shard.peers.is_alive(broker)
     };
-    let caught_up: Vec<_> = driver.caught_up().collect();
-    let mut nearby: Vec<_> = caught_up
-        .into_iter()
-        .filter_map(|replica| Some((replica, partition.broker_of(replica)?)))
-        .filter(|(_, broker)| stands_there(*broker) && partition.is_in_sync(*broker))
-        .filter(|(replica, _)| driver.has_written_below(*replica, from))
-        .map(|(_, broker)| broker)
-        .collect();
-    nearby.sort_unstable();
+    let followers = driver.followers().filter_map(|(replica, _)| {
+        let broker = partition.broker_of(replica)?;
+        let is_suitable = stands_there(broker)
+            && partition.is_in_sync(broker)
+            && partition.has_caught_up(replica);
+        is_suitable.then_some(NearbyReplica { broker, replica })
+    });
+    let mut nearby: Vec<_> = followers.collect();
+    drop(driver);
+    nearby.retain(|follower| {
+        is_in_log && partition.is_relayed(follower.replica)
+            || follower.reaches(&mut partition.driver_mut(), fetch_offset)
+    });
+    nearby.sort_unstable_by_key(|follower| follower.broker);
     // Partitions are spread over the available replicas, and each keeps using the same one.
     let number = usize::try_from(partition.id().partition.0).unwrap_or(0);
     (!nearby.is_empty()).then(|| nearby[number % nearby.len()])

@@ -9,7 +9,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Group;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::acl::{Operation, Resource};
-use klamm_model::{BrokerId, PartitionIndex};
+use klamm_model::PartitionIndex;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::fetch_session::FetchContext;
 use klamm_protocol::messages::{
@@ -17,7 +17,7 @@ use klamm_protocol::messages::{
 };
 use klamm_storage::PopulateDone;
 
-use super::nearby;
+use super::nearby::{self, NearbyReplica};
 use super::read::PlanReadResult;
 use crate::broker::Broker;
 use crate::handler::call::Call;
@@ -59,8 +59,8 @@ pub(super) struct PlannedPartition {
     pub(super) current_leader_epoch: i32,
     pub(super) last_fetched_epoch: i32,
     pub(super) bytes_max: usize,
-    /// The broker in the consumer's rack that it should read from instead.
-    pub(super) nearby: Option<BrokerId>,
+    /// The replica in the consumer's rack that it should read from instead.
+    pub(super) nearby: Option<NearbyReplica>,
     /// Set when the requested records cannot be read from disk.
     pub(super) unreadable: Cell<bool>,
     /// The archive's result: records, nothing for now, or an error. `None` if the archive was not
@@ -298,7 +298,7 @@ impl PlannedPartition {
         nth_topic: usize,
         partition: &FetchPartition,
         hosted: Result<Rc<Partition>, ErrorCode>,
-        nearby: Option<BrokerId>,
+        nearby: Option<NearbyReplica>,
     ) -> Self {
         Self {
             nth_topic,

@@ -271,7 +271,11 @@ fn read_from(
     leader_epoch::check(planned.current_leader_epoch, driver.leader_epoch())?;
     let mut found = with_watermarks(planned.index, planned.fetch_offset, driver);
     if let Some(nearby) = planned.nearby {
-        found.preferred_read_replica = nearby.0;
+        // The consumer gets no records while it waits for a relayed follower. Otherwise it would stay ahead of that
+        // follower for good, and pay for reading from another rack.
+        if nearby.reaches(driver, planned.fetch_offset) {
+            found.preferred_read_replica = nearby.broker.0;
+        }
         return Ok(found.into());
     }
     let from = Offset::checked(planned.fetch_offset).ok_or(ErrorCode::OffsetOutOfRange)?;

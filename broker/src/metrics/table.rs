@@ -9,6 +9,7 @@ mod coordinators;
 mod ingest;
 mod mirrors;
 mod push;
+mod relay;
 mod stalls;
 
 use std::sync::atomic::Ordering;
@@ -109,6 +110,7 @@ pub fn metrics() -> impl Iterator<Item = &'static Metric> {
         BROKER,
         stalls::ROWS,
         cluster::ROWS,
+        relay::ROWS,
         coordinators::ROWS,
         ingest::ROWS,
         push::ROWS,

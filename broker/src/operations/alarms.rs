@@ -19,6 +19,7 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
         recovery(shard),
         withheld(shard),
         archive(operations),
+        relay(shard),
         clock(shard),
         damage(shard, DamageState::Open),
         damage(shard, DamageState::Final),
@@ -112,6 +113,17 @@ fn archive(operations: &Operations) -> Option<Alarm> {
         failing.first()?.1,
     );
     Some(problem(Code::Archive, text))
+}
+
+/// Only a note: clients are served as always, and a rolling restart must not wait for the store.
+fn relay(shard: &Shard) -> Option<Alarm> {
+    let suspensions = shard.relay_suspensions();
+    let reason = suspensions.values().next()?;
+    let text = format!(
+        "the relay to {} fails, so records cross zones directly, which costs more: {reason}",
+        words::brokers(&Vec::from_iter(suspensions.keys().copied())),
+    );
+    Some(note(Code::Relay, text))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

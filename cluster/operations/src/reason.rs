@@ -88,6 +88,8 @@ codes! {
     SharedAddress = "shared_address",
     /// A broker cannot use the archive, or partitions cannot be archived.
     Archive = "archive",
+    /// A broker sends directly to followers that should use the relay.
+    Relay = "relay",
     /// Clients wait for `klamm recover`.
     Recovery = "recovery",
     /// A replica has damaged records, and is being repaired.

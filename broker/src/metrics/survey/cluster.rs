@@ -38,6 +38,9 @@ pub(crate) struct ClusterSurvey {
     /// How long all brokers have supported a higher one.
     pub(crate) upgraded_for: Duration,
     pub(crate) moves: MoveCounts,
+    /// Brokers to which the relay fails.
+    pub(crate) relays_suspended: u64,
+    pub(crate) relay_memory_bytes: u64,
     /// The other brokers, by id.
     pub(crate) peers: BTreeMap<BrokerId, PeerSurvey>,
 }
@@ -71,6 +74,8 @@ impl ClusterSurvey {
             level: shard.image().level(),
             upgraded_for: broker.operations.upgraded_for().unwrap_or_default(),
             moves: broker.operations.moves(),
+            relays_suspended: shard.relay_suspensions().len() as u64,
+            relay_memory_bytes: shard.relay_memory_bytes() as u64,
             peers: peers.collect(),
             ..Self::default()
         };

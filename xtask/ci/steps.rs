@@ -378,7 +378,7 @@ fn short_simulation(job: &Job) -> Outcome {
 fn long_simulation(job: &Job) -> Outcome {
     // The other tests of whole clusters have fixed seeds, and run in `simulation`.
     let tests = "whole::clients_see whole::transactions_keep whole::a_broker_with whole::brokers_join \
-                 whole::no_record_is whole::a_forced whole::a_half_broken";
+                 whole::no_record_is whole::a_forced whole::a_half_broken whole::appends_keep";
     let mut command = executables::target("simulation", tests);
     command.envs([
         ("KLAMM_WHOLE_SEEDS", "200"),
@@ -387,6 +387,7 @@ fn long_simulation(job: &Job) -> Outcome {
         ("KLAMM_HALF_FAILURE_SEEDS", "50"),
         ("KLAMM_OPERATED_SEEDS", "60"),
         ("KLAMM_ARCHIVE_SEEDS", "30"),
+        ("KLAMM_RELAY_SEEDS", "30"),
         ("KLAMM_FORCED_SEEDS", "60"),
     ]);
     job.tests(command, "debug")

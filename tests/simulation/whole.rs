@@ -3,8 +3,8 @@
 //!
 //! The brokers are the product ([`SimulatedBroker`](klamm_broker::server::SimulatedBroker)): they found
 //! their cluster, and run their own connections, handlers, coordinators, controller and planner. Only the
-//! machine is replaced, by [`host`] and [`network`]. There is no TLS, compaction or copy of a log. Only
-//! [`wrong_archive`] has an archive.
+//! machine is replaced, by [`host`] and [`network`]. There is no TLS or copy of a log. Only [`wrong_archive`] and
+//! [`relaying`] have an archive, and only the latter has compaction and a table.
 //!
 //! [`clients`] record what they do and which answers they get. Producers have several batches in flight.
 //! Transactional ones use the current protocol or the older one, and some replace each other.
@@ -16,7 +16,7 @@
 //! be equal, and the checker must find no anomaly in the history ([`settle`]).
 //!
 //! In some simulations, an [`operator`] also adds, drains and removes brokers, and machines are lost for
-//! good.
+//! good. Half of the runs with random faults replicate through a relay.
 //!
 //! `KLAMM_WHOLE_SEEDS=1000 cargo test --workspace --test simulation whole` runs that many seeds, and
 //! `KLAMM_WHOLE_SEED` a single one. The other scenarios have variables of their own.
@@ -39,6 +39,8 @@ mod operator;
 mod oracle;
 mod plans;
 mod power_failure;
+mod relay_store;
+mod relaying;
 mod reopening;
 mod rules;
 mod settle;
@@ -49,6 +51,7 @@ mod world;
 mod wrong_archive;
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use faults::Pace;
 use half_failures::HalfFailure;
@@ -70,10 +73,11 @@ fn clients_see_no_anomaly_in_clusters_with_faults() {
     let acknowledged = sum(|result| result.acknowledged);
     let corrections = sum(|result| result.corrections);
     let transactions = sum(|result| result.transactions);
+    let relayed_bytes = sum(|result| result.relayed_bytes);
     let tally = Tally::sum(results.iter().map(|result| &result.tally));
     println!(
         "whole clusters: {tally}; {acknowledged} records acknowledged, {} polled, {} commits of \
-         offsets, {transactions} transactions, {} records of metadata, {corrections} logs cut",
+         offsets, {transactions} transactions, {} records of metadata, {corrections} logs cut, {relayed_bytes} bytes relayed",
         sum(|result| result.polled),
         sum(|result| result.commits),
         sum(|result| result.changes),
@@ -83,6 +87,11 @@ fn clients_see_no_anomaly_in_clusters_with_faults() {
         assert!(acknowledged > 20 * runs, "little was acknowledged");
         assert!(transactions > 2 * runs, "few transactions are committed");
         assert!(4 * corrections > runs, "few logs are cut");
+        assert!(relayed_bytes > 1_000 * runs, "little was relayed");
+        assert!(
+            sum(|result| result.rejected_appends) > 0,
+            "rejections are not counted"
+        );
     }
 }
 
@@ -120,7 +129,7 @@ fn transactions_keep_their_results_when_a_majority_loses_power() {
         ordinary: 10,
     };
     let results = SEEDS.run(|seed, trace| {
-        let (mut rules, pace, random) = draw(seed, None);
+        let (mut rules, pace, random) = draw_with_relay(seed, None);
         rules.loses_majority = true;
         World::run(
             (rules, pace, random),
@@ -176,6 +185,28 @@ fn no_record_is_archived_in_a_wrong_location() {
         World::run((rules, pace, random), trace, World::run_with_wrong_archives)
     });
     assert!(results.iter().all(|result| result.acknowledged > 20));
+}
+
+#[test]
+fn appends_keep_their_order_while_the_relay_changes_and_its_store_fails() {
+    const SEEDS: Seeds = Seeds {
+        one: "KLAMM_RELAY_SEED",
+        many: "KLAMM_RELAY_SEEDS",
+        ordinary: 3,
+    };
+    let results = SEEDS.run(|seed, trace| {
+        let (rules, pace, mut random) = draw(seed, None);
+        let local_retention = Duration::from_secs(3_600);
+        let mut rules = rules.archived(local_retention).relayed(&mut random);
+        rules.set("log.cleaner.enable", true);
+        rules.set("log.cleaner.backoff.ms", 1_000);
+        // A new leader probes its followers, which may reject that.
+        rules.set("auto.leader.rebalance.enable", false);
+        World::run((rules, pace, random), trace, World::run_with_a_faulty_store)
+    });
+    let relayed_bytes: u64 = results.iter().map(|result| result.relayed_bytes).sum();
+    println!("faulty stores: {relayed_bytes} bytes relayed");
+    assert!(SEEDS.is_one() || relayed_bytes > 20_000 * results.len() as u64);
 }
 
 #[test]
@@ -304,6 +335,19 @@ fn draw(seed: u64, sabotage: Option<Sabotage>) -> (Rules, Pace, Random) {
     )
 }
 
+/// Like [`draw`]. Odd seeds have a relay.
+fn draw_with_relay(seed: u64, sabotage: Option<Sabotage>) -> (Rules, Pace, Random) {
+    let (mut rules, pace, mut random) = draw(seed, sabotage);
+    if seed % 2 == 1 {
+        rules = rules.relayed(&mut random);
+    }
+    (rules, pace, random)
+}
+
 fn run(seed: u64, sabotage: Option<Sabotage>, trace: &Trace) -> RunResult {
-    World::run(draw(seed, sabotage), trace, World::run_with_faults)
+    World::run(
+        draw_with_relay(seed, sabotage),
+        trace,
+        World::run_with_faults,
+    )
 }

@@ -11,6 +11,7 @@ use super::clients::{
     admin, consumer, member, permissions, producer, reader, sharer, transactional,
 };
 use super::old_id::OLD_ID;
+use super::relay_store;
 use super::rules::data;
 use super::world::World;
 
@@ -36,6 +37,10 @@ impl World {
         }
         self.spawn(self.clone().cause_faults());
         self.spawn(self.clone().watch_disks());
+        if self.rules.has_relay {
+            relay_store::reset(self.below(u64::MAX));
+            self.spawn(self.clone().disturb_relay());
+        }
     }
 
     /// Starts the brokers and the clients without random faults and reassignments, and waits until the

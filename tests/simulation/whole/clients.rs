@@ -4,6 +4,7 @@
 pub(super) mod admin;
 pub(super) mod connection;
 pub(super) mod consumer;
+pub(super) mod keyed;
 pub(super) mod member;
 mod offsets;
 pub(super) mod outdated;

@@ -14,6 +14,8 @@ use klamm_tiering::{
     S3Settings, StoreError,
 };
 
+use super::relay_store::{self, RelayStore};
+
 /// The time that each request takes.
 const LATENCY: Duration = Duration::from_millis(5);
 
@@ -56,6 +58,9 @@ pub(super) fn url(place: usize) -> String {
 }
 
 pub(super) fn open(settings: S3Settings) -> OpeningBucket {
+    if settings.bucket == relay_store::BUCKET {
+        return Box::pin(async { Ok(Arc::new(RelayStore) as Arc<dyn ObjectStore>) });
+    }
     let place = settings.prefix.parse().expect("the prefix is a place");
     Box::pin(async move { Ok(Arc::new(MountPoint(place)) as Arc<dyn ObjectStore>) })
 }
@@ -86,6 +91,22 @@ fn get<'a>(location: &'a Location, key: &ObjectKey) -> Result<&'a Bytes, StoreEr
 fn put(location: &mut Location, key: &ObjectKey, body: Bytes) -> ObjectTag {
     location.insert(key.clone(), body.clone());
     tag_of(&body)
+}
+
+pub(super) fn list(
+    location: &Location,
+    prefix: &str,
+    after: Option<&ObjectKey>,
+    count_max: usize,
+) -> Vec<ListedObject> {
+    let all = location.iter();
+    let wanted = all.filter(|(key, _)| key.as_str().starts_with(prefix) && Some(*key) > after);
+    let listed = wanted.map(|(key, body)| ListedObject {
+        key: key.clone(),
+        size_bytes: body.len() as u64,
+        tag: tag_of(body),
+    });
+    listed.take(count_max).collect()
 }
 
 fn tag_of(body: &Bytes) -> ObjectTag {
@@ -144,17 +165,7 @@ impl ObjectStore for MountPoint {
         after: Option<&'a ObjectKey>,
         count_max: usize,
     ) -> Completion<'a, Vec<ListedObject>> {
-        self.run(move |location| {
-            let all = location.iter();
-            let wanted =
-                all.filter(|(key, _)| key.as_str().starts_with(prefix) && Some(*key) > after);
-            let listed = wanted.map(|(key, body)| ListedObject {
-                key: key.clone(),
-                size_bytes: body.len() as u64,
-                tag: tag_of(body),
-            });
-            Ok(listed.take(count_max).collect())
-        })
+        self.run(move |location| Ok(list(location, prefix, after, count_max)))
     }
 
     fn delete<'a>(&'a self, key: &'a ObjectKey) -> Completion<'a, ()> {

@@ -20,6 +20,7 @@ use tokio::io::ReadBuf;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::relaying::count_rejections;
 use super::rules::address_of;
 use super::world::World;
 
@@ -46,6 +47,8 @@ pub(super) struct Network {
     pub(super) isolated: Cell<Option<usize>>,
     /// No data gets from the first to the second machine.
     pub(super) one_way: Cell<Option<(usize, usize)>>,
+    /// How many appends followers have rejected, in simulations with a relay.
+    pub(super) rejected_appends: Cell<u64>,
 }
 
 /// The receiving side of one end of a connection.
@@ -178,6 +181,15 @@ impl World {
         let to = &ends[1 - side];
         while !to.has_ended.get() {
             let next = queue.recv().await;
+            let is_reply_to_broker = side == 1 && to.machine.is_some();
+            if let Some((_, bytes)) = next
+                .as_ref()
+                .filter(|_| self.rules.has_relay && is_reply_to_broker)
+            {
+                self.network
+                    .rejected_appends
+                    .update(|count| count + count_rejections(bytes));
+            }
             let sent_at = next.as_ref().map_or_else(Instant::now, |(at, _)| *at);
             let is_lost = !self.is_healed.get() && self.one_in(self.pace.lost_one_in);
             let time = self.about(self.pace.message_ms) + RETRANSMISSION * u32::from(is_lost);

@@ -104,7 +104,10 @@ impl Operator {
 
 pub(super) fn run(seed: u64, trace: &Trace) -> RunResult {
     let mut random = Random::new(seed);
-    let rules = Rules::draw(None, &mut random).operated(SPARES, &mut random);
+    let mut rules = Rules::draw(None, &mut random).operated(SPARES, &mut random);
+    if rules.rack(0).is_some() {
+        rules = rules.relayed(&mut random);
+    }
     let mut pace = Pace::draw(&mut random);
     // Moves change leaders all the time. If each new one is isolated, few moves finish.
     pace.targets_leaders &= random.one_in(3);

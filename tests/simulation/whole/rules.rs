@@ -8,8 +8,8 @@ use klamm_settings::{BrokerConfig, Sources};
 use klamm_simulation::Random;
 use klamm_simulation::history::event::Partition;
 
-use super::mounts;
 use super::network::{CLIENT_PORT, PEER_PORT};
+use super::{mounts, relay_store};
 
 /// The topic with the records of all producers.
 pub(super) const DATA: &str = "data";
@@ -50,6 +50,8 @@ pub(super) struct Rules {
     pub(super) loses_majority: bool,
     /// Whether [`DATA`] is archived.
     pub(super) is_archived: bool,
+    /// Whether the brokers have a store for the relay.
+    pub(super) has_relay: bool,
     settings: Vec<(&'static str, String)>,
 }
 
@@ -75,8 +77,6 @@ const FIXED: &[(&str, &str)] = &[
     ("group.share.record.lock.duration.ms", "2000"),
     // Wall clocks are wrong by hours.
     ("log.message.timestamp.after.max.ms", "86400000"),
-    // Followers of a compacted log may need a copy of it, which threads of their own make.
-    ("log.cleaner.enable", "false"),
     (
         "authorizer.class.name",
         "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -106,6 +106,8 @@ impl Rules {
                 ["inline", "offload"][random.below(2) as usize].to_owned(),
             ),
             ("klamm.balance", "off".to_owned()),
+            // Followers of a compacted log may need a copy of it, which threads of their own make.
+            ("log.cleaner.enable", "false".to_owned()),
         ];
         settings.extend(strict.then(|| ("log.flush.interval.messages", "1".to_owned())));
         Self {
@@ -117,6 +119,7 @@ impl Rules {
             has_racks: false,
             loses_majority: false,
             is_archived: false,
+            has_relay: false,
             settings,
         }
     }
@@ -162,6 +165,37 @@ impl Rules {
             is_archived: true,
             ..self
         }
+    }
+
+    /// Adds racks, and a store for the relay. Its limits are so low that a few small records reach them.
+    pub(super) fn relayed(mut self, random: &mut Random) -> Self {
+        self.set("klamm.relay.url", format!("s3://{}", relay_store::BUCKET));
+        self.set("klamm.relay.window.ms", 10 + random.below(240));
+        self.set("klamm.relay.timeout.ms", 400 + random.below(600));
+        self.set(
+            "klamm.relay.min.bytes",
+            if random.one_in(3) { 400 } else { 0 },
+        );
+        self.set(
+            "klamm.relay.buffer.bytes",
+            if random.one_in(4) { 4 << 10 } else { 1 << 20 },
+        );
+        // Unlike a topic's own setting, the default also tests that internal topics are left out.
+        self.set(
+            "klamm.relay",
+            if random.one_in(2) { "all" } else { "spare" },
+        );
+        Self {
+            has_racks: true,
+            has_relay: true,
+            ..self
+        }
+    }
+
+    /// Adds or replaces a setting of all brokers.
+    pub(super) fn set(&mut self, name: &'static str, value: impl ToString) {
+        self.settings.retain(|(other, _)| *other != name);
+        self.settings.push((name, value.to_string()));
     }
 
     pub(super) fn rack(&self, place: usize) -> Option<&'static str> {

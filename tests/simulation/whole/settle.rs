@@ -16,6 +16,7 @@ use super::clients::reading::Isolation;
 use super::observer::batches;
 use super::operator::transitions::Transitions;
 use super::power_failure::without_lost_records;
+use super::relay_store;
 use super::standing::METADATA;
 use super::world::World;
 
@@ -54,6 +55,10 @@ pub(super) struct RunResult {
     pub(super) corrections: u64,
     /// Number of metadata changes.
     pub(super) changes: u64,
+    /// Bytes that brokers have read from the relay's store.
+    pub(super) relayed_bytes: u64,
+    /// Counted only with a relay.
+    pub(super) rejected_appends: u64,
     pub(super) transitions: Transitions,
 }
 
@@ -92,6 +97,9 @@ impl World {
             .into_iter()
             .for_each(|group| self.check_logs(group));
         self.clients.acls.borrow().check(&self.operator.image());
+        if self.rules.has_relay {
+            self.check_relay_is_empty().await;
+        }
         self.check_history()
     }
 
@@ -167,7 +175,13 @@ impl World {
             self.replicas()
                 .filter(|(_, replica)| replica.group() == group)
         };
-        let starts = replicas().map(|(_, replica)| replica.driver().log_start_offset());
+        // Each replica compacts at its own time. The oracle has compared the batches before that.
+        let starts = replicas().map(|(_, replica)| {
+            let driver = replica.driver();
+            driver
+                .log_start_offset()
+                .max(driver.log().cleaned_to().unwrap_or(Offset::ZERO))
+        });
         let start = starts.max().unwrap_or(Offset::ZERO);
         let mut leaders = 0;
         let mut logs = Vec::new();
@@ -205,6 +219,12 @@ impl World {
             commits: figures.commits as u64,
             transactions: figures.transactions as u64,
             changes: oracle.end_of(METADATA).get().unsigned_abs(),
+            relayed_bytes: if self.rules.has_relay {
+                relay_store::read_bytes()
+            } else {
+                0
+            },
+            rejected_appends: self.network.rejected_appends.get(),
             transitions: self.operator.transitions.take(),
         }
     }

@@ -66,7 +66,7 @@ impl World {
     pub(super) fn is_led(&self) -> bool {
         let all = self.groups();
         let topics = 3 + usize::from(self.rules.is_operated);
-        self.operator.image().topic_count() == topics
+        self.operator.image().topic_count() >= topics
             && all.iter().all(|group| self.leader_of(*group).is_some())
     }
 

@@ -90,19 +90,34 @@ pub(in super::super) async fn reassign(world: &Rc<World>, partition: (&str, i32)
 }
 
 /// Changes a setting of a topic.
-pub(in super::super) async fn configure(world: &Rc<World>, topic: &str, name: &str, value: u64) {
+pub(in super::super) async fn configure(
+    world: &Rc<World>,
+    topic: &str,
+    name: &str,
+    value: impl ToString,
+) {
+    let error_code = try_to_configure(world, topic, name, &value.to_string()).await;
+    assert_eq!(error_code, Some(0), "{name}");
+}
+
+/// Asks any broker to change a setting of a topic. Returns the error code, if there is a response.
+pub(in super::super) async fn try_to_configure(
+    world: &Rc<World>,
+    topic: &str,
+    name: &str,
+    value: &str,
+) -> Option<i16> {
     const TOPIC: i8 = 2;
     let setting = AlterableConfig::default()
         .with_name(text(name))
-        .with_value(Some(text(&value.to_string())));
+        .with_value(Some(text(value)));
     let resource = AlterConfigsResource::default()
         .with_resource_type(TOPIC)
         .with_resource_name(text(topic))
         .with_configs(vec![setting]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     let response = Client::new(world, "setter").call_any(1, &request).await;
-    let response = response.expect("the broker runs");
-    assert_eq!(response.responses[0].error_code, 0);
+    Some(response?.responses[0].error_code)
 }
 
 fn creation((name, partitions): (&str, i32)) -> CreateTopicsRequest {
@@ -116,9 +131,9 @@ fn creation((name, partitions): (&str, i32)) -> CreateTopicsRequest {
 }
 
 /// Creates a topic with three replicas, as soon as there are three brokers.
-async fn create(client: &mut Client, topic: (&str, i32)) {
+pub(in super::super) async fn create(client: &mut Client, topic: (&str, i32)) {
     let mut request = creation(topic);
-    if client.world.rules.is_archived {
+    if client.world.rules.is_archived && topic.0 == DATA {
         let archived = CreatableTopicConfig::default().with_name(text("remote.storage.enable"));
         request.topics[0]
             .configs

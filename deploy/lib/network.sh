@@ -9,7 +9,7 @@ readonly IS_IN='def number: split("/")[0] | split(".") | reduce .[] as $part (0;
     def is_in($block): (number - ($block | number)) as $at | $at >= 0 and $at < pow(2; 32 - ($block | split("/")[1] | tonumber));'
 
 check_network() {
-    local vpc all subnets
+    local vpc all subnets endpoints
     vpc=$(value VpcId)
     if [[ -z $vpc ]]; then
         (($(value VpcCidr | cut -d / -f 2) <= 22)) || fail "a new VPC needs at least a /22 in VpcCidr" 2
@@ -19,7 +19,11 @@ check_network() {
         take_zones "$subnets"
         take_block "$vpc" "$subnets"
         check_groups "$vpc"
-        check_way_to_aws "$vpc" "$subnets" "$all"
+        subnets=$(add_route_tables "$vpc" "$subnets")
+        endpoints=$(aws ec2 describe-vpc-endpoints --filters "Name=vpc-id,Values=$vpc" --output json |
+            jq '.VpcEndpoints | map(select((.State | ascii_downcase) == "available"))')
+        check_way_to_aws "$vpc" "$subnets" "$all" "$endpoints"
+        warn_without_s3_gateway "$subnets" "$endpoints"
         check_resolver "$vpc"
     fi
     [[ -z $(value HostedZoneId) ]] || check_hosted_zone "$(value HostedZoneId)" "$vpc"
@@ -72,22 +76,25 @@ check_groups() {
     [[ -z $missing ]] || fail "$1 has no security group $missing: correct SecurityGroupIds" 2
 }
 
-# check_way_to_aws VPC SUBNETS ALL_SUBNETS: hosts need an endpoint for each service, or a default route. With ServiceCidr,
-# the operator has another way.
-check_way_to_aws() {
-    local subnets near missing closed
-    [[ -z $(value ServiceCidr) ]] || return 0
-    subnets=$(aws ec2 describe-route-tables --filters "Name=vpc-id,Values=$1" --output json | jq --argjson subnets "$2" '
+# add_route_tables VPC SUBNETS: prints the subnets, each with its route table in `Table`.
+add_route_tables() {
+    aws ec2 describe-route-tables --filters "Name=vpc-id,Values=$1" --output json | jq --argjson subnets "$2" '
         .RouteTables as $tables | $subnets | map(.SubnetId as $id
-            | .Table = ($tables | map(select(any(.Associations[]; .SubnetId == $id))) + map(select(any(.Associations[]; .Main))))[0])')
+            | .Table = ($tables | map(select(any(.Associations[]; .SubnetId == $id))) + map(select(any(.Associations[]; .Main))))[0])'
+}
+
+# check_way_to_aws VPC SUBNETS ALL_SUBNETS ENDPOINTS: hosts need an endpoint for each service, or a default route. With
+# ServiceCidr, the operator has another way.
+check_way_to_aws() {
+    local subnets=$2 near missing closed
+    [[ -z $(value ServiceCidr) ]] || return 0
     near=$(jq --arg block "$(value VpcCidr)" "$IS_IN"'[.Subnets[] | select(.CidrBlock // "0/0" | is_in($block)).SubnetId]' <<<"$3")
     # A gateway serves only its route tables, and the brokers' security group allows only the interfaces in their block.
-    missing=$(aws ec2 describe-vpc-endpoints --filters "Name=vpc-id,Values=$1" --output json |
-        jq -r --arg needed "$(services)" --argjson subnets "$subnets" --argjson near "$near" '
-            ($needed | split(" ")) - [.VpcEndpoints[] | select((.State | ascii_downcase) == "available")
-                | select(if .VpcEndpointType == "Gateway" then [$subnets[].Table.RouteTableId] - .RouteTableIds == []
-                    else .PrivateDnsEnabled and .SubnetIds - $near == [] end)
-                | .ServiceName | sub("^com[.]amazonaws[.]([a-z]+(-[a-z]+)+-[0-9]+[.])?"; "")] | join(", ")')
+    missing=$(jq -r --arg needed "$(services)" --argjson subnets "$subnets" --argjson near "$near" '
+        ($needed | split(" ")) - [.[]
+            | select(if .VpcEndpointType == "Gateway" then [$subnets[].Table.RouteTableId] - .RouteTableIds == []
+                else .PrivateDnsEnabled and .SubnetIds - $near == [] end)
+            | .ServiceName | sub("^com[.]amazonaws[.]([a-z]+(-[a-z]+)+-[0-9]+[.])?"; "")] | join(", ")' <<<"$4")
     [[ -n $missing ]] || return 0
     # An internet gateway serves only instances with a public address.
     closed=$(jq -r 'map(select(.MapPublicIpOnLaunch as $is_public | any(.Table.Routes[]; .DestinationCidrBlock == "0.0.0.0/0"
@@ -96,6 +103,15 @@ check_way_to_aws() {
 If the endpoints are in another VPC or address block, name their addresses in ServiceCidr" 2
     log "$1 has no endpoint near these subnets for $missing. So hosts use its default route, and may connect to port 443 of all addresses"
     parameters+=(ServiceCidr=0.0.0.0/0)
+}
+
+# warn_without_s3_gateway SUBNETS ENDPOINTS: the cluster works without one, so only the bill would show the mistake.
+warn_without_s3_gateway() {
+    local tables lacking
+    tables=$(jq '[.[] | select(.VpcEndpointType == "Gateway" and (.ServiceName | endswith(".s3"))).RouteTableIds[]]' <<<"$2")
+    lacking=$(jq -r --argjson tables "$tables" 'map(select(.Table.RouteTableId | IN($tables[]) | not).SubnetId) | join(", ")' <<<"$1")
+    [[ -z $lacking ]] || log "warning: there is no gateway endpoint for S3 in $lacking. Add one: a NAT gateway bills all traffic
+of the archive, and makes the relay cost more than it saves (docs/sizing.md)"
 }
 
 # Prints the services that hosts call. A new VPC has a gateway for the first, and an interface endpoint for each other.

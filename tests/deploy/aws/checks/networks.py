@@ -108,6 +108,22 @@ def test_networks_in_which_a_cluster_could_not_work_are_refused():
         assert not world.cloud.stacks
 
 
+def test_subnets_without_a_gateway_to_s3_cause_a_warning():
+    with World() as world:
+        world.build(FIRST_VERSION)
+        network = _add_network(world)
+        network.default_routes["subnet-0a"] = "nat-2"
+
+        def plan(*parameters, **changes):
+            world.cloud.network = dataclasses.replace(network, **changes)
+            return world.operate("create", FIRST_VERSION, *VPC, *parameters, "--dry-run")
+
+        warning = "no gateway endpoint for S3 in"
+        assert f"{warning} subnet-0c, subnet-0a, subnet-0b." in plan("ServiceCidr=0.0.0.0/0")
+        assert f"{warning} subnet-0a." in plan(endpoints=["s3"], gateway_tables=["main"])
+        assert warning not in plan(endpoints=["s3"])
+
+
 def test_a_new_network_has_the_endpoints_that_the_estimate_counts():
     with World() as world:
         printed = world.create_stacks("Runtime=ecs", "Secure=true", "LambdaFunctions=orders-*", "GlueEndpoint=true")

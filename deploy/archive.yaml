@@ -1,7 +1,7 @@
 AWSTemplateFormatVersion: "2010-09-09"
-Description: The archive of a Klamm cluster, with its key and the permissions that brokers need for it.
+Description: The archive of a Klamm cluster with its key, the bucket of its relay, and the brokers' permissions for both.
 
-# Bucket and key outlive the stack: after the loss of all disks, they are all that is left of the cluster.
+# The archive and its key outlive the stack: after the loss of all disks, they are all that is left of the cluster.
 
 Parameters:
   ClusterName:
@@ -69,9 +69,59 @@ Resources:
             Condition:
               Bool: {aws:SecureTransport: "false"}
 
+  # Not a prefix of the archive: a table may have any prefix there, so no rule may expire objects. An operator may also
+  # turn on versioning for the archive, which the relay refuses.
+  RelayBucket:
+    Type: AWS::S3::Bucket
+    # One leftover object would make the deletion of the stack fail. deploy/cluster empties and deletes the bucket.
+    DeletionPolicy: RetainExceptOnCreate
+    UpdateReplacePolicy: Retain
+    Properties:
+      # Brokers encrypt each object with keys that they never store, so KMS would only add cost and delay.
+      BucketEncryption:
+        ServerSideEncryptionConfiguration:
+          - ServerSideEncryptionByDefault: {SSEAlgorithm: AES256}
+      PublicAccessBlockConfiguration:
+        BlockPublicAcls: true
+        BlockPublicPolicy: true
+        IgnorePublicAcls: true
+        RestrictPublicBuckets: true
+      # Brokers delete their objects within seconds. This rule is for those that the last running broker leaves behind.
+      LifecycleConfiguration:
+        Rules:
+          - Status: Enabled
+            Prefix: relay/
+            ExpirationInDays: 1
+            AbortIncompleteMultipartUpload: {DaysAfterInitiation: 1}
+
+  RelayBucketPolicy:
+    Type: AWS::S3::BucketPolicy
+    Properties:
+      Bucket: !Ref RelayBucket
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          - Sid: OnlyTls
+            Effect: Deny
+            Principal: "*"
+            Action: s3:*
+            Resource: [!GetAtt RelayBucket.Arn, !Sub "${RelayBucket.Arn}/*"]
+            Condition:
+              Bool: {aws:SecureTransport: "false"}
+
+  # Not in the user data, which running instances keep, nor in the task definition, which a downgrade keeps.
+  RelayUrl:
+    Type: AWS::SSM::Parameter
+    Properties:
+      Name: !Sub /klamm/${ClusterName}/relay-url
+      Description: The value of klamm.relay.url, for releases that have this setting.
+      Type: String
+      Value: !Sub s3://${RelayBucket}
+
   BrokerPolicy:
     Type: AWS::IAM::ManagedPolicy
     Properties:
+      # Another description would replace the policy, which is impossible while the access stack imports it.
       Description: !Sub Lets the brokers of ${ClusterName} use their archive
       PolicyDocument:
         Version: "2012-10-17"
@@ -83,6 +133,13 @@ Resources:
           - Effect: Allow
             Action: [s3:ListBucket, s3:ListBucketMultipartUploads, s3:GetBucketVersioning, s3:GetLifecycleConfiguration]
             Resource: !GetAtt Bucket.Arn
+          - Effect: Allow
+            Action: [s3:GetObject, s3:PutObject, s3:DeleteObject, s3:AbortMultipartUpload]
+            Resource: !Sub ${RelayBucket.Arn}/relay/*
+          - Effect: Allow
+            Action: [s3:ListBucket, s3:GetBucketVersioning]
+            Resource: !GetAtt RelayBucket.Arn
+          # Not limited to a bucket: klamm.archive.s3.encryption=kms also applies to the relay.
           - Effect: Allow
             Action: [kms:GenerateDataKey, kms:Decrypt]
             Resource: !GetAtt Key.Arn
@@ -103,6 +160,9 @@ Outputs:
     Value: !Ref Bucket
     Export:
       Name: !Sub ${ClusterName}-archive
+  RelayBucket:
+    Description: Holds records in transit between zones. Its objects expire after a day, so store nothing else in it.
+    Value: !Ref RelayBucket
   Key:
     Description: Query engines need kms:Decrypt on this key.
     Value: !GetAtt Key.Arn

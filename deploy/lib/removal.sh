@@ -158,7 +158,7 @@ delete_records() {
 # The stacks go after their buckets: they are the only record of the buckets' names.
 delete_archive() {
     local bucket key state stack
-    for bucket in $(stack_output access Releases) $(stack_output archive Bucket); do
+    for bucket in $(stack_output access Releases) $(stack_output archive RelayBucket) $(stack_output archive Bucket); do
         log "deleting s3://$bucket"
         state=$(aws s3 rm "s3://$bucket" --recursive --only-show-errors 2>&1 && aws s3api delete-bucket --bucket "$bucket" 2>&1) ||
             [[ $state == *NoSuchBucket* ]] || fail "$state"

@@ -88,7 +88,13 @@ install_release() {
     rpm --upgrade --oldpackage --replacepkgs "$STATE/releases/$1/$(package "$1")" >/dev/null
     # The package resets the owner of the folder.
     give_to_broker "${SETTINGS%/*}"
+    command klamm settings >"$STATE/releases/$1/settings.md"
     echo "$1" >"$STATE/version"
+}
+
+# release_has_setting VERSION NAME: fails for a release that this instance has never installed.
+release_has_setting() {
+    grep --quiet --no-messages --fixed-strings "| \`$2\` |" "$STATE/releases/$1/settings.md"
 }
 
 package() {

@@ -3,7 +3,7 @@
 
 # Writes the broker's settings. Those of the operator come last, so they win.
 configure() {
-    local address host rack seeds secret founders extra protocol=PLAINTEXT security=''
+    local address host rack seeds secret founders relay extra protocol=PLAINTEXT security=''
     address=$(metadata local-ipv4)
     host=$(advertised_host)
     # Zone names differ between accounts, ids do not.
@@ -12,6 +12,7 @@ configure() {
     # Once the cluster exists, new brokers must not found a second one while they cannot reach the first.
     founders=$(volumes | jq --argjson founders "$FOUNDERS" 'if any(.broker != null and .mark == null) then 1000 else $founders end')
     secret=$(secret "$SECRET")
+    relay=$(relay_setting)
     extra=$(parameter settings)
     if [[ -n $SETTINGS_SECRET ]]; then extra+=$'\n'$(secret "$SETTINGS_SECRET"); fi
     extra=${extra//\{address\}/$address}
@@ -37,10 +38,30 @@ klamm.cluster.size=$founders
 klamm.cluster.secret=$secret
 klamm.archive.url=s3://$ARCHIVE/klamm
 klamm.archive.s3.region=$AWS_DEFAULT_REGION$security
+$relay
 $extra
 END
     mv "$SETTINGS.new" "$SETTINGS"
     give_to_broker "${SETTINGS%/*}"
+}
+
+# Prints the line for the relay's bucket. Without it, the relay uses the archive's bucket.
+relay_setting() {
+    local url deployed
+    # A downgrade keeps this script, and a broker does not start with a setting that it does not know.
+    release_has_setting "$(<"$STATE/version")" klamm.relay.url || return 0
+    url=$(parameter relay-url)
+    # Stacks from older templates have no such bucket.
+    [[ -n $url ]] || return 0
+    if [[ $RUNTIME == ecs ]]; then
+        # Until a roll has ended, ECS may start the previous image with this file: after a crash, or to roll back.
+        deployed=$(parameter version)
+        if ! release_has_setting "$deployed" klamm.relay.url; then
+            log "$deployed does not know klamm.relay.url: roll once more afterwards, so that the relay gets its own bucket"
+            return
+        fi
+    fi
+    echo "klamm.relay.url=$url"
 }
 
 advertised_host() {

@@ -5,6 +5,8 @@ import platform
 # May do everything, like the person who creates a cluster.
 OPERATOR = "operator"
 PIPELINE = "pipeline"
+# A broker on ECS. One on EC2 calls as its instance.
+TASK = "task"
 # The default instance type and image have this machine's architecture, because the host script asks `uname`.
 OWN, FOREIGN = ("arm64", "x86_64") if platform.machine() == "aarch64" else ("x86_64", "arm64")
 

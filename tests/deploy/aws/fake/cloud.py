@@ -5,7 +5,7 @@ import re
 import threading
 
 from . import iam
-from .calls import OPERATOR, PIPELINE, Refused
+from .calls import OPERATOR, PIPELINE, TASK, Refused
 from .services.autoscaling import AutoScaling
 from .services.cloudformation import CloudFormation
 from .services.ec2 import Ec2
@@ -67,8 +67,12 @@ class Cloud(AutoScaling, CloudFormation, Ec2, Ecs, Others, Route53, S3, SecretsM
         return {key: value for stack in self.stacks.values() for key, value in stack.of_type(kind).items()}
 
     def _statements(self, caller):
-        """Simpler: only the role's inline policies count. No managed, bucket, key or endpoint policies."""
-        role = "pipelinerole" if caller == PIPELINE else "hostrole"
+        """Simpler: only the role's policies count. No bucket, key or endpoint policies."""
+        role = {PIPELINE: "pipelinerole", TASK: "taskrole"}.get(caller, "hostrole")
         policies = self.resources("IAM::RolePolicy").values()
         own = [policy for policy in policies if policy["RoleName"].endswith(role)]
+        managed = self.resources("IAM::ManagedPolicy")
+        for name, properties in self.resources("IAM::Role").items():
+            if name.endswith(role):
+                own += [managed[policy] for policy in properties.get("ManagedPolicyArns", [])]
         return [statement for policy in own for statement in policy["PolicyDocument"]["Statement"]]

@@ -304,6 +304,8 @@ class Machine:
             case "rpm", "--upgrade", "--oldpackage", "--replacepkgs", package:
                 self.installed = pathlib.Path(package).read_text()
                 self.owners[str(self.root / "etc/klamm")] = "root:klamm"
+            case "rpm", "--query", "klamm":
+                return self.installed
             case "blkid", "--probe", _:
                 return volume.has_file_system
             case "mkfs.xfs", "-q", device:

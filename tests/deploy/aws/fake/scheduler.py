@@ -10,6 +10,8 @@ import time
 
 from runner.programs import binary
 
+from .calls import TASK
+
 RESTART_SECONDS = 2
 HEALTH_CHECK_SECONDS = 0.5
 
@@ -95,6 +97,7 @@ class Service:
         for protocol in ["PLAINTEXT", "SASL_SSL"]:
             mounts[f"{protocol}://0.0.0.0:9092"] = f"{protocol}://{machine.address}:{self._world.client_port}"
         environment = {each["name"]: mounts[each["value"]] for each in container["environment"]}
+        environment["AWS_ACCESS_KEY_ID"] = TASK
         task = machine.task = machine.spawn_broker(container["image"].split(":")[-1], environment)
         task.deployment, task.family, task.restart_at = self.deployments[0], definition["family"], None
         task.health_check = [

@@ -47,6 +47,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         content = content if isinstance(content, bytes) else content.encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(content)))
+        # Brokers expect a tag for each object that they write. The relay never compares it.
+        self.send_header("ETag", '"tag"')
         self.send_header("Connection", "close")
         self.end_headers()
         self.wfile.write(content)
@@ -93,14 +95,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def s3(self, cloud, caller, body):
         url = urllib.parse.urlsplit(self.path)
-        path = urllib.parse.unquote(url.path)[1:]
+        path = urllib.parse.unquote(url.path).strip("/")
+        if url.query == "versioning":
+            return xml({"VersioningConfiguration": cloud.call(caller, "s3", "GetBucketVersioning", {"Bucket": path})})
         if "/" not in path and self.command == "DELETE":
             return cloud.call(caller, "s3", "DeleteBucket", {"Bucket": path}) or b""
         if "/" not in path:
             request = {"Bucket": path, "Prefix": dict(urllib.parse.parse_qsl(url.query)).get("prefix", "")}
             return xml({"ListBucketResult": cloud.call(caller, "s3", "ListBucket", request)}, "Contents")
         action = {"GET": "GetObject", "PUT": "PutObject", "DELETE": "DeleteObject"}[self.command]
-        return cloud.call(caller, "s3", action, {"Path": path, "Body": body}) or b""
+        return cloud.call(caller, "s3", action, {"Path": path, "Body": body, "Range": self.headers["Range"]}) or b""
 
     def route53(self, cloud, caller, body):
         _, kind, name, *rest = urllib.parse.urlsplit(self.path).path.strip("/").split("/")

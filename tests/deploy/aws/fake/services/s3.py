@@ -1,4 +1,4 @@
-"""S3, as far as the scripts use it. Brokers archive to a directory instead.
+"""S3, as far as the scripts and the relay use it. Brokers archive to a directory instead.
 
 API reference, read as the command line's model: https://docs.aws.amazon.com/AmazonS3/latest/API/
 """
@@ -9,13 +9,23 @@ from ..calls import Refused
 class S3:
     def __init__(self):
         self.buckets, self.objects = set(), {}
+        # The most bytes that one request has read from each bucket.
+        self.largest_reads = {}
 
     def s3_get_object(self, need, request):
-        """API_GetObject. Simpler: without s3:ListBucket, AWS answers AccessDenied for a missing key."""
+        """API_GetObject. Simpler: without s3:ListBucket, AWS answers AccessDenied for a missing key. A range needs both
+        ends, and has the status 200.
+        """
         need(f"arn:aws:s3:::{request['Path']}")
         if request["Path"] not in self.objects:
             raise Refused("NoSuchKey", "The specified key does not exist.")
-        return self.objects[request["Path"]]
+        content = self.objects[request["Path"]]
+        if request["Range"]:
+            first, last = map(int, request["Range"].removeprefix("bytes=").split("-"))
+            content = content[first : last + 1]
+        bucket = request["Path"].split("/")[0]
+        self.largest_reads[bucket] = max(len(content), self.largest_reads.get(bucket, 0))
+        return content
 
     def s3_put_object(self, need, request):
         """API_PutObject. Simpler: the bucket need not exist."""
@@ -27,6 +37,11 @@ class S3:
         need(f"arn:aws:s3:::{request['Bucket']}")
         keys = [key for key in self._keys(request["Bucket"]) if key.startswith(request["Prefix"])]
         return [{"Key": key, "Size": 1, "LastModified": "2026-01-01T00:00:00Z"} for key in keys]
+
+    def s3_get_bucket_versioning(self, need, request):
+        """API_GetBucketVersioning: a bucket that never had versioning has no status."""
+        need(f"arn:aws:s3:::{request['Bucket']}")
+        return self.resources("S3::Bucket")[request["Bucket"]].get("VersioningConfiguration", {})
 
     def s3_delete_object(self, need, request):
         """API_DeleteObject, for a bucket without versioning."""

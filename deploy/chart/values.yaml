@@ -68,6 +68,13 @@ archive:
   # Instead of a role: a secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   credentialsSecret: ""
 
+# Replication between zones through an object store. It uses the credentials under `archive`, even without archive.url.
+relay:
+  # The default of the topic setting klamm.relay: none, spare or all.
+  mode: none
+  # Such as s3://bucket, which must not have versioning. Empty: the archive's location.
+  url: ""
+
 # Access from outside Kubernetes on port 9094, with one service for each broker and one to bootstrap.
 external:
   enabled: false

@@ -23,7 +23,7 @@
 {{- end }}
 
 {{- $own := include "klamm.settings" . | fromYaml }}
-{{- $instead := dict "default.replication.factor" "set replicationFactor" "klamm.archive.url" "set archive.url" "broker.rack" "set rack.label" "super.users" "set auth.superUsers" "klamm.cluster.secret" "set auth.existingSecret" "klamm.http.listeners" "set console.enabled" }}
+{{- $instead := dict "default.replication.factor" "set replicationFactor" "klamm.archive.url" "set archive.url" "klamm.relay" "set relay.mode" "klamm.relay.url" "set relay.url" "broker.rack" "set rack.label" "super.users" "set auth.superUsers" "klamm.cluster.secret" "set auth.existingSecret" "klamm.http.listeners" "set console.enabled" }}
 {{- range $name, $value := $values.settings }}
 {{- if or (hasKey $own $name) (hasKey $instead $name) (has $name (list "node.id" "broker.id" "log.dir" "klamm.cluster.size" "klamm.peer.listener")) }}
 - settings has {{ $name }}, which the chart decides: {{ get $instead $name | default "remove it" }}
@@ -53,22 +53,32 @@
 {{- end }}
 {{- end }}
 
+{{- $relay := include "klamm.relay" . | fromJson }}
 {{- with $values.archive }}
 {{- if and .roleArn .credentialsSecret }}
 - archive.roleArn and archive.credentialsSecret are both set: keep one
-{{- else if and (or .roleArn .credentialsSecret) (not (hasPrefix "s3://" .url)) }}
-- the archive has credentials, but no bucket: set archive.url to s3://BUCKET/PREFIX, or remove them
+{{- else if and (or .roleArn .credentialsSecret) (not (hasPrefix "s3://" .url)) (not (hasPrefix "s3://" $relay.url)) }}
+- the archive has credentials, but no bucket: set archive.url to s3://BUCKET/PREFIX or relay.url to s3://BUCKET, or remove them
 {{- end }}
-{{- if hasPrefix "dir:" .url }}
-{{- $path := printf "%s/" (trimPrefix "dir:" .url) }}
+{{- end }}
+{{- range $name, $url := dict "archive.url" $values.archive.url "relay.url" $relay.url }}
+{{- if hasPrefix "dir:" $url }}
+{{- $path := printf "%s/" (trimPrefix "dir:" $url) }}
 {{- $isMounted := false }}
 {{- range $values.extraVolumeMounts }}
 {{- $isMounted = or $isMounted (hasPrefix (printf "%s/" (trimSuffix "/" .mountPath)) $path) }}
 {{- end }}
 {{- if not $isMounted }}
-- archive.url names a directory that the brokers do not share: mount one with extraVolumes and extraVolumeMounts
+- {{ $name }} names a directory that the brokers do not share: mount one with extraVolumes and extraVolumeMounts
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- if and (ne $relay.mode "none") (not $relay.url) (has $values.archive.url (list "" "none")) }}
+- relay.mode is {{ $relay.mode }}, but the relay has no store: set relay.url or archive.url
+{{- end }}
+{{- if and (or (ne $relay.mode "none") $relay.url) (eq $values.rack.source "none") }}
+- the relay works only between racks, and rack.source is none: choose another source, or remove relay.mode and relay.url
 {{- end }}
 
 {{- with $values.external }}

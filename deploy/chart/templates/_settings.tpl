@@ -49,6 +49,20 @@ broker.rack: ${dir:/etc/klamm/rack:name}
 {{- with .Values.archive.url }}
 klamm.archive.url: {{ . | replace "$" "$$" | quote }}
 {{- end }}
+
+{{- /* Defaults are left out, because an image without the relay does not start with these settings. */}}
+{{- $relay := include "klamm.relay" . | fromJson }}
+{{- if ne $relay.mode "none" }}
+klamm.relay: {{ $relay.mode }}
+{{- end }}
+{{- with $relay.url }}
+klamm.relay.url: {{ . | replace "$" "$$" | quote }}
+{{- end }}
+{{- end }}
+
+{{/* The value `relay` as JSON. `helm upgrade --reuse-values` from an earlier chart lacks its defaults. */}}
+{{- define "klamm.relay" -}}
+{{- mergeOverwrite (dict "mode" "none" "url" "") (.Values.relay | default dict) | toJson }}
 {{- end }}
 
 {{/* The arguments of the broker. Unlike a file, they belong to the pod's revision: a pod keeps them until its turn. */}}

@@ -37,6 +37,7 @@ VARIANTS: dict[str, Object] = {
         "rack": {"source": "node", "label": "topology.k8s.aws/zone-id", "zones": ["euw1-az1", "euw1-az2", "euw1-az3"]},
         "affinity": {"podAntiAffinity": {REQUIRED: [{"topologyKey": "room", "labelSelector": {}}]}},
         "archive": {"url": "s3://bucket/klamm", "roleArn": ROLE},
+        "relay": {"mode": "spare", "url": "s3://relay"},
         "external": {
             "enabled": True,
             "domain": "kafka.example.com",

@@ -37,6 +37,15 @@ _REFUSED = [
     ({"archive": {"url": "s3://bucket", "roleArn": ROLE, "credentialsSecret": "keys"}}, "both set: keep one"),
     ({"archive": {"roleArn": ROLE}}, "set archive.url to s3://"),
     ({"archive": {"url": "dir:/data/archive"}}, "mount one with extraVolumes"),
+    ({"relay": {"mode": "some", "url": "s3://relay"}}, "/relay/mode"),
+    ({"relay": {"url": "none"}}, "/relay/url"),
+    ({"relay": {"mode": "all"}}, "set relay.url or archive.url"),
+    ({"relay": {"mode": "spare"}, "archive": {"url": "none"}}, "set relay.url or archive.url"),
+    ({"relay": {"mode": "all"}, "archive": {"url": "s3://bucket"}, "rack": {"source": "none"}}, "only between racks"),
+    ({"relay": {"url": "s3://relay"}, "rack": {"source": "none"}}, "only between racks"),
+    ({"relay": {"url": "dir:/data/relay"}}, "relay.url names a directory that the brokers do not share"),
+    ({"settings": {"klamm.relay": "all"}}, "set relay.mode"),
+    ({"settings": {"klamm.relay.url": "s3://relay"}}, "set relay.url"),
     ({"external": _EXTERNAL | {"domain": ""}}, "needs external.domain"),
     ({"external": _EXTERNAL | {"sourceRanges": []}}, "list the networks of your clients"),
     ({"external": _EXTERNAL | {"type": "ClusterIP"}}, "no effect on a ClusterIP"),
@@ -70,6 +79,28 @@ def test_settings_arrive_as_they_are_written():
     (container,) = _pod(OFFLINE | {"settings": settings})["spec"]["containers"]
     expected = ["log.retention.ms=604800000", "auto.create.topics.enable=false", "a=$$(POD_NAME) $${env:B}"]
     assert {f"--set={setting}" for setting in expected} <= set(container["args"]), container["args"]
+
+
+def test_brokers_get_only_the_relay_settings_that_differ_from_the_defaults():
+    def check(relay, *expected):
+        pod = _pod(OFFLINE | {"archive": {"url": "s3://bucket"}, "relay": relay})
+        assert re.findall(r'[^"]*relay[^"]*', json.dumps(pod), re.IGNORECASE) == list(expected), (relay, pod)
+
+    # An older image would not start with any of them. `None` removes the defaults, as --reuse-values does.
+    check({})
+    check(None)
+    check({"mode": "spare", "url": None}, "--set=klamm.relay=spare")
+    check({"mode": None, "url": "s3://other/$(A)"}, "--set=klamm.relay.url=s3://other/$$(A)")
+    check({"mode": "all", "url": "s3://other"}, "--set=klamm.relay=all", "--set=klamm.relay.url=s3://other")
+
+
+def test_a_relay_without_an_archive_gets_credentials():
+    values = OFFLINE | {"relay": {"mode": "all", "url": "s3://relay"}}
+    account = _render(values | {"archive": {"roleArn": ROLE}})["ServiceAccount"]
+    assert account["metadata"]["annotations"] == {"eks.amazonaws.com/role-arn": ROLE}
+    (container,) = _pod(values | {"archive": {"credentialsSecret": "keys"}})["spec"]["containers"]
+    assert container["envFrom"] == [{"secretRef": {"name": "keys"}}]
+    assert not any("klamm.archive.url" in argument for argument in container["args"])
 
 
 def test_an_affinity_is_added_to_the_rules_of_the_chart():

@@ -560,3 +560,104 @@ tests:
         expr: *firing
         exp_samples:
           - {labels: '{alertname="KlammDevicesTurnedAway", cluster="a"}', value: 1}
+
+  - name: a relay that stays or keeps getting suspended causes one ticket, a short outage none
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="down", instance="b1"}'
+        values: 1x60
+      - series: 'klamm_relay_suspended{job="klamm", cluster="down", instance="b1"}'
+        values: 2x30 0x29
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="down", instance="b1", cause="write_failed"}'
+        values: 0+12x30 360x29
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="down", instance="b2", verb="get"}'
+        values: 0x30 480+480x29
+      - series: 'klamm_relay_suspended{job="klamm", cluster="flapping", instance="b1"}'
+        values: 1 1 0 1 1 0 1 1 0 1 1 0 0x48
+      - series: 'klamm_relay_suspended{job="klamm", cluster="short", instance="b1"}'
+        values: 2x5 0x54
+    promql_expr_test:
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammRelaySuspended", cluster="down"}', value: 1}
+          - {labels: '{alertname="KlammRelaySuspended", cluster="flapping"}', value: 1}
+      - eval_time: 25m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammRelaySuspended", cluster="down"}', value: 1}
+      - eval_time: 34m
+        expr: *firing
+        exp_samples: []
+
+  - name: each kind of failure makes a relay unreliable
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="late", instance="b1"}'
+        values: 1x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="write_failed", instance="b1", cause="write_failed"}'
+        values: 0+60x20 1200x39
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="write_failed", instance="b2", verb="get"}'
+        values: 0+480x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="read_failed", instance="b1", cause="read_failed"}'
+        values: 0+60x20 1200x39
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="read_failed", instance="b2", verb="get"}'
+        values: 0+480x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="late", instance="b1", cause="late"}'
+        values: 0+60x20 1200x39
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="late", instance="b2", verb="get"}'
+        values: 0+480x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="buffer_full", instance="b1", cause="buffer_full"}'
+        values: 0+60x20 1200x39
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="buffer_full", instance="b2", verb="get"}'
+        values: 0+480x60
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="late", instance="b2", verb="put"}'
+        values: 0+240x60
+      - series: 'klamm_relay_suspended{job="klamm", cluster="late", instance="b1"}'
+        values: 0x7 1 0x51
+    promql_expr_test:
+      - eval_time: 14m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 18m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammRelayUnreliable", cluster="write_failed"}', value: 1}
+          - {labels: '{alertname="KlammRelayUnreliable", cluster="read_failed"}', value: 1}
+          - {labels: '{alertname="KlammRelayUnreliable", cluster="late"}', value: 1}
+          - {labels: '{alertname="KlammRelayUnreliable", cluster="buffer_full"}', value: 1}
+      - eval_time: 26m
+        expr: *firing
+        exp_samples: []
+
+  - name: rare failures, a burst, normal fallbacks and an unused relay cause no alert
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="rare", instance="b1"}'
+        values: 1x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="rare", instance="b1", cause="late"}'
+        values: 0+40x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="rare", instance="b1", cause="too_small"}'
+        values: 0+200x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="rare", instance="b1", cause="route_changed"}'
+        values: 0+200x60
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="rare", instance="b2", verb="get"}'
+        values: 0+480x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="burst", instance="b1", cause="late"}'
+        values: 0x10 400+400x4 2000x44
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="burst", instance="b2", verb="get"}'
+        values: 0+480x60
+      - series: 'klamm_relay_fallbacks_total{job="klamm", cluster="unused", instance="b1", cause="late"}'
+        values: 0x60
+      - series: 'klamm_relay_requests_total{job="klamm", cluster="unused", instance="b2", verb="get"}'
+        values: 0x60
+    promql_expr_test:
+      - eval_time: 18m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 27m
+        expr: *firing
+        exp_samples: []

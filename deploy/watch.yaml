@@ -158,6 +158,9 @@ Resources:
                     klamm_push_oldest_seconds|\
                     klamm_ready|\
                     klamm_recent_loss|\
+                    klamm_relay_fallbacks_total|\
+                    klamm_relay_requests_total|\
+                    klamm_relay_suspended|\
                     klamm_unclean_elections_total|\
                     klamm_under_replicated_partitions|\
                     klamm_version_pending_seconds"
@@ -170,6 +173,12 @@ Resources:
                 - action: drop
                   source_labels: [__name__, reason]
                   regex: klamm_ingest_refusals_total;(invalid|login|denied|no_destination|quota)
+                - action: drop
+                  source_labels: [__name__, cause]
+                  regex: klamm_relay_fallbacks_total;(route_changed|too_small)
+                - action: drop
+                  source_labels: [__name__, verb]
+                  regex: klamm_relay_requests_total;(put|list|delete)
         - Scheme: !If [IsSecure, https, http]
 
   # Two periods, because a single scrape can fall into an ordinary failover.
@@ -823,6 +832,62 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  # Two scrapes in a period, because one successful probe ends a suspension for a moment.
+  RelaySuspended:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-RelaySuspended
+      AlarmDescription: >-
+        ticket: The relay is suspended, so replication between zones is billed. No records are at risk.
+        `klamm cluster status` gives the reason.
+      Namespace: Klamm
+      MetricName: klamm_relay_suspended
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 120
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 5
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  # Of these two counters, the agent forwards only the failures and the reads.
+  RelayUnreliable:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-RelayUnreliable
+      AlarmDescription: >-
+        ticket: Many transfers through the relay fail or are late, and are billed twice. No records are at risk.
+        The brokers' metric klamm_relay_fallbacks_total has the cause.
+      Metrics:
+        - Id: result
+          Expression: IF(FILL(failures, 0) > 0.1 * FILL(reads, 0), 1, 0)
+        - Id: failures
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_relay_fallbacks_total
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Sum
+            Period: 300
+        - Id: reads
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_relay_requests_total
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Sum
+            Period: 300
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 3
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
   # For deployments, which roll back if it fires. It leaves out the alarms that a new version does not cause, and sends
   # no messages of its own.
   Unhealthy:
@@ -866,6 +931,8 @@ Resources:
               "${MirrorLeftRecordsBehind.Arn}",
               "${MirrorGroupOnBothSides.Arn}",
               "${DevicesTurnedAway.Arn}",
+              "${RelaySuspended.Arn}",
+              "${RelayUnreliable.Arn}",
               "${UpgradeNotFinalized.Arn}"
             ]}},
             {"type": "metric", "width": 8, "height": 6, "properties": {
@@ -899,6 +966,11 @@ Resources:
             {"type": "metric", "width": 8, "height": 6, "properties": {
               "title": "Moves of replicas", "region": "${AWS::Region}", "period": 60, "metrics": [
                 ["Klamm", "klamm_moves", "ClusterName", "${ClusterName}", {"stat": "Sum", "label": "running or waiting"}]
+            ]}},
+            {"type": "metric", "width": 8, "height": 6, "properties": {
+              "title": "Relay, per minute", "region": "${AWS::Region}", "period": 60, "metrics": [
+                ["Klamm", "klamm_relay_requests_total", "ClusterName", "${ClusterName}", {"stat": "Sum", "label": "reads"}],
+                ["Klamm", "klamm_relay_fallbacks_total", "ClusterName", "${ClusterName}", {"stat": "Sum", "label": "failed or late"}]
             ]}}
           ]
         }

@@ -216,3 +216,27 @@ groups:
         annotations:
           summary: Records of devices have been refused for 10 minutes, through no fault of theirs
           action: Run `klamm cluster status` and `klamm devices`. If the cluster is healthy, add a broker.
+
+      # One successful probe ends a suspension, so with a bad store the gauge often drops to 0 for a moment.
+      - alert: KlammRelaySuspended
+        expr: max by (cluster) (max_over_time(klamm_relay_suspended[2m])) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The relay is suspended, so replication between zones is billed; no records are at risk
+          action: Run `klamm cluster status`, which gives the reason, and repair the store or the access to it.
+
+      # A transfer to one follower takes one read. The follower counts the read and the leader counts the failure, so
+      # only the sums of a cluster can be compared. The probes of a suspended relay fail, too.
+      - alert: KlammRelayUnreliable
+        expr: |
+          sum by (cluster) (rate(klamm_relay_fallbacks_total{cause=~"write_failed|read_failed|late|buffer_full"}[5m]))
+          > 0.1 * sum by (cluster) (rate(klamm_relay_requests_total{verb="get"}[5m]))
+          unless on (cluster) ALERTS{alertname="KlammRelaySuspended", alertstate="firing"}
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: Many transfers through the relay fail or are late, and are billed twice; no records are at risk
+          action: >-
+            Find the cause in klamm_relay_fallbacks_total. For `late`, raise klamm.relay.timeout.ms; for `buffer_full`,
+            raise klamm.relay.buffer.bytes; otherwise check the store.

@@ -95,6 +95,25 @@ def test_cloudwatch_reports_a_loss_before_the_first_scrape():
     assert fires("RecordsLost", [counters | {"klamm_acknowledged_losses_total": 1}]), "on a host without the gauge"
 
 
+def test_cloudwatch_compares_the_failures_of_the_relay_with_its_reads():
+    def period(**fallbacks):
+        requests = {"get": 1000, "put": 500, "delete": 500, "list": 45}
+        return {
+            "klamm_relay_fallbacks_total": forwarded_sum("klamm_relay_fallbacks_total", "cause", fallbacks),
+            "klamm_relay_requests_total": forwarded_sum("klamm_relay_requests_total", "verb", requests),
+        }
+
+    for cause in ["write_failed", "read_failed", "late", "buffer_full"]:
+        assert fires("RelayUnreliable", [period(**{cause: 101})] * 3), cause
+    assert not fires("RelayUnreliable", [period(late=99, too_small=500, route_changed=500)] * 3)
+    assert not fires("RelayUnreliable", [period(late=900), period(late=900), period()])
+    assert not fires("RelayUnreliable", [{}] * 3), "with a release that has no relay"
+
+
+def test_a_failing_relay_does_not_roll_back_a_deployment():
+    assert "Relay" not in resources("AWS::CloudWatch::CompositeAlarm")["Unhealthy"]["AlarmRule"]
+
+
 def test_all_series_are_documented():
     documented = re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE)
     unknown = (series_of_rules() | series_of_cloudwatch()) - set(documented)
@@ -143,6 +162,15 @@ def fires(name, minutes):
         values = {each["Id"]: minute.get(each["MetricStat"]["Metric"]["MetricName"]) for each in inputs}
         breaches += "x" if compare(eval(expression, functions | values), float(alarm["Threshold"])) else "."
     return "x" * int(alarm["EvaluationPeriods"]) in breaches
+
+
+def forwarded_sum(name, label, counts):
+    """Adds up the series of a metric that the agent does not drop. `counts` has one for each value of the label."""
+    text, _ = resources("AWS::SSM::Parameter")["ScrapeConfiguration"]["Value"]
+    [job] = yaml.safe_load(text)["scrape_configs"]
+    steps = [step for step in job["metric_relabel_configs"] if step["source_labels"] == ["__name__", label]]
+    dropped = "|".join(step["regex"] for step in steps if step["action"] == "drop")
+    return sum(count for value, count in counts.items() if not re.fullmatch(dropped, f"{name};{value}"))
 
 
 def promtool():

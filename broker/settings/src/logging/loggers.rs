@@ -40,6 +40,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::peer_port",
     "klamm_broker::pushes",
     "klamm_broker::recovery",
+    "klamm_broker::relay_store",
     "klamm_broker::repairs",
     "klamm_broker::replays",
     "klamm_broker::server",

@@ -10,6 +10,8 @@
 //! - [`Supervisor`] is the controller's periodic round. It compares the metadata with the brokers'
 //!   duties, and starts the next moves of a [`plan`].
 //!
+//! Only [`CostModel`] has another input: it turns the brokers' traffic between zones into dollars.
+//!
 //! Invariant: only the metadata says what has to be done. A new controller needs nothing from the
 //! previous one to continue.
 //!
@@ -18,6 +20,7 @@
 
 mod cluster;
 mod command;
+mod cost;
 mod forcing;
 mod health;
 mod plan;
@@ -32,6 +35,7 @@ mod tests;
 pub mod words;
 
 pub use command::{Command, CommandDecision, Removal};
+pub use cost::CostModel;
 pub use forcing::{ForcedElection, MetadataCopy};
 pub use health::outages;
 pub use plan::Goal;

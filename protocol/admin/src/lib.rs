@@ -68,6 +68,7 @@ macro_rules! names {
 pub mod access;
 pub mod archive;
 pub mod cluster;
+pub mod cost;
 pub mod devices;
 pub mod job;
 pub mod latency;

@@ -14,6 +14,7 @@ mod acls;
 mod archive;
 mod call;
 mod cluster;
+mod cost;
 mod devices;
 mod forwarding;
 mod gathering;

@@ -40,6 +40,7 @@ use crate::recovery::Recovery;
 use crate::repairs::Repairs;
 use crate::replays::Replays;
 use crate::sharing::ShareQueues;
+use crate::zone_traffic::ZoneTraffic;
 
 /// The shard together with all features, for entry points.
 pub(crate) struct Broker {
@@ -68,6 +69,7 @@ pub(crate) struct Broker {
     pub(crate) log: LogControl,
     /// The latencies of the last hour.
     pub(crate) latencies: RefCell<History>,
+    pub(crate) zone_traffic: ZoneTraffic,
     /// Passes requests of other brokers to the admin port, once this broker serves.
     pub(crate) admin: OnceCell<AdminChannel>,
     /// The URLs of the open ports, with their kinds: `admin` or `http`.
@@ -115,6 +117,7 @@ impl Broker {
             fetch_sessions: RefCell::new(fetch_sessions),
             subscriptions: RefCell::default(),
             latencies: RefCell::default(),
+            zone_traffic: ZoneTraffic::new(shard.clone()),
             admin: OnceCell::new(),
             web_ports: RefCell::default(),
             device_ports: RefCell::default(),

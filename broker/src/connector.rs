@@ -7,6 +7,7 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 use klamm_client::Connector;
 use klamm_data_plane::channel::DetachedChannel;
+use klamm_data_plane::counters::zones::Locality;
 use klamm_data_plane::net::connection::{Connection, Origin, Sender};
 use klamm_data_plane::net::session::Session;
 use klamm_data_plane::peer::socket;
@@ -38,7 +39,7 @@ fn connect_here(broker: Rc<Broker>) -> io::Result<DetachedChannel> {
     let (own_end, other_end) = DetachedChannel::pair()?;
     let origin = Origin {
         peer: (Ipv4Addr::LOCALHOST, 0).into(),
-        sender: Sender::Broker,
+        sender: Sender::Broker(Locality::Same),
         listener: broker.shard.internal_listener(),
         session: Some(Session::of(Principal::anonymous())),
     };

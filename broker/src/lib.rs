@@ -36,3 +36,4 @@ mod repairs;
 mod replays;
 mod sharing;
 mod upkeep;
+mod zone_traffic;

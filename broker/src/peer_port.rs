@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_data_plane::channel::{Channel, Listener, Stream};
 use klamm_data_plane::clock::Clock;
+use klamm_data_plane::counters::zones::Locality;
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::net::connection::{Connection, FrameHandler, Origin, Sender};
 use klamm_data_plane::net::session::Session;
@@ -126,13 +127,13 @@ async fn serve(
         return error.into();
     }
     match (greeting.purpose, greeting.broker) {
-        (Purpose::Forwarding, _) => {
+        (Purpose::Forwarding, from) => {
             let Some(index) = shard.listener_named(&greeting.listener) else {
                 return LinkError::ClosedHere("it named a listener that does not exist here");
             };
             let origin = Origin {
                 peer,
-                sender: Sender::Broker,
+                sender: Sender::Broker(from.map_or(Locality::Unknown, |id| shard.locality_of(id))),
                 listener: index,
                 session: Some(Session::of(Principal::anonymous())),
             };
@@ -144,7 +145,10 @@ async fn serve(
             LinkError::Closed
         }
         (Purpose::Link, Some(from)) => read_link(broker, channel, from, greeting).await,
-        (Purpose::Bulk, Some(_)) => bulk::serve(shard, channel).await,
+        (Purpose::Bulk, Some(to)) => {
+            let count = |bytes| broker.zone_traffic.count_copied(to, bytes);
+            bulk::serve(shard, channel, count).await
+        }
         (Purpose::Link | Purpose::Requests | Purpose::Bulk, _) => {
             let Channel { reader, writer } = channel;
             let replies = Replies::new(writer);

@@ -24,6 +24,7 @@ use crate::operations::{outages, rounds};
 use crate::recovery::snapshot;
 use crate::repairs::{self, Repairs, checking};
 use crate::replays;
+use crate::zone_traffic;
 
 /// Starts to tick the replicas. This comes before all other tasks: without the votes of others
 /// there is no metadata to start with.
@@ -50,6 +51,10 @@ pub(crate) fn start(broker: &Rc<Broker>) {
     every(SNAPSHOT_INTERVAL, &broker.controller, snapshots::tend);
     every(replays::INTERVAL, &broker.replays, replays::reconcile);
     every(history::STEP, broker, sample_latencies);
+    broker.zone_traffic.begin();
+    every(zone_traffic::STEP, broker, |broker| {
+        broker.zone_traffic.sample()
+    });
     every(settling::INTERVAL, &broker.coordinators, settling::look);
     if !shard.peers.is_alone() {
         every(MOVE_INTERVAL, &broker.controller, replicas::move_replicas);

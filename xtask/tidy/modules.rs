@@ -52,6 +52,7 @@ const BROKER: &[Layer] = &[
         ("recovery", "restores clusters and topics from the archive"),
         ("replays", "processes that replay old records"),
         ("sharing", "hands out records to share groups"),
+        ("zone_traffic", "measures the traffic between zones"),
     ],
     &[(
         "coordinator",

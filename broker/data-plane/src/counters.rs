@@ -9,6 +9,7 @@ pub mod meter;
 pub mod relay;
 pub mod store_requests;
 pub mod traffic;
+pub mod zones;
 
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
@@ -22,6 +23,7 @@ use self::logins::Logins;
 use self::relay::RelayCounters;
 use self::store_requests::Requests;
 use self::traffic::{Flow, Traffic};
+use self::zones::ClientBytes;
 
 /// All counters and histograms of the broker.
 #[derive(Debug)]
@@ -53,6 +55,8 @@ pub struct Counters {
     pub fetched: Flow,
     /// Appended and fetched records by topic.
     pub traffic: Traffic,
+    /// Records from and to clients, by their zones.
+    pub client_bytes: ClientBytes,
     /// Fetches that waited for records, or for data that was not in memory.
     pub delayed_fetches: Count,
     /// Client connections accepted, without those that were refused.
@@ -328,6 +332,7 @@ impl Default for Counters {
             appended: Flow::default(),
             fetched: Flow::default(),
             traffic: Traffic::default(),
+            client_bytes: ClientBytes::default(),
             delayed_fetches: Count::default(),
             connections_accepted: Count::default(),
             logins: Logins::default(),

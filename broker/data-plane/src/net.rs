@@ -16,5 +16,6 @@ pub mod quota;
 pub mod session;
 pub mod unread;
 pub mod watchdog;
+pub mod zone;
 
 pub use connection::ReplySlot;

@@ -29,6 +29,7 @@ pub mod topics;
 mod turns;
 pub mod withdrawal;
 mod writing;
+mod zones;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -302,6 +303,7 @@ impl Shard {
         self.net.quota.set_limits(limits);
         self.net.workers.resize(resolved.network.workers);
         self.copy_throttles.set_rates(&resolved.throttles);
+        self.net.forget_client_zones();
         self.config.replace(Arc::new(resolved));
     }
 

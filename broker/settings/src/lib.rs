@@ -38,6 +38,7 @@ mod source;
 mod table;
 mod typed;
 mod variables;
+mod zones;
 
 #[cfg(test)]
 mod tests;
@@ -68,6 +69,7 @@ pub use typed::{
     ProduceValidation, ProducerConfig, ShareGroupConfig, ThrottleConfig, TopicCreationConfig,
     TransactionsConfig, WriterMode,
 };
+pub use zones::ZoneConfig;
 
 /// The settings given at start, as text. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]

@@ -14,10 +14,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_identity::cluster::ClusterSecrets;
-use klamm_metadata::setting::{Setting, Value};
+use klamm_metadata::setting::{NetworkRacks, Setting, Value};
 use klamm_metadata::{BalanceMode, BrokerLayers, ConfigSource, TopicConfig};
 use klamm_model::BrokerId;
 
+use super::ZoneConfig;
 use super::listeners::{ListenerSettings, host_and_port};
 use super::typed::{
     ADMIN_LISTENER, AdminListener, BalanceConfig, BrokerConfig, CleanerConfig, ClusterConfig,
@@ -92,6 +93,7 @@ pub(super) fn resolve_with(
         cleaner: r.cleaner(),
         archive,
         relay,
+        zones: r.zones(),
         fetch: r.fetch(),
         producers: r.producers(),
         quotas: r.quotas(),
@@ -326,6 +328,13 @@ impl Resolver<'_> {
             load_factor: self.real("log.cleaner.io.buffer.load.factor"),
             io_buffer_bytes: self.size("log.cleaner.io.buffer.size"),
             io_max_bytes_per_second: self.real("log.cleaner.io.max.bytes.per.second"),
+        }
+    }
+
+    fn zones(&self) -> ZoneConfig {
+        ZoneConfig {
+            client_racks: NetworkRacks::parse(&self.text("klamm.client.racks")).unwrap_or_default(),
+            price: self.real("klamm.zone.price"),
         }
     }
 

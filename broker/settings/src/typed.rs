@@ -52,6 +52,8 @@ pub struct BrokerConfig {
     pub archive: ArchiveConfig,
     /// Replication through an object store.
     pub relay: crate::RelayConfig,
+    /// Accounting of the traffic between zones.
+    pub zones: crate::ZoneConfig,
     /// Limits for client connections and requests.
     pub network: NetworkConfig,
     /// Fetch requests.

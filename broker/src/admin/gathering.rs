@@ -25,10 +25,18 @@ pub(super) async fn of_others<T: DeserializeOwned + Send + 'static>(
     if is_local {
         return Ok((Vec::new(), Vec::new()));
     }
+    ask_others(call, format!("{path}?local=true")).await
+}
+
+/// Sends `GET target` to the other brokers.
+pub(super) async fn ask_others<T: DeserializeOwned + Send + 'static>(
+    call: &Call<'_>,
+    target: String,
+) -> Result<(Vec<T>, Vec<UnreachableBroker>), Failure> {
     let request = Request::Admin(Box::new(AdminRequest {
         client: call.client.forwarded(),
         method: "GET".to_owned(),
-        target: format!("{path}?local=true"),
+        target,
         body: Default::default(),
     }));
     let answers = call.ask(async move |broker| {
@@ -55,6 +63,7 @@ pub(super) async fn of_others<T: DeserializeOwned + Send + 'static>(
                     parts.push(part);
                     continue;
                 }
+                _ if response.status == 404 => "it runs an older version".to_owned(),
                 _ => format!("it has answered with the status {}", response.status),
             },
             Ok(Some(Answer::Refused { reason, .. })) => reason,

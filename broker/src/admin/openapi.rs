@@ -1,7 +1,7 @@
 //! The OpenAPI document for all routes: those of the admin port, and those under `/v1` on the port of
 //! the console.
 //!
-//! It is put together from six files. What many routes have in common is added here: errors, the
+//! It is put together from seven files. What many routes have in common is added here: errors, the
 //! header for changes, and the routes that the console passes on to the admin port.
 
 use serde_json::{Map, Value, json};
@@ -16,6 +16,8 @@ const PUSH: &str = include_str!("openapi/push.json");
 const LAKE: &str = include_str!("openapi/lake.json");
 /// The routes for mirrors.
 const MIRRORS: &str = include_str!("openapi/mirrors.json");
+/// The routes for the traffic between zones.
+const COST: &str = include_str!("openapi/cost.json");
 /// The console's own routes.
 const CONSOLE: &str = include_str!("openapi/console.json");
 
@@ -40,12 +42,20 @@ const DESCRIPTION: &str = "Paths under /v1 are served on the port of the console
     1970, and null means unknown.";
 
 pub(super) fn document() -> Value {
-    let [mut document, mut broker, push, lake, mirrors, mut console] =
-        [CLUSTER, BROKER, PUSH, LAKE, MIRRORS, CONSOLE]
-            .map(|text| serde_json::from_str::<Value>(text).expect("a test reads the document"));
+    let [
+        mut document,
+        mut broker,
+        push,
+        lake,
+        mirrors,
+        cost,
+        mut console,
+    ] = [CLUSTER, BROKER, PUSH, LAKE, MIRRORS, COST, CONSOLE]
+        .map(|text| serde_json::from_str::<Value>(text).expect("a test reads the document"));
     merge(&mut broker, push);
     merge(&mut broker, lake);
     merge(&mut broker, mirrors);
+    merge(&mut broker, cost);
     for (_, operation) in operations(&mut broker) {
         let text = json!({"text/plain": {"schema": {"type": "string"}}});
         for status in ["400", "401", "403", "503"] {

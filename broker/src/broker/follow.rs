@@ -125,8 +125,13 @@ fn notify_features(
                 );
             }
             MetadataRecord::ClientQuota { .. } => quotas_changed = true,
-            MetadataRecord::RegisterBroker { id, .. } => connect_to(shard, *id),
+            MetadataRecord::RegisterBroker { id, .. } => {
+                connect_to(shard, *id);
+                // Its rack may be one that consumers have already named.
+                shard.net.forget_client_zones();
+            }
             MetadataRecord::UnregisterBroker { id } => {
+                broker.zone_traffic.read_links(before);
                 shard.peers.forget(*id);
                 shard.peers.note_removed(*id);
             }
@@ -165,6 +170,11 @@ fn notify_features(
             revoke(shard, before, user);
         }
     }
+    let settings = changes
+        .records()
+        .iter()
+        .filter_map(|record| changed_setting(before, record));
+    broker.zone_traffic.settings_changed(settings);
     broker.pushes.metadata_changed();
     broker.mirrors.metadata_changed();
     if quotas_changed {
@@ -182,6 +192,15 @@ fn notify_features(
     // partitions.
     broker.handle_events(&mut Vec::new());
     removed
+}
+
+/// The name of the setting that a record changes. The first settings of a new topic are no change.
+fn changed_setting<'a>(before: &MetadataImage, record: &'a MetadataRecord) -> Option<&'a str> {
+    let MetadataRecord::Config { resource, key, .. } = record else {
+        return None;
+    };
+    let is_new = resource.kind == ResourceKind::Topic && before.topic(&resource.name).is_none();
+    (!is_new).then_some(key)
 }
 
 /// Ends the sessions of a user whose last password is deleted. One that was set since does not save them.

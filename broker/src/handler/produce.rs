@@ -13,6 +13,7 @@ mod validation;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use klamm_data_plane::counters::zones::Transfer;
 use klamm_data_plane::net::watchdog::REPLICAS_FOR_TAKEOVER;
 use klamm_data_plane::partition::{AckWhen, Partition};
 use klamm_data_plane::tasks;
@@ -133,6 +134,8 @@ fn stage(
     timeout_ms: i32,
 ) {
     let admission = acks.map(|acks| Admission::new(&call, acks, transaction));
+    let shard = &call.broker.shard;
+    let class = shard.traffic_class(call.slot.connection(), Transfer::Produce, "");
     let mut waits_for_relay = false;
     for (part, batch) in batches.into_iter().enumerate() {
         let outcome = match (batch.partition, &admission) {
@@ -141,6 +144,9 @@ fn stage(
                     call.slot.connection().watched.spare();
                 }
                 waits_for_relay |= partition.relay_mode() == RelayMode::All;
+                // The size as it has arrived: a batch that is refused or recompressed has travelled all the same.
+                let bytes = batch.records.as_ref().map_or(0, Bytes::len);
+                shard.count_client_bytes(&partition, class, bytes as u64);
                 admission.admit(&partition, batch.records, batch.verdict, &pending, part)
             }
             (Ok(_), None) => Err(PartitionReply::error(ErrorCode::InvalidRequiredAcks)),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use klamm_coordinator::record::modern::Partition as PartitionKey;
 use klamm_coordinator::share_partition::AcquireRequest;
 use klamm_data_plane::counters::RequestKind;
+use klamm_data_plane::counters::zones::Transfer;
 use klamm_data_plane::tasks;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::share::{
@@ -173,7 +174,7 @@ impl ShareFetch {
             self.queues
                 .iter()
                 .for_each(|(_, queue)| queue.start_waiting(&self.waiter));
-            self.read().await;
+            self.read(call).await;
             if self.should_respond()
                 || self.waiter.is_cancelled()
                 || timeout_at(deadline, self.waiter.woken()).await.is_err()
@@ -188,7 +189,9 @@ impl ShareFetch {
     }
 
     /// Acquires the records that are available now.
-    async fn read(&mut self) {
+    async fn read(&mut self, call: &Call) {
+        let shard = &call.broker.shard;
+        let class = shard.traffic_class(call.slot.connection(), Transfer::ShareFetch, "");
         let bytes_before = self.bytes_left;
         for (key, queue) in &self.queues {
             if self.records_left <= 0 || self.bytes_left == 0 && bytes_before > 0 {
@@ -221,6 +224,7 @@ impl ShareFetch {
                         .fetched
                         .add(records.unsigned_abs(), bytes as u64);
                     queue.partition.load().add_out(bytes as u64);
+                    shard.count_client_bytes(&queue.partition, class, bytes as u64);
                 }
                 Err(_) => {}
             }

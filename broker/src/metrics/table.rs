@@ -11,6 +11,7 @@ mod mirrors;
 mod push;
 mod relay;
 mod stalls;
+mod zones;
 
 use std::sync::atomic::Ordering;
 
@@ -111,6 +112,7 @@ pub fn metrics() -> impl Iterator<Item = &'static Metric> {
         stalls::ROWS,
         cluster::ROWS,
         relay::ROWS,
+        zones::ROWS,
         coordinators::ROWS,
         ingest::ROWS,
         push::ROWS,

@@ -8,9 +8,11 @@
 
 use std::fmt;
 
+mod networks;
 mod parse;
 mod table;
 
+pub use networks::NetworkRacks;
 pub use parse::{ConfigError, Problem, Value, counts_by_address};
 pub use table::Table;
 
@@ -114,6 +116,8 @@ pub enum ValidValues {
     PositiveOrNoLimit,
     /// `address:count`, separated by commas.
     CountsByAddress,
+    /// `CIDR=rack`, separated by commas.
+    RacksByNetwork,
 }
 
 /// When a change takes effect.
@@ -336,6 +340,7 @@ impl fmt::Display for ValidValues {
             Self::ThrottledReplicas => f.write_str("`*`, or a list of `partition:broker`"),
             Self::NonEmpty => f.write_str("not empty"),
             Self::PositiveOrNoLimit => f.write_str("at least 1, or -1"),
+            Self::RacksByNetwork => f.write_str("`CIDR=rack`, separated by commas"),
             Self::CountsByAddress => f.write_str("`address:count`, separated by commas"),
         }
     }

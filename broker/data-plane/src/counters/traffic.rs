@@ -11,6 +11,7 @@ use klamm_model::TopicName;
 use parking_lot::Mutex;
 
 use super::count::Count;
+use super::zones::ClientBytes;
 
 /// Counts records and their bytes.
 #[derive(Debug, Default)]
@@ -36,13 +37,20 @@ pub struct TopicTraffic {
     pub appended: Flow,
     /// Records sent to consumers.
     pub fetched: Flow,
+    /// Records from and to clients, by their zones.
+    pub clients: ClientBytes,
+    /// Size of the appended batches that are not compressed, but large enough for it.
+    pub compressible_bytes: Count,
 }
+
+/// Smaller batches gain little from compression.
+pub(crate) const COMPRESSIBLE_BYTES_MIN: u64 = 1024;
 
 /// Maximum number of topics with their own counters.
 pub(crate) const TOPICS_MAX: usize = 200;
 
 /// Label for all other topics. No topic can have this name.
-pub(crate) const OTHER_TOPICS: &str = "(others)";
+pub const OTHER_TOPICS: &str = "(others)";
 
 /// Traffic of all topics. A topic's counters exist as long as a partition holds them. See the
 /// [module](self).

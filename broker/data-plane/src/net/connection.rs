@@ -19,7 +19,9 @@ use super::client::ClientInfo;
 use super::order::UnfinishedRequests;
 use super::outbox::{Outbox, SlotNumber};
 use super::session::{Authentication, Session};
+use super::zone::ClientZone;
 use crate::channel::Writer;
+use crate::counters::zones::Locality;
 use crate::net::watchdog::WatchedConnection;
 use crate::quota::client::CachedClient;
 use crate::wakeup::Wakeup;
@@ -80,6 +82,8 @@ pub struct Connection {
     pub quota_client: CachedClient,
     /// Information that the client has sent about itself.
     pub client: ClientInfo,
+    /// The client's zone, for accounting.
+    pub zone: ClientZone,
     /// Lets the watchdog close the connection.
     pub watched: Arc<WatchedConnection>,
     shared: Rc<NetShared>,
@@ -110,8 +114,8 @@ pub struct Connection {
 pub enum Sender {
     /// A client.
     Client,
-    /// A broker that forwards the requests of all its clients.
-    Broker,
+    /// A broker that forwards the requests of all its clients, and where it is.
+    Broker(Locality),
 }
 
 /// A request that waits for records or for its timeout.
@@ -179,7 +183,7 @@ impl Connection {
     /// Mutes the connection until the given time, or longer if it is already muted for longer. One
     /// that many clients share is never muted, because most of them are not throttled.
     fn mute_until(&self, until: Instant) {
-        if self.closing.get() || self.sender == Sender::Broker {
+        if self.closing.get() || self.sender != Sender::Client {
             return;
         }
         match self.muted_until.get() {

@@ -9,6 +9,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use klamm_model::record_batch::Compression;
 use klamm_model::{Offset, RecordBatch};
 use klamm_partition::{AppendOrigin, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
@@ -16,6 +17,7 @@ use tokio::sync::oneshot;
 
 use super::Shard;
 use crate::counters::meter::Marks;
+use crate::counters::traffic::COMPRESSIBLE_BYTES_MIN;
 use crate::partition::acks::AckTarget;
 use crate::partition::{AckWhen, Partition};
 
@@ -35,11 +37,16 @@ impl Shard {
             .since(batch.base_offset())
             .unsigned_abs();
         let bytes = batch.size_bytes() as u64;
+        let is_compressible = bytes >= COMPRESSIBLE_BYTES_MIN
+            && batch.header().compression() == Some(Compression::None);
         let staged = partition
             .stage(batch, origin)
             .inspect_err(|error| self.handle_refusal(partition, error))?;
         if let StagedBatch::Appended { .. } = staged {
             partition.traffic().appended.add(records, bytes);
+            if is_compressible {
+                partition.traffic().compressible_bytes.add(bytes);
+            }
             partition.load().add_in(bytes);
             self.counters().appended.add(records, bytes);
             self.net.meter.staged(records);

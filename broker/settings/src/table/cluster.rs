@@ -32,6 +32,14 @@ pub(super) const ROWS: &[Setting] = &[
     unset("replica.selector.class", Kind::Class)
         .valid(ValidValues::OneOf(&["org.apache.kafka.common.replica.RackAwareReplicaSelector", "org.apache.kafka.common.replica.LeaderSelector"]))
         .says("Selects the replica that a consumer reads from. With `org.apache.kafka.common.replica.RackAwareReplicaSelector`, a consumer prefers an in-sync replica in its `client.rack` (KIP-392). Otherwise, consumers read from the leader."),
+    string("klamm.client.racks", "")
+        .valid(ValidValues::RacksByNetwork)
+        .at_once()
+        .says("The rack of each network with clients, such as `10.0.0.0/20=use1-az1,10.0.16.0/20=use1-az2`. The longest prefix wins. It is only used to count the [traffic between zones](cost.md), and does not change where clients read or write."),
+    setting("klamm.zone.price", Kind::Double, Some("0.02"))
+        .valid(ValidValues::RealBetween(0.0, 1000.0))
+        .at_once()
+        .says("Dollars for each GiB between two zones, for `klamm cluster cost` and the console. AWS bills 0.01 at each end."),
     setting("leader.replication.throttled.rate", Kind::Long, None)
         .internal()
         .at_once()

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_archive::reading::ArchivedBatches;
+use klamm_data_plane::counters::zones::{TrafficClass, Transfer};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Group;
 use klamm_data_plane::shard::Shard;
@@ -46,6 +47,7 @@ pub(super) struct Plan {
     pub(super) may_follow: bool,
     pub(super) shard: Rc<Shard>,
     origin: Origin,
+    traffic_class: TrafficClass,
     context: FetchContext,
 }
 
@@ -93,6 +95,11 @@ impl Plan {
             may_follow: call.version() >= RACK_FROM,
             shard: shard.clone(),
             origin: call.origin(),
+            traffic_class: shard.traffic_class(
+                call.slot.connection(),
+                Transfer::Fetch,
+                &request.rack_id,
+            ),
             context,
         }
     }
@@ -193,6 +200,7 @@ impl Plan {
                 let bytes = found.bytes as u64;
                 partition.traffic().fetched.add(found.records, bytes);
                 partition.load().add_out(bytes);
+                shard.count_client_bytes(partition, self.traffic_class, bytes);
                 shard.counters().fetched.add(found.records, bytes);
             }
             let mut found = found.partition;

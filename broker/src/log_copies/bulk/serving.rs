@@ -45,8 +45,8 @@ enum ExportStart {
     Reply(Reply),
 }
 
-/// Serves a connection until it ends.
-pub(crate) async fn serve(shard: &Rc<Shard>, channel: Channel) -> LinkError {
+/// Serves a connection until it ends. `count` is called with the size of each part that is sent.
+pub(crate) async fn serve(shard: &Rc<Shard>, channel: Channel, count: impl Fn(usize)) -> LinkError {
     let channel = match channel.into_blocking(SILENCE_MAX) {
         Ok(channel) => channel,
         Err(error) => return error.into(),
@@ -63,13 +63,17 @@ pub(crate) async fn serve(shard: &Rc<Shard>, channel: Channel) -> LinkError {
     if let Err(error) = thread.spawn(work) {
         return error.into();
     }
-    answer_thread(shard, requests).await;
+    answer_thread(shard, requests, count).await;
     result.await.unwrap_or(LinkError::Closed)
 }
 
 // ---- The data plane ----
 
-async fn answer_thread(shard: &Rc<Shard>, mut requests: UnboundedReceiver<ThreadRequest>) {
+async fn answer_thread(
+    shard: &Rc<Shard>,
+    mut requests: UnboundedReceiver<ThreadRequest>,
+    count: impl Fn(usize),
+) {
     while let Some(request) = requests.recv().await {
         // Sending fails if the thread has ended in the meantime.
         match request {
@@ -77,7 +81,11 @@ async fn answer_thread(shard: &Rc<Shard>, mut requests: UnboundedReceiver<Thread
                 reply_sender.send(begin_read(shard, group, wanted)).is_ok()
             }
             ThreadRequest::End(group, read, reply_sender) => {
-                reply_sender.send(finish_read(shard, group, read)).is_ok()
+                let reply = finish_read(shard, group, read);
+                if let Reply::Part(bytes) = &reply {
+                    count(bytes.len());
+                }
+                reply_sender.send(reply).is_ok()
             }
         };
     }

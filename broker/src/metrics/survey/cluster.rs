@@ -13,6 +13,7 @@ use klamm_model::BrokerId;
 use klamm_operations::MoveCounts;
 
 use crate::broker::Broker;
+use crate::zone_traffic::RackBytes;
 
 /// The gauges of the cluster. Counts of partitions are about those that this broker leads, except for
 /// `leaderless`.
@@ -41,6 +42,7 @@ pub(crate) struct ClusterSurvey {
     /// Brokers to which the relay fails.
     pub(crate) relays_suspended: u64,
     pub(crate) relay_memory_bytes: u64,
+    pub(crate) sent_to_racks: Vec<RackBytes>,
     /// The other brokers, by id.
     pub(crate) peers: BTreeMap<BrokerId, PeerSurvey>,
 }
@@ -76,6 +78,7 @@ impl ClusterSurvey {
             moves: broker.operations.moves(),
             relays_suspended: shard.relay_suspensions().len() as u64,
             relay_memory_bytes: shard.relay_memory_bytes() as u64,
+            sent_to_racks: broker.zone_traffic.sent_to_racks(),
             peers: peers.collect(),
             ..Self::default()
         };

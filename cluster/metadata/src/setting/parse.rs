@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-use super::{Kind, Setting, SupportLevel, ValidValues};
+use super::{Kind, NetworkRacks, Setting, SupportLevel, ValidValues};
 use crate::topic_config::{RelayRefusal, RemoteRefusal};
 
 /// A parsed value. It is printed in the same format as in Kafka (`ConfigDef.convertToString`).
@@ -115,6 +115,12 @@ pub enum Problem {
     /// The value is not a list of addresses and counts.
     #[error("String must look like 10.0.0.1:100,10.0.0.2:200")]
     NotCountsByAddress,
+    /// This entry is not a network with its rack.
+    #[error("Each entry must look like 10.0.0.0/20=use1-az1, but one is {0}")]
+    NotNetworkRack(String),
+    /// This network is listed with different racks.
+    #[error("The network {0} has two racks")]
+    TwoRacks(String),
 }
 
 impl Setting {
@@ -205,6 +211,10 @@ impl Setting {
             {
                 Problem::NotCountsByAddress
             }
+            (ValidValues::RacksByNetwork, Value::Text(text)) => match NetworkRacks::parse(text) {
+                Ok(_) => return Ok(()),
+                Err(problem) => problem,
+            },
             (ValidValues::OneOf(names), Value::Text(text)) if !names.contains(&text.as_str()) => {
                 Problem::NotOneOf(names)
             }

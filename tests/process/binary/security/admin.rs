@@ -90,7 +90,7 @@ fn send(port: u16, user: &str, (method, path, body): Request) -> Answer {
 /// A method, a path and a body.
 type Request = (&'static str, &'static str, &'static str);
 
-const READS: [Request; 26] = [
+const READS: [Request; 28] = [
     ("GET", "/", ""),
     ("GET", "/log/level", ""),
     ("GET", "/archive", ""),
@@ -109,6 +109,7 @@ const READS: [Request; 26] = [
     ("GET", "/tables/redriving", ""),
     ("GET", "/openapi.json", ""),
     ("GET", "/latency", ""),
+    ("GET", "/zone-traffic", ""),
     (
         "GET",
         "/acls/check?principal=User:a&operation=alter&resource=cluster",
@@ -118,6 +119,7 @@ const READS: [Request; 26] = [
     ("GET", "/cluster/brokers", ""),
     ("GET", "/cluster/brokers/self", ""),
     ("GET", "/cluster/health", ""),
+    ("GET", "/cluster/cost", ""),
     ("GET", "/cluster/balance", ""),
     ("GET", "/cluster/version", ""),
     ("GET", "/cluster/reassignments", ""),
@@ -175,8 +177,9 @@ fn every_route_needs_its_permission_and_changes_nothing_without_it() {
     let mut admin = admin(&broker);
     admin.create_topic("t", &[]);
     // Rates and free space change all the time.
-    let changes =
-        |path: &str| ["/archive", "/latency"].contains(&path) || path.starts_with("/cluster");
+    let changes = |path: &str| {
+        ["/archive", "/latency", "/zone-traffic"].contains(&path) || path.starts_with("/cluster")
+    };
     let stable = READS.into_iter().filter(|(_, path, _)| !changes(path));
     let state = || -> Vec<_> {
         let answers = stable.clone().map(|request| send(port, ADMIN, request));

@@ -70,7 +70,7 @@ impl ReplySlot {
     pub fn begin(&mut self, order: Order) -> bool {
         // The requests belong to different clients. The broker that forwards them keeps the order of
         // each client.
-        if self.connection.sender == Sender::Broker {
+        if self.connection.sender != Sender::Client {
             return true;
         }
         let begins = self.connection.unfinished.begin(order);

@@ -1,6 +1,7 @@
 //! What all connections of a shard share: limits, buffers, and the queue of responses to write.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use klamm_model::Principal;
 
-use super::{Connection, ConnectionConfig};
+use super::{Connection, ConnectionConfig, Sender};
 use crate::channel::ReceiveBuffers;
 use crate::counters::Refusal;
 use crate::counters::meter::Meter;
@@ -144,6 +145,28 @@ impl NetShared {
         for connection in self.open.borrow().iter().filter_map(Weak::upgrade) {
             connection.authentication.end_login_of(user, now);
         }
+    }
+
+    /// Has the zone of each client determined again, after racks or networks have changed.
+    pub fn forget_client_zones(&self) {
+        for connection in self.open.borrow().iter().filter_map(Weak::upgrade) {
+            if connection.sender == Sender::Client {
+                connection.zone.forget();
+            }
+        }
+    }
+
+    /// A few values of `client.rack` of the connected consumers that are no broker's rack.
+    pub fn unmatched_client_racks(&self) -> Vec<String> {
+        const RACKS_MAX: usize = 5;
+        let open = self.open.borrow();
+        let racks = open
+            .iter()
+            .filter_map(|connection| connection.upgrade()?.zone.unmatched_rack());
+        BTreeSet::from_iter(racks)
+            .into_iter()
+            .take(RACKS_MAX)
+            .collect()
     }
 
     pub(super) fn opened(&self, connection: &Rc<Connection>) {

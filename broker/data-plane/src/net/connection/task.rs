@@ -20,6 +20,7 @@ use crate::net::client::ClientInfo;
 use crate::net::deadlines::Deadlines;
 use crate::net::order::UnfinishedRequests;
 use crate::net::session::Authentication;
+use crate::net::zone::ClientZone;
 use crate::quota::client::CachedClient;
 use crate::wakeup::{Alarm, Wakeup};
 
@@ -38,7 +39,7 @@ impl Connection {
         let watched = match origin.sender {
             Sender::Client => shared.watchdog.watch_connection(&channel),
             // Other brokers notice by themselves that this one is stuck.
-            Sender::Broker => Arc::default(),
+            Sender::Broker(_) => Arc::default(),
         };
         let Channel { reader, writer } = channel
             .with_workers(&shared.workers)
@@ -51,6 +52,10 @@ impl Connection {
             authentication: Authentication::new(origin.session),
             quota_client: CachedClient::default(),
             client: ClientInfo::default(),
+            zone: match origin.sender {
+                Sender::Client => ClientZone::default(),
+                Sender::Broker(locality) => ClientZone::of_broker(locality),
+            },
             watched,
             shared,
             writer,

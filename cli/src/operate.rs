@@ -4,6 +4,7 @@
 //! can be interrupted and repeated at any time.
 
 mod check_logs;
+mod cost;
 mod keep;
 mod latency;
 mod show;
@@ -40,6 +41,7 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm cluster drain 3 --remove\n  \
     klamm cluster health --before-stop self --wait 10m\n  \
     klamm cluster balance --dry-run\n  \
+    klamm cluster cost --period 5m\n  \
     klamm cluster latency -b broker1:9092\n\n\
     Any broker will do. `self` is the one in --admin or -b, or else the one on this machine.\n\n\
     Exit codes: 0 done or healthy · 1 rejected or unhealthy · 2 wrong usage · 3 no answer or no \
@@ -57,6 +59,8 @@ enum Action {
     },
     /// Shows the latencies of the last hour, for each broker.
     Latency,
+    /// Shows what the traffic between zones costs, and the changes that would save most.
+    Cost(cost::Cost),
     /// Moves everything off a broker.
     Drain(Drain),
     /// Gives a broker its full duty back, and cancels unfinished moves away from it.
@@ -220,6 +224,7 @@ impl Operate {
                 show::brokers(printer, &[admin.query(&path_of(&id))?])
             }
             Action::Latency => latency::run(admin, printer),
+            Action::Cost(cost) => cost.run(admin, printer),
             Action::Drain(drain) => drain.run(admin, printer),
             Action::Undrain { broker } => {
                 let state = set_duty(admin, &broker, &json!({"duty": Duty::Full}))?;

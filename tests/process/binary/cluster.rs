@@ -39,6 +39,7 @@ mod transactions;
 mod unclean;
 mod voters;
 mod withdrawal;
+mod zones;
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -28,7 +28,7 @@ pub(super) fn all(model: &CostModel) -> Vec<String> {
         }),
         unmatched(model, |broker| &broker.network_racks).map(|names| {
             format!(
-                "klamm.client.racks has racks without a broker, whose clients always count as another zone: \
+                "some racks in klamm.client.racks have no broker, so their clients always count as another zone: \
                  {names}. The brokers are in {racks}"
             )
         }),

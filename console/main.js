@@ -22,6 +22,7 @@ const PAGES = new Map(Object.entries({
   'groups/*': () => import('./pages/group.js'),
   'brokers': () => import('./pages/brokers.js'),
   'latency': () => import('./pages/latency.js'),
+  'cost': () => import('./pages/cost.js'),
   'devices': () => import('./pages/devices.js'),
   'push': () => import('./pages/push.js'),
   'mirrors': () => import('./pages/mirrors.js'),

@@ -304,6 +304,24 @@ export interface MirrorGroup {
   topics: string[];
 }
 
+export interface CostItem {
+  traffic: string;
+  bytes_per_second: { same: number; other: number; unknown: number };
+  measured_dollars: number;
+  estimated_dollars: number;
+}
+
+export interface ZoneCost {
+  price: number;
+  seconds_min: number;
+  seconds_max: number;
+  dollars: number | null;
+  estimated_dollars: number;
+  items: CostItem[];
+  advice: { title: string; saved_dollars: number; topics: string[]; action: string; commands: string[]; caveat: string }[];
+  notes: string[];
+}
+
 export interface DevicePort {
   broker: number;
   urls: string[];

@@ -31,7 +31,7 @@ const ENGINES = [
   ['cloudformation', 'CloudFormation'],
 ];
 
-/** @type {import('../parts/table.js').Column<Row>[]} */
+/** @type {Column<Row>[]} */
 const COLUMNS = [
   {
     name: 'Topic',
@@ -55,7 +55,7 @@ const COLUMNS = [
 ];
 
 export default function ArchivePage() {
-  /** @type {import('../lib/resource.js').Resource<{brokers: Archive[], unreachable: unknown[]}>} */
+  /** @type {Resource<{brokers: Archive[], unreachable: unknown[]}>} */
   const resource = useResource('/v1/archive');
   const brokers = resource.data?.brokers ?? [];
   const rows = byTopic(brokers.flatMap(({ partitions }) => partitions), !resource.data?.unreachable.length);
@@ -106,7 +106,7 @@ function byTopic(all, isWhole) {
  * A column with the rows or the errors of tables.
  * @param {string} name
  * @param {'rows' | 'errors'} field
- * @returns {import('../parts/table.js').Column<Row>}
+ * @returns {Column<Row>}
  */
 function counted(name, field) {
   const total = (/** @type {Row} */ row) => sum(row.partitions, ({ table }) => table?.counts?.[field] ?? 0);
@@ -147,7 +147,7 @@ function lastError({ topic, partitions }) {
 /** @param {{topic: string}} props */
 function Definition({ topic }) {
   const [options, bind] = useFields({ engine: 'duckdb', errors: false });
-  /** @type {import('../lib/resource.js').Resource<{definition: string}>} */
+  /** @type {Resource<{definition: string}>} */
   const resource = useResource(pathOf('tables', topic) + queryString(options), 0);
   const definition = resource.data?.definition;
   return html`

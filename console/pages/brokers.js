@@ -31,7 +31,7 @@ const DISK_WARNING = 0.8;
 const MEASURED_SECONDS = 5;
 
 export default function Brokers() {
-  /** @type {import('../lib/resource.js').Resource<Cluster>} */
+  /** @type {Resource<Cluster>} */
   const resource = useResource('/v1/cluster', 3);
   const denied = useClusterDenial('alter');
   const cluster = resource.data;
@@ -96,7 +96,7 @@ function remaining(now, before, seconds = 0) {
  * @param {Cluster} cluster
  * @param {Earlier} [earlier]
  * @param {string} [denied]
- * @returns {import('../parts/table.js').Column<Broker>[]}
+ * @returns {Column<Broker>[]}
  */
 function columns({ controller }, earlier, denied) {
   function action(/** @type {Broker} */ { broker, duty }) {

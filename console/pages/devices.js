@@ -11,7 +11,7 @@ import { text } from '../parts/text.js';
 
 /** @import { DevicePort } from '../lib/types.js' */
 
-/** @type {import('../parts/table.js').Column<DevicePort>[]} */
+/** @type {Column<DevicePort>[]} */
 const COLUMNS = [
   { name: 'Address', kind: 'mono', cell: ({ urls }) => text(urls.join(', ')) },
   numbers('Broker', ({ broker }) => broker, String),
@@ -26,7 +26,7 @@ const COLUMNS = [
 ];
 
 export default function Devices() {
-  /** @type {import('../lib/resource.js').Resource<{ports: DevicePort[]}>} */
+  /** @type {Resource<{ports: DevicePort[]}>} */
   const resource = useResource('/v1/devices', 2);
   const ports = resource.data?.ports;
   return html`

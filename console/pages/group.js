@@ -25,7 +25,7 @@ import { ResetOffsets } from './group/reset.js';
 
 /** @param {{name: string}} props */
 export default function GroupPage({ name }) {
-  /** @type {import('../lib/resource.js').Resource<Group>} */
+  /** @type {Resource<Group>} */
   const resource = useResource(pathOf('groups', name), 3);
   const group = resource.data;
   const earlier = useEarlier(group, 10);

@@ -20,7 +20,7 @@ const SERIES = [
 ];
 
 export default function LatencyPage() {
-  /** @type {import('../lib/resource.js').Resource<{brokers: Latency[]}>} */
+  /** @type {Resource<{brokers: Latency[]}>} */
   const resource = useResource('/v1/latency', 10);
   const brokers = resource.data?.brokers;
   const minutes = spanMinutes(brokers ?? []);

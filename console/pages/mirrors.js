@@ -21,7 +21,7 @@ import { badge, text } from '../parts/text.js';
 const TONES = { following: 'good', promoted: 'good', moved: 'good', failing: 'bad', stopped: 'bad', both: 'bad' };
 
 export default function Mirrors() {
-  /** @type {import('../lib/resource.js').Resource<{mirrors: Mirror[]}>} */
+  /** @type {Resource<{mirrors: Mirror[]}>} */
   const resource = useResource('/v1/mirrors', 2);
   const denied = useClusterDenial('alter');
   const mirrors = resource.data?.mirrors;
@@ -55,7 +55,7 @@ function stateOf({ state, reason }) {
 /**
  * @param {string} mirror
  * @param {string} [denied]
- * @returns {import('../parts/table.js').Column<MirrorTopic>[]}
+ * @returns {Column<MirrorTopic>[]}
  */
 function topicColumns(mirror, denied) {
   const promotion = (/** @type {MirrorTopic} */ { name, state, obstacles, late_records }) => {
@@ -78,7 +78,7 @@ function topicColumns(mirror, denied) {
   ];
 }
 
-/** @type {import('../parts/table.js').Column<MirrorGroup>[]} */
+/** @type {Column<MirrorGroup>[]} */
 const GROUP_COLUMNS = [
   { name: 'Group', sort: ({ name }) => name, cell: ({ name }) => html`<a href=${link(['groups', name])}>${text(name)}</a>` },
   { name: 'State', kind: 'wraps', sort: ({ state }) => state, cell: stateOf },

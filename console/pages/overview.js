@@ -26,7 +26,7 @@ import { rate } from './topic/health.js';
 /** The length of the lists of topics and groups. */
 const TOP_ROWS = 5;
 
-/** @type {import('../parts/table.js').Column<TopicSummary & {rate: number?}>[]} */
+/** @type {Column<TopicSummary & {rate: number?}>[]} */
 const TOPIC_COLUMNS = [
   { name: 'Topic', cell: ({ topic }) => html`<a href=${link(['topics', topic])}>${text(topic)}</a>` },
   numbers('Records/s', (row) => row.rate, decimal),

@@ -29,7 +29,7 @@ const CHANGES = {
 const TONES = { running: 'good', failing: 'bad' };
 
 export default function Push() {
-  /** @type {import('../lib/resource.js').Resource<{subscriptions: Subscription[]}>} */
+  /** @type {Resource<{subscriptions: Subscription[]}>} */
   const resource = useResource('/v1/push', 2);
   const denied = useClusterDenial('alter');
   const subscriptions = resource.data?.subscriptions;
@@ -53,7 +53,7 @@ export default function Push() {
 
 /**
  * @param {string} [denied]
- * @returns {import('../parts/table.js').Column<Subscription>[]}
+ * @returns {Column<Subscription>[]}
  */
 function columns(denied) {
   const topic = (/** @type {string} */ name) => html`<a href=${link(['topics', name])}>${text(name)}</a>`;

@@ -31,7 +31,7 @@ const CHANGES_BY_STATE = { running: ['pause', 'cancel'], paused: ['resume', 'can
 const TONES = { running: 'good', done: 'good', failed: 'bad' };
 
 export default function Replays() {
-  /** @type {import('../lib/resource.js').Resource<{replays: Replay[]}>} */
+  /** @type {Resource<{replays: Replay[]}>} */
   const resource = useResource('/v1/replays', 2);
   const denied = useClusterDenial('alter');
   const replays = resource.data?.replays;
@@ -65,7 +65,7 @@ export default function Replays() {
 
 /**
  * @param {string} [denied]
- * @returns {import('../parts/table.js').Column<Replay>[]}
+ * @returns {Column<Replay>[]}
  */
 function columns(denied) {
   const topic = (/** @type {string} */ name) => html`<a href=${link(['topics', name])}>${text(String(name))}</a>`;

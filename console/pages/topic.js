@@ -32,7 +32,7 @@ const TABS = [
 
 /** @param {{name: string}} props */
 export default function TopicPage({ name }) {
-  /** @type {import('../lib/resource.js').Resource<Topic>} */
+  /** @type {Resource<Topic>} */
   const resource = useResource(pathOf('topics', name), 3);
   const topic = resource.data;
   const earlier = useEarlier(topic, 2);

@@ -22,7 +22,7 @@ import { health, rate } from './topic/health.js';
  * @typedef {TopicSummary & {rate: number?}} Row
  */
 
-/** @type {import('../parts/table.js').Column<Row>[]} */
+/** @type {Column<Row>[]} */
 const COLUMNS = [
   {
     name: 'Topic',
@@ -39,7 +39,7 @@ const COLUMNS = [
 ];
 
 export default function Topics() {
-  /** @type {import('../lib/resource.js').Resource<{topics: TopicSummary[]}>} */
+  /** @type {Resource<{topics: TopicSummary[]}>} */
   const resource = useResource('/v1/topics', 3);
   const earlier = useEarlier(resource.data?.topics, 2);
   const internal = Boolean(useStore(route).query.internal);

@@ -10,8 +10,6 @@ import { Command } from './copy.js';
 import { Failure, announce } from './notices.js';
 import { text } from './text.js';
 
-/** @import { View } from '../vendor/preact.js' */
-
 const stack = new Store(/** @type {View[]} */ ([]));
 
 route.watch(() => stack.set([]));

@@ -9,7 +9,8 @@ import { announce } from './notices.js';
 import { text } from './text.js';
 
 const SECTIONS = [
-  'Overview', 'Topics', 'Groups', 'Brokers', 'Latency', 'Devices', 'Push', 'Mirrors', 'Replays', 'Archive', 'Permissions',
+  'Overview', 'Topics', 'Groups', 'Brokers', 'Latency', 'Cost', 'Devices', 'Push', 'Mirrors', 'Replays', 'Archive',
+  'Permissions',
 ];
 const THEME_KEY = 'klamm.theme';
 
@@ -63,7 +64,7 @@ function ThemeSwitch() {
     document.documentElement.dataset.theme = theme;
     withStorage((storage) => storage.setItem(THEME_KEY, theme));
   }, [theme]);
-  const onInput = (/** @type {import('./controls.js').FieldEvent} */ event) => setTheme(event.currentTarget.value);
+  const onInput = (/** @type {FieldEvent} */ event) => setTheme(event.currentTarget.value);
   return html`
     <select class="small quiet" aria-label="Theme" value=${theme} onInput=${onInput}>
       <option value="auto">Auto</option>

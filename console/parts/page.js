@@ -6,8 +6,6 @@ import { changeQuery, route } from '../lib/route.js';
 import { useStore } from '../lib/store.js';
 import { text } from './text.js';
 
-/** @import { View } from '../vendor/preact.js' */
-
 let isFirstPage = true;
 
 /**
@@ -64,7 +62,7 @@ export function Empty({ title, children }) {
 export function useListFilter(label) {
   const { filter = '' } = useStore(route).query;
   const wanted = filter.trim().toLowerCase();
-  const onInput = (/** @type {import('./controls.js').FieldEvent} */ event) => {
+  const onInput = (/** @type {FieldEvent} */ event) => {
     changeQuery({ filter: event.currentTarget.value });
   };
   return [

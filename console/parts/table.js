@@ -3,8 +3,6 @@
 import { html, useLayoutEffect, useRef, useState } from '../vendor/preact.js';
 import { count } from '../lib/format.js';
 
-/** @import { View } from '../vendor/preact.js' */
-
 /**
  * @template T
  * @typedef {object} Column

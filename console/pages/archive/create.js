@@ -21,7 +21,7 @@ const RECORDS_MAX = 1000;
 /** The broker takes a body of 1 MiB. */
 const BYTES_MAX = 1_000_000;
 
-/** @type {import('../../parts/table.js').Column<ProposedColumn>[]} */
+/** @type {Column<ProposedColumn>[]} */
 const COLUMNS = [
   { name: 'Column', cell: ({ name }) => text(name) },
   { name: 'Type', kind: 'wraps', cell: ({ type }) => text(type) },
@@ -30,7 +30,7 @@ const COLUMNS = [
 /** @param {{taken: string[]}} props The topics that have tables. */
 export function CreateTable({ taken }) {
   const [{ topic, catalog }, bind] = useFields({ topic: '', catalog: '' });
-  /** @type {import('../../lib/resource.js').Resource<{topics: {topic: string}[]}>} */
+  /** @type {Resource<{topics: {topic: string}[]}>} */
   const topics = useResource('/v1/topics', 0);
   const names = (topics.data?.topics ?? []).map((one) => one.topic)
     .filter((name) => !taken.includes(name) && !name.startsWith('__'));

@@ -17,7 +17,7 @@ const PATH = '/v1/cluster/balance';
 /** A plan with this many moves may have more. */
 const LISTED_MAX = 1000;
 
-/** @type {import('../../parts/table.js').Column<Move>[]} */
+/** @type {Column<Move>[]} */
 const COLUMNS = [
   { name: 'Partition', cell: (move) => move.partition },
   { name: 'From brokers', cell: (move) => move.from.join(', ') },
@@ -27,7 +27,7 @@ const COLUMNS = [
 ];
 
 export function Balance() {
-  /** @type {import('../../lib/resource.js').Resource<BalancePlan>} */
+  /** @type {Resource<BalancePlan>} */
   const resource = useResource(PATH, 0);
   const denied = useClusterDenial('alter');
   const { moves, hints = [] } = resource.data ?? {};

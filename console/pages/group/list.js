@@ -16,7 +16,7 @@ import { badge, text } from '../../parts/text.js';
 
 const TOPICS_SHOWN = 3;
 
-/** @type {import('../../parts/table.js').Column<GroupSummary>[]} */
+/** @type {Column<GroupSummary>[]} */
 export const GROUP_AND_LAG = [
   {
     name: 'Group',
@@ -27,7 +27,7 @@ export const GROUP_AND_LAG = [
   { name: 'Lag in time', kind: 'number', sort: (row) => row.lag_seconds_at_least, cell: lagInTime },
 ];
 
-/** @type {import('../../parts/table.js').Column<GroupSummary>[]} */
+/** @type {Column<GroupSummary>[]} */
 const COLUMNS = [
   ...GROUP_AND_LAG,
   { name: 'State', sort: ({ state }) => state, cell: groupState },
@@ -65,7 +65,7 @@ export function groupState(group) {
 
 /** @param {{topic?: string}} props */
 export function GroupList({ topic }) {
-  /** @type {import('../../lib/resource.js').Resource<{groups: GroupSummary[], unreachable: unknown[]}>} */
+  /** @type {Resource<{groups: GroupSummary[], unreachable: unknown[]}>} */
   const resource = useResource(`/v1/groups${queryString({ topic })}`);
   const [filterField, matches] = useListFilter('Filter groups');
   const groups = resource.data?.groups;

@@ -13,7 +13,7 @@ import { Table, numbers } from '../../parts/table.js';
 
 const TARGETS = [['beginning', 'Beginning'], ['end', 'End'], ['time', 'A time'], ['offset', 'An offset']];
 
-/** @type {import('../../parts/table.js').Column<Reset>[]} */
+/** @type {Column<Reset>[]} */
 const COLUMNS = [
   { name: 'Partition', cell: ({ topic, partition }) => `${topic}-${partition}` },
   numbers('Committed', (row) => row.committed),

@@ -13,7 +13,7 @@ import { text } from '../../parts/text.js';
 
 const NAMED_MAX = 3;
 
-/** @type {import('../../parts/table.js').Column<Transaction>[]} */
+/** @type {Column<Transaction>[]} */
 const COLUMNS = [
   { name: 'Transaction', sort: (row) => row.transactional_id, cell: nameOf },
   numbers('Open for', (row) => row.seconds, duration),
@@ -31,7 +31,7 @@ const COLUMNS = [
 
 /** @param {{topic?: string}} props */
 export function TransactionList({ topic }) {
-  /** @type {import('../../lib/resource.js').Resource<{transactions: Transaction[], unchecked_partitions: number}>} */
+  /** @type {Resource<{transactions: Transaction[], unchecked_partitions: number}>} */
   const resource = useResource(`/v1/transactions${queryString({ topic })}`);
   const { transactions, unchecked_partitions: unchecked = 0 } = resource.data ?? {};
   return html`

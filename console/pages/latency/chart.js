@@ -17,7 +17,7 @@ const SPANS = [2, 4, 10, 20, 30, 60];
 /** The percentiles, and the classes of their lines. */
 const LINES = /** @type {const} */ ([['p50', 'median'], ['p99', 'high'], ['p99.9', 'highest']]);
 
-/** @type {import('../../parts/table.js').Column<Series['points'][number]>[]} */
+/** @type {Column<Series['points'][number]>[]} */
 const COLUMNS = [
   { name: 'Time', cell: (point) => time(point.time).slice(11) },
   numbers('Count', (point) => point.count),

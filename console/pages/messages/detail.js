@@ -21,7 +21,7 @@ import { Resend } from './produce.js';
 const SHOWN_BYTES = 64_000;
 const CUT = 'Only the beginning is loaded. Download or export it instead.';
 
-/** @type {import('../../parts/table.js').Column<Header>[]} */
+/** @type {Column<Header>[]} */
 const HEADER_COLUMNS = [
   { name: 'Name', kind: 'mono wraps', cell: ({ key }) => text(key) },
   {

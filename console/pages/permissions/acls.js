@@ -18,7 +18,7 @@ import { resourceOption } from './terms.js';
 
 /** @import { Acl } from '../../lib/types.js' */
 
-/** @type {import('../../parts/table.js').Column<Acl>[]} */
+/** @type {Column<Acl>[]} */
 const COLUMNS = [
   { name: 'User', sort: (acl) => acl.principal, cell: (acl) => text(userName(acl.principal)) },
   { name: 'Permission', cell: ({ permission }) => badge(permission, permission === 'allow' ? 'good' : 'bad') },
@@ -33,7 +33,7 @@ const COLUMNS = [
 ];
 
 export function Acls() {
-  /** @type {import('../../lib/resource.js').Resource<{acls: Acl[]}>} */
+  /** @type {Resource<{acls: Acl[]}>} */
   const resource = useResource('/v1/acls', 10);
   const denied = useClusterDenial('alter');
   const [filterField, matches] = useListFilter('Filter ACLs');

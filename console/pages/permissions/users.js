@@ -20,12 +20,12 @@ import { text } from '../../parts/text.js';
  */
 
 export function Users() {
-  /** @type {import('../../lib/resource.js').Resource<{users: Credential[]}>} */
+  /** @type {Resource<{users: Credential[]}>} */
   const resource = useResource('/v1/users', 10);
   const denied = useClusterDenial('alter');
   const rows = resource.data && [...Map.groupBy(resource.data.users, ({ user }) => user)];
 
-  /** @type {import('../../parts/table.js').Column<Row>[]} */
+  /** @type {Column<Row>[]} */
   const columns = [
     { name: 'User', sort: ([user]) => user, cell: ([user]) => text(user) },
     { name: 'Mechanisms', cell: ([, credentials]) => credentials.map(({ mechanism }) => mechanism).join(', ') },

@@ -14,7 +14,7 @@ const HOUR = 3_600_000;
 
 /** @param {{topic?: string, from?: string, until?: string}} props */
 export function CreateReplay(props) {
-  /** @type {import('../../lib/resource.js').Resource<{topics: {topic: string}[]}>} */
+  /** @type {Resource<{topics: {topic: string}[]}>} */
   const { data } = useResource('/v1/topics', 0);
   const denied = useClusterDenial('alter');
   const list = useId();

@@ -16,7 +16,7 @@ import { badge } from '../../parts/text.js';
 
 /** @param {{topic: Topic}} props */
 export function Partitions({ topic }) {
-  /** @type {import('../../parts/table.js').Column<Partition>[]} */
+  /** @type {Column<Partition>[]} */
   const columns = [
     {
       name: 'Partition',

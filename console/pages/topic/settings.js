@@ -40,7 +40,7 @@ export function Settings({ topic }) {
       <//>`;
   }
 
-  /** @type {import('../../parts/table.js').Column<Config>[]} */
+  /** @type {Column<Config>[]} */
   const columns = [
     {
       name: 'Setting',

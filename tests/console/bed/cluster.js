@@ -39,7 +39,7 @@ export class Cluster {
   isSecured = false;
 
   /** Starts brokers with the ids 1, 2 and so on. In a secured cluster, everybody has to sign in. */
-  static async start({ size = 1, isSecured = false, hasStore = false, settings = {} } = {}) {
+  static async start({ size = 1, isSecured = false, hasStore = false, racks = [], settings = {} } = {}) {
     assert(fs.existsSync(BINARY), "there is no broker to test: run `cargo build --release`, or set KLAMM_BINARY");
     const cluster = new Cluster();
     cluster.isSecured = isSecured;
@@ -49,7 +49,8 @@ export class Cluster {
     const peers = await Promise.all(Array.from({ length: size }, async () => `127.0.0.1:${await freePort()}`));
     const starts = peers.map(async (peer, index) => {
       const own = { "klamm.peer.listener": peer, "klamm.seed.brokers": peers.join(","), "node.id": index + 1 };
-      return startBroker(index + 1, isSecured, { ...common, ...(size > 1 && own) });
+      const rack = racks[index] && { "broker.rack": racks[index] };
+      return startBroker(index + 1, isSecured, { ...common, ...rack, ...(size > 1 && own) });
     });
     cluster.brokers = await Promise.all(starts);
     if (size > 1) await eventually(() => cluster.klamm(["cluster", "health"]), SETUP_MS);

@@ -20,6 +20,7 @@ const REPLACEMENTS = [
   [/^groups$/, ({ groups }) => groups.forEach(steadyGroup)],
   [/^groups\/[^/]+$/, steadyGroup],
   [/^cluster$/, steadyCluster],
+  [/^cluster\/cost$/, steadyCost],
   [/^devices$/, ({ ports }) => ports.forEach((port) => replace(port, { urls: [`mqtt://kafka${port.broker}:1883`] }))],
   [/^latency$/, ({ brokers }) => brokers.forEach(steadyLatency)],
   [/^archive$/, ({ brokers }) => brokers.forEach(({ requests }) => replace(requests, { dollars_per_month: 0.61 }))],
@@ -97,6 +98,29 @@ function steadyCluster(cluster) {
     replace(one, { total_bytes: 500e9, free_bytes: 330e9 - id * 21e9 });
     replace(one, { in_bytes_per_second: 3e6 + id * 150e3, out_bytes_per_second: 6e6 + id * 310e3 });
   }
+}
+
+/** An hour at 15 MB/s in three zones. The showcase itself has no racks, so its total is null. */
+function steadyCost(cost) {
+  const item = (traffic, [same, other, unknown], measured_dollars, estimated_dollars) => {
+    return { traffic, bytes_per_second: { same, other, unknown }, measured_dollars, estimated_dollars };
+  };
+  const items = [
+    item("replication", [0, 30e6, 0], 1468.51, 0),
+    item("producers", [0, 0, 15e6], 0, 489.5),
+    item("consumers", [15e6, 0, 0], 0, 0),
+  ];
+  const relay = {
+    title: "Replicate through the relay",
+    saved_dollars: 551.35,
+    topics: ["orders"],
+    action: "Set klamm.relay=spare on the topics. The saving is net of $183 for more requests to S3.",
+    commands: ["klamm config set topic orders klamm.relay=spare"],
+    caveat: "Consumers that read from a relayed replica get records about 0.3 s later.",
+  };
+  const notes = ["the estimate assumes that clients with an unknown zone are spread evenly over 3 zones"];
+  replace(cost, { seconds_min: 3600, seconds_max: 3600, estimated_dollars: 489.5, items, advice: [relay], notes });
+  if (cost.dollars === null) cost.dollars = 1958.01;
 }
 
 /** A quiet hour, with ten slow minutes on broker 2. */

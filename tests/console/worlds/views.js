@@ -39,6 +39,7 @@ export const PAGES = [
   { name: "group", address: "/groups/billing", reach: hasTables("Partitions", "Members") },
   { name: "brokers", address: "/brokers", reach: hasTables("Brokers") },
   { name: "latency", address: "/latency", reach: (page) => heading(page, /^Fsync/).waitFor() },
+  { name: "cost", address: "/cost", reach: hasTables("Traffic") },
   { name: "devices", address: "/devices", reach: hasTables("Ports") },
   { name: "push", address: "/push", reach: hasTables("Subscriptions") },
   { name: "mirrors", address: "/mirrors", reach: (page) => heading(page, "No mirrors").waitFor() },

@@ -1,6 +1,7 @@
 """The servers and clients that several Python suites and benchmarks use.
 
     process    background processes and free ports
+    network    network namespaces that stand for availability zones
     cluster    brokers, and `klamm` commands against them
     records    numbered records, written and read with librdkafka
     store      a bucket or a directory for an archive

@@ -9,6 +9,7 @@ from confluent_kafka.admin import AdminClient
 
 from runner.programs import attempt, binary, environment, eventually
 
+from .network import LOOPBACK
 from .process import Process, free_port
 from .records import QUIET
 
@@ -25,7 +26,8 @@ SOON = {
 class Broker:
     """A broker that keeps its directory and ports when it restarts."""
 
-    def __init__(self, directory, number, settings):
+    def __init__(self, directory, number, settings, host=LOOPBACK):
+        self.host = host
         self.directory = directory / f"broker-{number}"
         self.directory.mkdir()
         self.port, self.peer_port, self.admin_port = free_port(), free_port(), free_port()
@@ -35,13 +37,21 @@ class Broker:
 
     @property
     def address(self):
-        return f"127.0.0.1:{self.port}"
+        return f"{self.host.address}:{self.port}"
+
+    @property
+    def peer_address(self):
+        return f"{self.host.address}:{self.peer_port}"
+
+    @property
+    def admin_address(self):
+        return f"{self.host.address}:{self.admin_port}"
 
     def start(self, **variables):
         words = [binary(), "serve"]
         own = {
             "listeners": f"PLAINTEXT://{self.address}",
-            "klamm.admin.listener": f"127.0.0.1:{self.admin_port}",
+            "klamm.admin.listener": self.admin_address,
             "log.dirs": self.directory / "data",
         }
         for name, value in (own | self.settings).items():
@@ -51,29 +61,36 @@ class Broker:
             data = own["log.dirs"]
             mount = f"mkdir -p {data} && mount -t tmpfs -o size={self.disk_mebibytes}m tmpfs {data}"
             words = ["unshare", "--mount", "--map-root-user", "sh", "-c", f'{mount} && exec "$@"', "sh", *words]
-        self.process = Process(words, self.directory / "log", env=environment(**variables))
-        self.process.wait_for(self.port)
+        with self.host.entered():
+            self.process = Process(words, self.directory / "log", env=environment(**variables))
+        self.process.wait_for(self.port, self.host.address)
 
     def kill(self):
         self.process.kill()
 
     def metric(self, series):
         """Returns the value of a series, which is named as on the page of metrics, with its labels."""
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.admin_port}/metrics") as answer:
-            return float(re.search(rf"^{re.escape(series)} (\S+)", answer.read().decode(), re.MULTILINE)[1])
+        return float(re.search(rf"^{re.escape(series)} (\S+)", self.metrics(), re.MULTILINE)[1])
+
+    def metrics(self):
+        with urllib.request.urlopen(f"http://{self.admin_address}/metrics") as answer:
+            return answer.read().decode()
 
 
 class Cluster:
-    """One or more brokers that form a cluster. `own_settings` returns further settings for a broker."""
+    """One or more brokers that form a cluster. `own_settings` returns further settings for a broker.
+    `hosts` has a zone for each broker; by default, all use the loopback interface."""
 
-    def __init__(self, directory, size, settings, disk_mebibytes=None, data=(), own_settings=lambda _broker: {}):
+    def __init__(
+        self, directory, size, settings, disk_mebibytes=None, data=(), own_settings=lambda _broker: {}, hosts=()
+    ):
         directory.mkdir()
         # The properties of librdkafka with which commands and clients log in.
         self.login = {}
-        self.brokers = [Broker(directory, number, {}) for number in range(size)]
-        seeds = ",".join(f"127.0.0.1:{broker.peer_port}" for broker in self.brokers)
+        self.brokers = [Broker(directory, number, {}, host) for number, host in enumerate(hosts or [LOOPBACK] * size)]
+        seeds = ",".join(broker.peer_address for broker in self.brokers)
         for broker in self.brokers:
-            peers = {"klamm.peer.listener": f"127.0.0.1:{broker.peer_port}", "klamm.seed.brokers": seeds}
+            peers = {"klamm.peer.listener": broker.peer_address, "klamm.seed.brokers": seeds}
             broker.settings = SOON | (peers if size > 1 else {}) | {"default.replication.factor": size} | settings
             broker.settings |= own_settings(broker)
             broker.disk_mebibytes = disk_mebibytes
@@ -103,7 +120,7 @@ class Cluster:
 
     def try_klamm(self, *words, stdin="", login=None):
         words += tuple(f"-X{name}={value}" for name, value in (login or self.login).items())
-        admin = ",".join(f"127.0.0.1:{broker.admin_port}" for broker in self.brokers)
+        admin = ",".join(broker.admin_address for broker in self.brokers)
         return attempt(binary(), *words, stdin=stdin, limit=None, KLAMM_BOOTSTRAP=self.addresses, KLAMM_ADMIN=admin)
 
     def create(self, topic, partitions=1, **settings):

@@ -32,9 +32,9 @@ def free_port():
             reservation.close()
 
 
-def answers(port):
+def answers(port, host="127.0.0.1"):
     with socket.socket() as connection:
-        return connection.connect_ex(("127.0.0.1", port)) == 0
+        return connection.connect_ex((host, port)) == 0
 
 
 class Process:
@@ -75,7 +75,9 @@ class Process:
     def go_on(self):
         self._child.send_signal(signal.SIGCONT)
 
-    def wait_for(self, port):
+    def wait_for(self, port, host="127.0.0.1"):
         """Waits until the process listens on this port."""
-        eventually(f"{self.log} belongs to a server that is listening", lambda: answers(port) or not self.is_running())
+        eventually(
+            f"{self.log} belongs to a server that is listening", lambda: answers(port, host) or not self.is_running()
+        )
         assert self.is_running(), f"the process has ended, see {self.log}"

@@ -17,7 +17,7 @@ SECRET_KEY = "a-secret-key"
 BUCKET = "archives"
 
 
-class Bucket:
+class S3Server:
     """An empty bucket on its own server.
 
     A distant bucket is for measurements: brokers use TLS as with the S3 of AWS, and the server only gets processor time
@@ -36,7 +36,6 @@ class Bucket:
         self._tls = Tls(directory) if is_distant and server != "minio" else None
         self._before = ["chrt", "--idle", "0"] if is_distant else []
         self.start()
-        self.proxy = Proxy(directory, self._tls.port if self._tls else self._port, self._before)
 
     def start(self):
         self._processes = [self._serve(self._port)]
@@ -71,6 +70,14 @@ class Bucket:
     def client(self):
         """A boto3 client that bypasses the proxy and its faults."""
         return client_at(f"http://{self.endpoint}")
+
+
+class Bucket(S3Server):
+    """An `S3Server` that brokers reach through Toxiproxy."""
+
+    def __init__(self, directory, server, is_distant=False):
+        super().__init__(directory, server, is_distant)
+        self.proxy = Proxy(directory, self._tls.port if self._tls else self._port, self._before)
 
     @property
     def client_through_proxy(self):

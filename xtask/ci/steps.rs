@@ -123,6 +123,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX])
         .download("python3 tests/mirror --list"),
+    step("relay-short", Short, Side, Tests("python3 tests/relay changes_its_mode"))
+        .what("a topic is replicated through a directory, while its mode and its leader change")
+        .after(BUILD)
+        .needs(&[PYTHON, UTIL_LINUX])
+        .download("python3 tests/relay --list"),
     step("tables-short", Short, Side, Target("process", ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
         .after(BUILD)
@@ -252,6 +257,13 @@ pub(crate) const STEPS: &[Step] = &[
         .what("faults and operations in network namespaces, while real clients run")
         .after(&["clients"])
         .uses(&[IP, NFT, GO, EXT4, STRACE, FAKETIME]),
+    // Alone, because `spare` sends directly whenever a follower has to wait for a processor.
+    step("relay", Full, Alone, Tests("python3 tests/relay"))
+        .what("the relay saves traffic between namespaces, and loses nothing in a storm with a faulty store")
+        .after(BUILD_AND_S3)
+        .needs(&[PYTHON, UTIL_LINUX])
+        .uses(&[IP, NFT])
+        .download("python3 tests/relay --list"),
     step("upgrade", Full, Alone, Target("process", "cluster::upgrade"))
         .what("clusters of the first and the latest release are upgraded and downgraded under load")
         .after(&["clients"])

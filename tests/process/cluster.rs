@@ -14,6 +14,7 @@ mod half_failures;
 mod isolation;
 mod network;
 mod operator;
+mod relay;
 mod replicas;
 mod rolling;
 mod rounds;

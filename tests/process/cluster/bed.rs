@@ -17,6 +17,7 @@ use crate::broker::usual_settings;
 use crate::client::Client;
 use crate::cluster::disks::{self, Disk};
 use crate::cluster::network::{self, Network};
+use crate::cluster::relay;
 use crate::process::{Process, binary, command};
 use crate::support::{TempDir, eventually};
 use crate::topology::{self, leader, metadata};
@@ -42,6 +43,9 @@ pub(crate) struct Bed {
     hosts: Vec<Host>,
     pub(crate) network: Network,
     settings: Vec<(String, String)>,
+    /// Further settings of the binary under test. An older one would refuse to start with them.
+    new_settings: Vec<(&'static str, String)>,
+    has_racks: bool,
     replication_factor: usize,
     /// The hosts below this number are the seed brokers.
     seeds: usize,
@@ -126,6 +130,18 @@ impl Bed {
 
     /// Like [`Bed::start`], for any cluster.
     pub(crate) fn set_up(setup: &Setup<'_>) -> Self {
+        Self::prepare(setup).found()
+    }
+
+    /// Like [`Bed::set_up`], with three racks, and with a relay for the brokers that run the binary under test.
+    pub(crate) fn with_relay(setup: &Setup<'_>, store: &TempDir) -> Self {
+        let mut bed = Self::prepare(setup);
+        bed.has_racks = true;
+        bed.new_settings = relay::settings(store);
+        bed.found()
+    }
+
+    fn prepare(setup: &Setup<'_>) -> Self {
         let disks = setup.disks;
         let turn = TURN.lock();
         network::require();
@@ -138,6 +154,8 @@ impl Bed {
             hosts: (0..setup.hosts).map(|_| Host::new(disks)).collect(),
             network: Network::new(setup.hosts),
             settings: setup.settings.iter().map(own).chain([founders]).collect(),
+            new_settings: Vec::new(),
+            has_racks: false,
             replication_factor: setup.replication_factor,
             seeds: setup.hosts,
             logs: TempDir::new(),
@@ -147,9 +165,13 @@ impl Bed {
             host.is_member = true;
             host.binary.clone_from(&setup.binary);
         }
-        bed.start_all();
-        topology::await_three_voters(|| bed.client(0));
         bed
+    }
+
+    fn found(mut self) -> Self {
+        self.start_all();
+        topology::await_three_voters(|| self.client(0));
+        self
     }
 
     /// The number of hosts, including spare ones.
@@ -405,6 +427,12 @@ impl Bed {
         settings.set("klamm.admin.listener", self.admin(at));
         settings.join(self.address(at, PEER_PORT), &seeds.join(","));
         settings.extend(&self.settings);
+        if self.has_racks {
+            settings.set("broker.rack", format!("zone-{}", at % BROKERS));
+        }
+        if self.hosts[at].binary == binary() {
+            settings.extend(&self.new_settings);
+        }
         let [program, host] = self.network.at_broker(at);
         let mut command = command(program);
         command.current_dir(dir.path());

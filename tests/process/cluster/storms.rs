@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use crate::cluster::bed::{Bed, Disks};
+use crate::cluster::bed::{Bed, Disks, Setup};
 use crate::cluster::clients::real::Programs;
-use crate::cluster::faults::{DISK_KINDS, Disruption, Fault, KINDS, Kind};
+use crate::cluster::faults::{DISK_KINDS, Disruption, Fault, KINDS, Kind, below};
+use crate::cluster::relay;
 use crate::cluster::run::{Clients, PARTITIONS, TOPIC, run};
-use crate::support::Draw;
+use crate::process::binary;
+use crate::support::{Draw, TempDir};
 
 pub(crate) const DISRUPTIONS_NAME: &str = "KLAMM_FAULTS";
 /// The pause between two disruptions.
@@ -55,6 +57,28 @@ fn a_storm_of_faults_loses_nothing_of_real_clients() {
     storm(bed, Clients::AndReal(&programs), &[], KINDS);
 }
 
+#[test]
+fn a_storm_with_a_changing_relay_loses_nothing_of_real_clients() {
+    let programs = Programs::install();
+    let store = TempDir::new();
+    let setup = Setup {
+        brokers: 3,
+        hosts: 3,
+        replication_factor: 3,
+        disks: Disks::Shared,
+        binary: binary(),
+        settings: &[],
+    };
+    let bed = Bed::with_relay(&setup, &store);
+    let clients = Clients::AndReal(&programs);
+    storm_with_calm(bed, clients, &[Fault::Kill], KINDS, |bed, draw| {
+        relay::set_mode(bed, "all");
+        relay::await_use(bed, &bed.members());
+        // The fault follows at once, so it meets sections in transit, or their flush.
+        relay::set_mode(bed, ["none", "spare", "all"][below(draw, 3)]);
+    });
+}
+
 /// Brokers sync each record before they acknowledge it: several may lose their power at the same
 /// time, and then only synced records of a majority remain.
 #[test]
@@ -65,7 +89,18 @@ fn a_storm_of_disk_faults_loses_nothing() {
 }
 
 /// Injects one disruption of each kind in `first`, then random ones of `kinds`.
-fn storm(mut bed: Bed, clients: Clients<'_>, first: &[Kind], kinds: &[Kind]) {
+fn storm(bed: Bed, clients: Clients<'_>, first: &[Kind], kinds: &[Kind]) {
+    storm_with_calm(bed, clients, first, kinds, |_, _| std::thread::sleep(CALM));
+}
+
+/// Like [`storm`], and calls `calm` before each disruption.
+fn storm_with_calm(
+    mut bed: Bed,
+    clients: Clients<'_>,
+    first: &[Kind],
+    kinds: &[Kind],
+    calm: fn(&Bed, &mut Draw),
+) {
     let seed = seed();
     let disruptions = number(DISRUPTIONS_NAME).unwrap_or(DISRUPTIONS);
     println!("KLAMM_SEED={seed} {DISRUPTIONS_NAME}={disruptions}");
@@ -73,7 +108,7 @@ fn storm(mut bed: Bed, clients: Clients<'_>, first: &[Kind], kinds: &[Kind]) {
     let mut first = first.iter();
     run(&mut bed, clients, |bed| {
         for number in 1..=disruptions {
-            std::thread::sleep(CALM);
+            calm(bed, &mut draw);
             let disruption = match first.next() {
                 Some(kind) => Disruption::of(*kind, bed.size(), &mut draw),
                 None => Disruption::draw(kinds, bed.size(), &mut draw),

@@ -10,12 +10,13 @@ use crate::cluster::clients::real::Programs;
 use crate::cluster::history::History;
 use crate::cluster::operator::{
     Operation, SETTINGS, assert_rejected, await_everywhere, await_removal, broker,
-    ignore_disk_usage, note, operate, settle, waiting,
+    ignore_disk_usage, note, operate, set, settle, waiting,
 };
-use crate::cluster::run::{Clients, TOPIC, await_records, run_with_large_log};
+use crate::cluster::relay;
+use crate::cluster::run::{Clients, TOPIC, await_records, run, run_with_large_log};
 use crate::cluster::waits::Waits;
 use crate::process::binary;
-use crate::support::{LIMIT, eventually, root};
+use crate::support::{LIMIT, TempDir, eventually, root};
 use crate::topology::metadata;
 
 /// The commits to upgrade from, unless another one is given: the first release and the latest.
@@ -39,6 +40,8 @@ fn an_upgrade_can_be_undone_until_it_is_finalized() {
     };
     let clients = Clients::AndReal(&programs);
     let upgrades = old_binaries.iter().map(|old| upgrade_from(old, clients));
+    let before_relay = old_binaries.iter().rfind(|old| !has_relay(old));
+    let upgrades = upgrades.chain(before_relay.map(|old| upgrade_to_relay(old, clients)));
     // Judged last, because a busy machine ends the test there.
     for upgrade in upgrades.collect::<Vec<_>>() {
         upgrade.waits.judge(&upgrade.history, upgrade.begun_us);
@@ -55,14 +58,7 @@ struct Upgrade {
 fn upgrade_from(old: &Path, clients: Clients<'_>) -> Upgrade {
     let new = &*binary();
     let waits = Waits::limited(clients);
-    let mut bed = Bed::set_up(&Setup {
-        brokers: BROKERS,
-        hosts: BROKERS + 1,
-        replication_factor: BROKERS,
-        disks: Disks::Shared,
-        binary: old.to_owned(),
-        settings: SETTINGS,
-    });
+    let mut bed = Bed::set_up(&setup(old));
     let mut begun_us = 0;
     let history = run_with_large_log(&mut bed, clients, |bed| {
         begun_us = now_us();
@@ -82,6 +78,57 @@ fn upgrade_from(old: &Path, clients: Clients<'_>) -> Upgrade {
         history,
         begun_us,
     }
+}
+
+/// Upgrades brokers in racks to ones that have `klamm.relay=all` in their own settings.
+fn upgrade_to_relay(old: &Path, clients: Clients<'_>) -> Upgrade {
+    let new = &*binary();
+    let waits = Waits::limited(clients);
+    let store = TempDir::new();
+    let mut bed = Bed::with_relay(&setup(old), &store);
+    let mut begun_us = 0;
+    let history = run(&mut bed, clients, |bed| {
+        begun_us = now_us();
+        replace(bed, 0, old, new);
+        relay::assert_sends_directly(bed, 0);
+        replace(bed, 1, old, new);
+        relay::await_use(bed, &[0, 1]);
+        replace(bed, 2, old, new);
+        relay::await_use(bed, &[2]);
+        relay::assert_mode_is_refused(bed);
+        for (from, to) in [(new, old), (old, new)] {
+            (0..BROKERS).for_each(|at| replace(bed, at, from, to));
+        }
+        finalize(bed, old, new);
+        // Without the brokers' default, only the topic's own setting can turn the relay on.
+        set(bed, relay::SETTING, "none");
+        relay::await_disuse(bed);
+        relay::set_mode(bed, "all");
+        relay::await_use(bed, &bed.members());
+        settle(bed);
+    });
+    Upgrade {
+        waits,
+        history,
+        begun_us,
+    }
+}
+
+fn setup(old: &Path) -> Setup<'static> {
+    Setup {
+        brokers: BROKERS,
+        hosts: BROKERS + 1,
+        replication_factor: BROKERS,
+        disks: Disks::Shared,
+        binary: old.to_owned(),
+        settings: SETTINGS,
+    }
+}
+
+fn has_relay(binary: &Path) -> bool {
+    let page = Command::new(binary).arg("settings").output();
+    let page = page.expect("the binary can be started").stdout;
+    String::from_utf8_lossy(&page).contains(relay::SETTING)
 }
 
 /// Restarts a broker with another binary, as soon as the others can do without it.

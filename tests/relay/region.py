@@ -165,10 +165,14 @@ class RelayCluster(Cluster):
         """Waits until the topic has the same size on all brokers, and returns this size."""
 
         def common_size():
-            sizes = {sum(file.stat().st_size for file in segments(broker, topic)) for broker in self.brokers}
+            sizes = {log_bytes(broker, topic) for broker in self.brokers}
             return len(sizes) == 1 and sizes
 
         return eventually(f"all replicas of {topic} have the same size", common_size).pop()
+
+
+def log_bytes(broker, topic):
+    return sum(file.stat().st_size for file in segments(broker, topic))
 
 
 def segments(broker, topic):

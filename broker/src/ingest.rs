@@ -31,6 +31,7 @@ impl Host for BrokerHost {
         Box::pin(self.data_plane.ask(async |broker| {
             ClusterView {
                 image: broker.shard.image(),
+                relay_default: broker.shard.config().topic_defaults.relay,
                 authorizer: broker.shard.authorizer(),
                 withdrawal: broker
                     .shard

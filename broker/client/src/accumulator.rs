@@ -7,7 +7,7 @@ mod queue;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,7 +17,7 @@ pub(crate) use self::queue::{Append, Outcomes, Rejection};
 use self::queue::{Entry, EpochAllocator, Queue};
 use crate::{ProduceError, Record};
 
-/// The limit on concurrent Produce requests to one broker. With only one, a partition that waits for its replicas
+/// The limit on concurrent Produce requests to one [`Destination`]. With only one, a partition that waits for its replicas
 /// would hold up all others.
 pub(crate) const IN_FLIGHT_MAX: usize = 4;
 /// A request takes no further batch once it has this size.
@@ -35,7 +35,16 @@ pub(crate) enum Request {
     /// See [`Accumulator::on_leaders`].
     Leaders(TopicName),
     /// Batches, sorted by topic. See [`Accumulator::on_produce_response`].
-    Produce(BrokerId, Vec<PartitionBatch>),
+    Produce(Destination, Vec<PartitionBatch>),
+}
+
+/// Batches share a request only if they have the same destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Destination {
+    pub(crate) broker: BrokerId,
+    /// Whether the acknowledgements wait for the relay. A request is as slow as its slowest batch, so such topics
+    /// would delay all others.
+    waits_for_relay: bool,
 }
 
 /// An encoded batch and its destination.
@@ -53,7 +62,7 @@ pub(crate) struct BatchResult {
     pub(crate) result: Result<Append, Rejection>,
 }
 
-/// The batches that one poll has collected for one broker.
+/// The batches that one poll has collected for one destination.
 #[derive(Default)]
 struct RequestDraft {
     batches: Vec<PartitionBatch>,
@@ -67,8 +76,10 @@ pub(crate) struct Accumulator<T> {
     epochs: EpochAllocator,
     producer_id_requests: RequestLimiter,
     topics: BTreeMap<TopicName, Topic<T>>,
-    /// The number of unanswered Produce requests to each broker.
-    in_flight: BTreeMap<BrokerId, usize>,
+    /// The number of unanswered Produce requests to each destination.
+    in_flight: BTreeMap<Destination, usize>,
+    /// The topics with `klamm.relay=all`.
+    pub(crate) relayed_topics: BTreeSet<TopicName>,
     /// The caller takes these after each call.
     pub(crate) outcomes: Outcomes<T>,
 }
@@ -96,6 +107,7 @@ impl<T> Accumulator<T> {
             producer_id_requests: RequestLimiter::default(),
             topics: BTreeMap::new(),
             in_flight: BTreeMap::new(),
+            relayed_topics: BTreeSet::new(),
             outcomes: Vec::new(),
         }
     }
@@ -161,7 +173,7 @@ impl<T> Accumulator<T> {
         self.topics
             .retain(|_, topic| now.since(topic.used_at) < IDLE_TIME || topic.has_records());
         let mut requests = Vec::new();
-        let mut drafts: BTreeMap<BrokerId, RequestDraft> = BTreeMap::new();
+        let mut drafts: BTreeMap<Destination, RequestDraft> = BTreeMap::new();
         for (name, topic) in self
             .topics
             .iter_mut()
@@ -173,14 +185,19 @@ impl<T> Accumulator<T> {
                 requests.push(Request::Leaders(name.clone()));
             }
             let sticky = topic.sticky_partition;
+            let waits_for_relay = self.relayed_topics.contains(name);
             for (index, queue) in topic.queues.iter_mut().enumerate() {
                 queue.expire(now, &mut self.outcomes);
                 let Some(leader) = queue.leader.filter(|_| queue.is_due(now)) else {
                     continue;
                 };
-                let draft = drafts.entry(leader).or_default();
+                let destination = Destination {
+                    broker: leader,
+                    waits_for_relay,
+                };
+                let draft = drafts.entry(destination).or_default();
                 let is_full = draft.size_bytes >= REQUEST_BYTES_MAX
-                    || self.in_flight.get(&leader) >= Some(&IN_FLIGHT_MAX);
+                    || self.in_flight.get(&destination) >= Some(&IN_FLIGHT_MAX);
                 if !is_full && let Some(batch) = queue.send(&mut self.epochs) {
                     draft.size_bytes += batch.len();
                     draft.batches.push(PartitionBatch {
@@ -200,14 +217,14 @@ impl<T> Accumulator<T> {
         {
             requests.push(Request::ProducerId);
         }
-        for (broker, draft) in drafts.into_iter().filter(|(_, draft)| draft.size_bytes > 0) {
-            let in_flight = self.in_flight.entry(broker).or_default();
+        for (destination, draft) in drafts.into_iter().filter(|(_, draft)| draft.size_bytes > 0) {
+            let in_flight = self.in_flight.entry(destination).or_default();
             *in_flight += 1;
             assert!(
                 *in_flight <= IN_FLIGHT_MAX,
-                "a broker at its limit gets no batch"
+                "a destination at its limit gets no batch"
             );
-            requests.push(Request::Produce(broker, draft.batches));
+            requests.push(Request::Produce(destination, draft.batches));
         }
         requests
     }
@@ -259,12 +276,12 @@ impl<T> Accumulator<T> {
     pub(crate) fn on_produce_response(
         &mut self,
         now: Instant,
-        broker: BrokerId,
+        destination: Destination,
         results: impl IntoIterator<Item = BatchResult>,
     ) {
         *self
             .in_flight
-            .get_mut(&broker)
+            .get_mut(&destination)
             .expect("the request was counted") -= 1;
         for BatchResult {
             topic,

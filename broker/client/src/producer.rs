@@ -4,7 +4,7 @@
 //! restricts. The caller has to check ACLs and quotas for each record.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -37,6 +37,10 @@ const REPLICATION_MS: i32 = 2_000;
 const RESPONSE_TIME: Duration = Duration::from_secs(4);
 /// The limit on concurrent attempts of [`Producer::write_stamped`]. Each needs a connection.
 const STAMPED_MAX: usize = 32;
+/// The same for topics that wait for the relay. Their attempts take a hundred times as long.
+const RELAYED_STAMPED_MAX: usize = 256;
+/// The most connections that are in use to one broker.
+const CONNECTIONS_MAX: usize = 2 * IN_FLIGHT_MAX + STAMPED_MAX + RELAYED_STAMPED_MAX;
 
 /// The settings of a producer.
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +73,7 @@ pub struct Producer {
     /// Notified when a record or a response arrives.
     changed: Notify,
     stamped_permits: Semaphore,
+    relayed_stamped_permits: Semaphore,
     /// The time of the next round of requests, while records wait for it.
     next_round: Cell<Option<klamm_model::Instant>>,
     /// Counts only the accumulator's requests.
@@ -86,11 +91,12 @@ impl Producer {
     /// Starts the producer's tasks on this thread, which should use `linger` when it is idle.
     pub fn start(config: ProducerConfig, connector: Rc<dyn Connector>, linger: Linger) -> Rc<Self> {
         let producer = Rc::new(Self {
-            pool: Pool::new(connector, config.client_id, IN_FLIGHT_MAX + STAMPED_MAX),
+            pool: Pool::new(connector, config.client_id, CONNECTIONS_MAX),
             client: ForwardedClient::broker(),
             accumulator: RefCell::new(Accumulator::new(config.timeout)),
             changed: Notify::new(),
             stamped_permits: Semaphore::new(STAMPED_MAX),
+            relayed_stamped_permits: Semaphore::new(RELAYED_STAMPED_MAX),
             next_round: Cell::new(None),
             requests_in_flight: Cell::new(0),
             linger,
@@ -101,6 +107,11 @@ impl Producer {
         tasks::spawn(sending.run());
         tasks::spawn(async move { closing.pool.close_idle().await });
         producer
+    }
+
+    /// Sets the topics whose acknowledgements wait for the relay, so that they delay no others.
+    pub fn set_relayed_topics(&self, topics: BTreeSet<TopicName>) {
+        self.accumulator.borrow_mut().relayed_topics = topics;
     }
 
     /// The partition for records without a key, of a topic with `count` partitions.
@@ -182,7 +193,11 @@ impl Producer {
         partition: PartitionIndex,
         batch: &Bytes,
     ) -> Result<Append, ProduceError> {
-        let _permit = self.stamped_permits.acquire().await;
+        let permits = match self.accumulator.borrow().relayed_topics.contains(topic) {
+            true => &self.relayed_stamped_permits,
+            false => &self.stamped_permits,
+        };
+        let _permit = permits.acquire().await;
         self.update_linger();
         let leader = || self.accumulator.borrow().leader(topic, partition);
         if leader().is_none() {
@@ -240,7 +255,8 @@ impl Producer {
     /// Lets the thread sleep only if that delays no response.
     fn update_linger(&self) {
         let is_idle = self.requests_in_flight.get() == 0
-            && self.stamped_permits.available_permits() == STAMPED_MAX;
+            && self.stamped_permits.available_permits() == STAMPED_MAX
+            && self.relayed_stamped_permits.available_permits() == RELAYED_STAMPED_MAX;
         self.linger.set(self.next_round.get().filter(|_| is_idle));
     }
 
@@ -271,10 +287,10 @@ impl Producer {
                 self.update_accumulator(|accumulator| accumulator.on_producer_id(clock.now(), id));
             }
             Request::Leaders(topic) => self.refresh_leaders(&topic).await,
-            Request::Produce(broker, batches) => {
-                let results = self.produce(broker, batches).await;
+            Request::Produce(destination, batches) => {
+                let results = self.produce(destination.broker, batches).await;
                 self.update_accumulator(|accumulator| {
-                    accumulator.on_produce_response(clock.now(), broker, results)
+                    accumulator.on_produce_response(clock.now(), destination, results)
                 });
             }
         }

@@ -13,7 +13,7 @@ use klamm_data_plane::peer::Answer;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_http::login::{Login, LoginError};
 use klamm_identity::http::HttpLogin;
-use klamm_metadata::{MetadataImage, NewTopic};
+use klamm_metadata::{MetadataImage, NewTopic, RelayMode};
 use klamm_model::{BrokerId, TopicName};
 use klamm_protocol::ErrorCode;
 use klamm_settings::AuthorizerConfig;
@@ -64,4 +64,6 @@ pub struct ClusterView {
     pub authorizer: Option<Arc<AuthorizerConfig>>,
     /// Why load balancers should send devices to other brokers, if they should.
     pub withdrawal: Option<String>,
+    /// The default of `klamm.relay`.
+    pub relay_default: RelayMode,
 }

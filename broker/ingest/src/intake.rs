@@ -8,6 +8,7 @@ mod device;
 mod receipt;
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use klamm_data_plane::counters::ingest::{IngestCounters, Protocol};
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::quota::QuotaManager;
 use klamm_metadata::acl::{Authorizer, Operation, Resource};
-use klamm_metadata::{MetadataImage, TopicImage};
+use klamm_metadata::{MetadataImage, RelayMode, ResourceKind, TopicImage};
 use klamm_model::{Instant, Offset, PartitionIndex, TopicName};
 use klamm_protocol::ErrorCode;
 use klamm_view::partitioner;
@@ -106,6 +107,7 @@ impl Intake {
                     image,
                     authorizer: None,
                     withdrawal: None,
+                    relay_default: RelayMode::None,
                 },
                 has_accounts: config.has_sasl,
                 taken_at: None,
@@ -182,6 +184,7 @@ impl Intake {
         let mut has_accounts = old.has_accounts;
         if !Arc::ptr_eq(&cluster.image, &old.cluster.image) {
             self.quotas.changed(cluster.image.client_quotas());
+            self.producer.set_relayed_topics(relayed_topics(&cluster));
             has_accounts = self.config.has_sasl || !cluster.image.users().describe([]).is_empty();
         }
         let view = Rc::new(View {
@@ -382,6 +385,17 @@ impl Intake {
     pub(crate) fn warning_due(&self, kind: &str) -> Option<u64> {
         self.warnings.count(kind, self.config.clock.now())
     }
+}
+
+/// The topics whose acknowledgements wait for the relay.
+fn relayed_topics(cluster: &ClusterView) -> BTreeSet<TopicName> {
+    let relayed = cluster.image.topics().filter(|topic| {
+        let configs = cluster
+            .image
+            .configs(ResourceKind::Topic, topic.name.as_str());
+        RelayMode::set_in(configs).unwrap_or(cluster.relay_default) == RelayMode::All
+    });
+    relayed.map(|topic| topic.name.clone()).collect()
 }
 
 impl View {

@@ -161,7 +161,7 @@ impl World {
                 let leaders = leaders.filter(|_| returns).collect();
                 self.accumulator.on_leaders(self.now, &topic, Ok(leaders));
             }
-            Request::Produce(broker, batches) => {
+            Request::Produce(destination, batches) => {
                 let results = batches.into_iter().map(|batch| {
                     let log = &mut self.logs[batch.partition.0 as usize];
                     let result = arrives.then(|| log.append(batch.bytes));
@@ -173,7 +173,7 @@ impl World {
                     }
                 });
                 self.accumulator
-                    .on_produce_response(self.now, broker, results);
+                    .on_produce_response(self.now, destination, results);
             }
         }
     }
@@ -281,4 +281,40 @@ fn records_without_a_key_use_all_partitions_that_have_a_leader() {
         }
     }
     assert_eq!(world.logs.map(|log| log.numbers.len()), [3, 0, 3]);
+}
+
+#[test]
+fn a_topic_that_waits_for_the_relay_shares_neither_requests_nor_their_limit() {
+    let now = Instant::START;
+    let [fast, slow] = ["fast", "slow"].map(|name| TopicName::new(name).unwrap());
+    let mut accumulator = Accumulator::new(TIMEOUT);
+    accumulator.relayed_topics.insert(slow.clone());
+    accumulator.on_producer_id(now, Some(ProducerId(1)));
+    // Returns the number of batches in each request. None is ever answered.
+    let mut send = |topics: &[&TopicName], partition: usize| {
+        for topic in topics {
+            accumulator.on_leaders(now, topic, Ok(vec![Some(BrokerId(1)); partition + 1]));
+            let record = Record {
+                timestamp: Timestamp(0),
+                key: None,
+                value: None,
+                headers: Vec::new(),
+            };
+            accumulator.push(now, topic, PartitionIndex(partition as i32), record, ());
+        }
+        let sizes = accumulator
+            .poll(now)
+            .into_iter()
+            .map(|request| match request {
+                Request::Produce(_, batches) => batches.len(),
+                other => panic!("{other:?}"),
+            });
+        sizes.collect::<Vec<_>>()
+    };
+    assert_eq!(send(&[&fast, &slow], 0), [1, 1]);
+    for partition in 1..IN_FLIGHT_MAX {
+        assert_eq!(send(&[&slow], partition), [1]);
+    }
+    assert_eq!(send(&[&slow], IN_FLIGHT_MAX), [0; 0]);
+    assert_eq!(send(&[&fast], 1), [1]);
 }

@@ -10,7 +10,7 @@ use super::Controller;
 use crate::image::{ConfigResource, RELAY_LEVEL, ResourceKind};
 use crate::refusal::Refusal;
 use crate::setting::ConfigError;
-use crate::topic_config::{Configs, RELAY_SETTING, RelayMode, RelayRefusal};
+use crate::topic_config::{Configs, RelayMode, RelayRefusal};
 
 impl Controller<'_> {
     /// Checks the `wanted` settings of a topic or a broker, which replace its current ones.
@@ -20,8 +20,8 @@ impl Controller<'_> {
         wanted: &Configs,
     ) -> Result<(), Refusal> {
         let current = self.image.configs(resource.kind, &resource.name);
-        let mode = mode_in(wanted);
-        if mode == RelayMode::None || mode == mode_in(current) {
+        let mode = RelayMode::set_in(wanted).unwrap_or_default();
+        if mode == RelayMode::None || Some(mode) == RelayMode::set_in(current) {
             return Ok(());
         }
         if let Some(refusal) = self.relay_refusal(resource) {
@@ -47,9 +47,4 @@ impl Controller<'_> {
             None
         }
     }
-}
-
-fn mode_in(configs: &Configs) -> RelayMode {
-    let value = configs.get(RELAY_SETTING);
-    value.map_or(RelayMode::None, |text| RelayMode::of(text))
 }

@@ -1,6 +1,6 @@
 //! The setting `klamm.relay`: which followers get a topic's records through the object store.
 
-use super::TopicConfig;
+use super::{Configs, TopicConfig};
 
 /// The name of the topic's setting, and of the broker's default for it.
 pub const RELAY_SETTING: &str = "klamm.relay";
@@ -26,8 +26,13 @@ impl RelayMode {
         Self::NAMES[self as usize]
     }
 
+    /// The mode in the settings of a topic or a broker; `None` if they leave it to a default.
+    pub fn set_in(configs: &Configs) -> Option<Self> {
+        configs.get(RELAY_SETTING).map(|text| Self::of(text))
+    }
+
     /// Parses a value that the table of settings has accepted.
-    pub(crate) fn of(text: &str) -> Self {
+    pub(super) fn of(text: &str) -> Self {
         let mut relaying = [Self::Spare, Self::All].into_iter();
         let found = relaying.find(|mode| mode.name().eq_ignore_ascii_case(text.trim()));
         found.unwrap_or_default()

@@ -10,10 +10,12 @@
 //! | [`SilenceWatch`] | broker | when a direct follower has kept producers waiting for too long |
 //! | [`Sender`] | broker | when objects are written and deleted, and when sections take the connection |
 //! | [`Receiver`] | incoming connection | which section is handled next |
+//! | [`AwaitedOffsets`] | partition that this broker follows | whether a consumer's offset may still be in transit |
 //!
 //! Not here: sockets, the store, encryption, and clocks.
 #![forbid(unsafe_code)]
 
+mod awaited_offsets;
 mod frames;
 mod receiver;
 mod routes;
@@ -21,6 +23,7 @@ mod section;
 mod sender;
 mod silence;
 
+pub use awaited_offsets::AwaitedOffsets;
 pub use frames::{FrameBuffer, Frames};
 pub use receiver::Receiver;
 pub use routes::{Flush, Follower, GroupView, Location, Routes};

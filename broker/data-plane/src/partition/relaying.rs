@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use klamm_metadata::controller::METADATA_TOPIC;
 use klamm_metadata::{RelayMode, TopicConfig};
 use klamm_model::TopicName;
-use klamm_relay::Routes;
+use klamm_relay::{AwaitedOffsets, Routes};
 use klamm_replication::ReplicaId;
 
 use super::Partition;
@@ -15,6 +15,7 @@ use super::Partition;
 pub(crate) struct RelayState {
     mode: Cell<RelayMode>,
     pub(crate) routes: RefCell<Routes>,
+    pub(crate) awaited_offsets: RefCell<AwaitedOffsets>,
     /// Whether the partition is among those whose direct followers are watched for silence.
     pub(crate) is_watched: Cell<bool>,
 }

@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use klamm_model::{BrokerId, Instant};
+use klamm_metadata::RelayMode;
+use klamm_model::{BrokerId, Instant, Offset};
 use klamm_relay::{Effect, Event, Limits, Sender};
 use klamm_settings::RelayConfig;
 
@@ -20,6 +21,7 @@ pub use self::receiving::IncomingLane;
 use self::routing::RoutingState;
 pub use self::store::{RelayStore, StoreFuture};
 use super::Shard;
+use crate::partition::Partition;
 use crate::peer::wire;
 use crate::tasks;
 use crate::wakeup::Wakeup;
@@ -71,6 +73,14 @@ impl Shard {
     /// The memory of the frames that this broker sends and receives through the relay.
     pub fn relay_memory_bytes(&self) -> usize {
         self.relay.sending_bytes.get() + self.relay.receiving_bytes.get()
+    }
+
+    /// Called when a consumer asks a follower here for an offset beyond its log. Returns whether the consumer should
+    /// wait, because the offset may be on its way through the relay.
+    pub fn may_be_in_relay(&self, partition: &Partition, offset: Offset) -> bool {
+        let mut awaited = partition.relay.awaited_offsets.borrow_mut();
+        partition.relay_mode() != RelayMode::None
+            && awaited.may_arrive(self.clock.now(), offset, self.relay.limits.timeout)
     }
 
     /// Starts the relay's tasks, unless they run.

@@ -279,6 +279,13 @@ fn read_from(
         return Ok(found.into());
     }
     let from = Offset::checked(planned.fetch_offset).ok_or(ErrorCode::OffsetOutOfRange)?;
+    if from > driver.log_end_offset()
+        && !driver.is_leader()
+        && let Ok(partition) = &planned.partition
+        && plan.shard.may_be_in_relay(partition, from)
+    {
+        return Ok(found.into());
+    }
     if let Some(diverging) = diverging_epoch(planned, driver, from)? {
         // The consumer goes back to where the logs diverge.
         found = with_watermarks(planned.index, diverging.end_offset.min(from.get()), driver);

@@ -1,9 +1,11 @@
-//! Single records with keys, outside the history.
+//! Writes and reads of single records with keys, outside the history.
 
 use std::time::Duration;
 
-use kafka_protocol::messages::ProduceRequest;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{FetchRequest, ProduceRequest};
 use klamm_model::record_batch::BatchBuilder;
 use klamm_simulation::history::event::Partition;
 
@@ -47,4 +49,39 @@ pub(in super::super) async fn produce(client: &mut Client, topic: &str, count: u
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     }
     world.elapsed() - begun
+}
+
+/// Fetches from a topic's first partition at one broker, until a response has records or an error.
+pub(in super::super) async fn fetch(
+    client: &mut Client,
+    place: usize,
+    topic: &str,
+    offset: i64,
+) -> PartitionData {
+    let partition = FetchPartition::default()
+        .with_fetch_offset(offset)
+        .with_partition_max_bytes(1 << 20);
+    let topic = FetchTopic::default()
+        .with_topic(topic_name(topic))
+        .with_partitions(vec![partition]);
+    let request = FetchRequest::default()
+        .with_min_bytes(1)
+        .with_max_wait_ms(100)
+        .with_topics(vec![topic]);
+    for _ in 0..50 {
+        let mut response = client
+            .call(place, 12, &request)
+            .await
+            .expect("the broker runs");
+        let found = response.responses.remove(0).partitions.remove(0);
+        if found.error_code != 0
+            || found
+                .records
+                .as_ref()
+                .is_some_and(|records| !records.is_empty())
+        {
+            return found;
+        }
+    }
+    panic!("the consumer waits for good");
 }

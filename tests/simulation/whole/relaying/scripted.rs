@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
+use klamm_protocol::ErrorCode;
 use klamm_simulation::Trace;
 use tokio::time::{Instant, sleep};
 
@@ -160,5 +161,21 @@ fn a_relayed_follower_takes_over_without_waiting_for_its_lane() {
                 .wait_for(WINDOW, |world| world.leader_of(group) == Some(spare))
                 .await
         );
+    });
+}
+
+#[test]
+fn a_relayed_follower_calls_an_offset_out_of_range_only_if_it_does_not_arrive() {
+    Bed::run("spare", async |bed| {
+        let spare = bed.relayed()[0];
+        keyed::produce(&mut bed.client, DATA, 3).await;
+        let end = bed.partition.driver().high_watermark().get();
+        for (offset, expected) in [
+            (end - 1, ErrorCode::None),
+            (end + 1, ErrorCode::OffsetOutOfRange),
+        ] {
+            let found = keyed::fetch(&mut bed.client, spare, DATA, offset).await;
+            assert_eq!(found.error_code, expected.code());
+        }
     });
 }

@@ -16,6 +16,17 @@ pub struct Frames {
 }
 
 impl Frames {
+    /// The content of a probe: zeros. The receiver discards it.
+    pub(crate) fn padding(size_bytes: usize) -> Self {
+        let zeros = Bytes::from(vec![0; CHUNK_BYTES.min(size_bytes)]);
+        let starts = (0..size_bytes).step_by(CHUNK_BYTES);
+        let chunks = starts.map(|start| zeros.slice(..CHUNK_BYTES.min(size_bytes - start)));
+        Self {
+            chunks: chunks.collect(),
+            size_bytes,
+        }
+    }
+
     /// The bytes, in order. A frame may span several chunks.
     pub fn chunks(&self) -> &[Bytes] {
         &self.chunks

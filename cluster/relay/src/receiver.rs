@@ -9,6 +9,9 @@ use bytes::Bytes;
 
 use crate::SectionNumber;
 
+/// A probe consists of zeros. A frame begins with a topic id of this size, which is never zero.
+const NONZERO_WITHIN: usize = 16;
+
 /// The sections of one connection that have arrived, and are not handled yet.
 #[derive(Debug, Default)]
 pub struct Receiver {
@@ -25,7 +28,9 @@ impl Receiver {
     /// Adds a section, unless it has arrived before.
     pub fn insert(&mut self, section: SectionNumber, frames: Bytes) {
         if self.lacks(section) {
-            self.waiting.insert(section, frames);
+            let is_probe = frames.iter().take(NONZERO_WITHIN).all(|byte| *byte == 0);
+            self.waiting
+                .insert(section, if is_probe { Bytes::new() } else { frames });
         }
     }
 

@@ -11,7 +11,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use klamm_model::{BrokerId, Instant};
+use klamm_model::{Backoff, BrokerId, Instant};
 
 pub use self::events::{Effect, Event, Fallback};
 use self::lane::{Failure, Lane, PROBE_INTERVAL, Slot};
@@ -21,6 +21,10 @@ use crate::{FrameBuffer, Frames, ObjectNumber, SectionPlace};
 const OBJECT_BYTES_MAX: usize = 8 << 20;
 /// Objects are so small that at least this many fit into the buffer.
 const OBJECTS_IN_BUFFER_MIN: usize = 4;
+
+/// The first and the longest pause after frames were collected in vain.
+const PAUSE_FIRST: Duration = Duration::from_secs(2);
+const PAUSE_LONGEST: Duration = Duration::from_secs(30);
 
 const LATE: Failure<'_> = Failure {
     cause: Fallback::Late,
@@ -78,6 +82,11 @@ pub struct Sender {
     limits: Limits,
     lanes: BTreeMap<BrokerId, Lane>,
     load: Load,
+    /// Whether an object has been written since the load became high.
+    has_paid_off: bool,
+    /// Until this time, the load counts as low.
+    paused_until: Instant,
+    pauses: Backoff,
     next_object: ObjectNumber,
     /// The objects that are being written, with their sizes.
     writing: BTreeMap<ObjectNumber, usize>,
@@ -112,6 +121,9 @@ impl Sender {
             limits,
             lanes: BTreeMap::new(),
             load: Load::IDLE,
+            has_paid_off: false,
+            paused_until: Instant::START,
+            pauses: Backoff::new(PAUSE_FIRST, PAUSE_LONGEST),
             next_object: ObjectNumber::default(),
             writing: BTreeMap::new(),
             stored: BTreeSet::new(),
@@ -133,7 +145,7 @@ impl Sender {
         lane.last_offer = now;
         if !lane.is_working() {
             if lane.is_probe_due(now) {
-                self.write_object(now, |broker, _| broker == to, effects);
+                self.probe(now, to, effects);
             }
             return Path::Connection;
         }
@@ -143,7 +155,7 @@ impl Sender {
                 *bytes = 0;
             }
             *bytes += size_bytes;
-            if *bytes < self.limits.object_bytes_min {
+            if *bytes < self.limits.object_bytes_min || now < self.paused_until {
                 return Path::Connection;
             }
         }
@@ -262,12 +274,15 @@ impl Sender {
                 lane.send_open(Fallback::BufferFull, effects);
             }
         } else {
-            self.write_object(now, |_, lane| lane.open_bytes() > 0, effects);
+            self.write_open_sections(now, effects);
+            self.has_paid_off = true;
+            self.pauses.reset();
         }
         self.make_room(now, effects);
     }
 
     fn end_small_window(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        let has_frames = self.open_bytes() > 0;
         for lane in self.lanes.values_mut() {
             lane.send_open(Fallback::TooSmall, effects);
         }
@@ -279,24 +294,45 @@ impl Sender {
             lane.flush(now, Fallback::TooSmall, effects);
         }
         self.load = Load::IDLE;
+        // A producer with few bytes in flight is fast only as long as it need not wait. Without a pause, it would wait
+        // for one window after the other, and never fill one.
+        if !std::mem::take(&mut self.has_paid_off) && has_frames {
+            self.paused_until = now + self.pauses.next_pause();
+        }
     }
 
-    /// Writes the open sections of the chosen lanes as one object.
-    fn write_object(
-        &mut self,
-        now: Instant,
-        is_chosen: impl Fn(BrokerId, &Lane) -> bool,
-        effects: &mut Vec<Effect>,
-    ) {
+    fn write_open_sections(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        let object = self.next_object;
+        let filled = self.lanes.values_mut().filter(|lane| lane.open_bytes() > 0);
+        let cut =
+            |(position, lane): (usize, &mut Lane)| lane.cut(now, Some(Slot { object, position }));
+        let sections = filled.enumerate().map(cut).collect();
+        self.write_next_object(sections, effects);
+    }
+
+    /// Tests the store with a section that no record waits for. It has the size of those that failed, and as
+    /// little time. Otherwise a store that is too slow would pass each probe, and then delay producers again.
+    fn probe(&mut self, now: Instant, to: BrokerId, effects: &mut Vec<Effect>) {
+        let room = self
+            .limits
+            .buffer_bytes
+            .saturating_sub(self.writing_bytes());
+        let lane = self.lanes.get_mut(&to).expect("its probe is due");
+        let begun = Instant::after_start(now.since_start().saturating_sub(self.limits.window));
+        lane.cut(
+            begun,
+            Some(Slot {
+                object: self.next_object,
+                position: 0,
+            }),
+        );
+        let padding = Frames::padding(lane.failed_bytes.min(room));
+        self.write_next_object(vec![padding], effects);
+    }
+
+    fn write_next_object(&mut self, sections: Vec<Frames>, effects: &mut Vec<Effect>) {
         let object = self.next_object;
         self.next_object.0 += 1;
-        let mut sections = Vec::new();
-        for (broker, lane) in &mut self.lanes {
-            if is_chosen(*broker, lane) {
-                let position = sections.len();
-                sections.push(lane.cut(now, Some(Slot { object, position })));
-            }
-        }
         self.writing
             .insert(object, sections.iter().map(Frames::size_bytes).sum());
         effects.push(Effect::Write { object, sections });

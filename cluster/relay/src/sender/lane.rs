@@ -19,6 +19,8 @@ pub(super) struct Lane {
     to: BrokerId,
     state: State,
     failures_in_row: u32,
+    /// The size of the largest section among these failures.
+    pub(super) failed_bytes: usize,
     /// The frames of the next section.
     open: FrameBuffer,
     /// When the first of these frames was added.
@@ -32,7 +34,7 @@ pub(super) struct Lane {
     pub(super) last_offer: Instant,
 }
 
-/// Frames enter only a working lane. In the other states, an empty section tests the store: a *probe*. So no
+/// Frames enter only a working lane. In the other states, a section without frames tests the store: a *probe*. So no
 /// record waits for a store that is not known to work.
 #[derive(Debug, PartialEq, Eq)]
 enum State {
@@ -71,6 +73,7 @@ impl Lane {
             to,
             state: State::Untested,
             failures_in_row: 0,
+            failed_bytes: 0,
             open: FrameBuffer::default(),
             open_since: None,
             next_section: SectionNumber::default(),
@@ -194,6 +197,7 @@ impl Lane {
         }
         self.state = State::Working;
         self.failures_in_row = 0;
+        self.failed_bytes = 0;
     }
 
     /// Stops keeping a section, and returns its frames; `None` if it was released before.
@@ -260,9 +264,13 @@ impl Lane {
         failure: Failure<'_>,
         effects: &mut Vec<Effect>,
     ) {
+        let size_bytes = self
+            .section_mut(section)
+            .map_or(0, |section| section.size_bytes);
         if !self.send(section, failure.cause, effects) {
             return;
         }
+        self.failed_bytes = self.failed_bytes.max(size_bytes);
         self.failures_in_row = FAILURES_MAX.min(self.failures_in_row + 1);
         if self.failures_in_row < FAILURES_MAX {
             return;

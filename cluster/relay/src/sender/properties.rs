@@ -97,7 +97,8 @@ impl World {
         }
         let now = at(self.now);
         let stream = &mut self.streams[index];
-        let mut frame = [index as u8; FRAME_BYTES];
+        let mut frame = [u8::MAX; FRAME_BYTES];
+        frame[0] = index as u8;
         frame[1..5].copy_from_slice(&stream.sent.to_be_bytes());
         stream.sent += 1;
         stream.in_transit.push_back(self.now);

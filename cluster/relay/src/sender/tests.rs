@@ -161,6 +161,23 @@ fn little_traffic_does_not_wait() {
 }
 
 #[test]
+fn a_producer_that_never_fills_a_window_waits_ever_more_rarely() {
+    let mut script = Script::working();
+    let mut now = 0;
+    let mut waits = Vec::new();
+    while now < 100_000 {
+        now += 10;
+        // The producer sends its next request only after an acknowledgement.
+        if script.offer(now, 2, 60) == "Lane" {
+            waits.push(now / 1_000);
+            now += 250;
+            script.tick(now);
+        }
+    }
+    assert_eq!(waits, [0, 2, 6, 14, 31, 61, 91]);
+}
+
+#[test]
 fn a_small_window_does_not_give_up_an_object_in_transit() {
     let mut script = Script::working();
     script.offer(0, 2, 1_000);
@@ -170,7 +187,7 @@ fn a_small_window_does_not_give_up_an_object_in_transit() {
 }
 
 #[test]
-fn three_failures_suspend_a_lane_until_an_empty_section_arrives() {
+fn three_failures_suspend_a_lane_until_a_probe_of_the_same_size_arrives() {
     let mut script = Script::working();
     for size in [1_000, 1_000, 1_000, 10] {
         script.offer(0, 2, size);
@@ -185,7 +202,8 @@ fn three_failures_suspend_a_lane_until_an_empty_section_arrives() {
         "send #3 to 2 write_failed, send #4 to 2 write_failed, barrier 2, suspended 2, delete 4"
     );
     assert_eq!(script.offer(10_000, 2, 500), "Connection");
-    assert_eq!(script.offer(10_001, 2, 500), "write 5 [0], Connection");
+    assert_eq!(script.offer(10_001, 2, 500), "write 5 [1000], Connection");
+    assert_eq!(script.0.next_deadline(), Some(at(10_751)));
     assert_eq!(
         script.not_written(10_002, 5),
         "send #5 to 2 write_failed, delete 5"
@@ -195,7 +213,7 @@ fn three_failures_suspend_a_lane_until_an_empty_section_arrives() {
         script.0.suspensions(at(30_000)).is_empty(),
         "no partition wants the lane"
     );
-    assert_eq!(script.offer(30_000, 2, 500), "write 6 [0], Connection");
+    assert_eq!(script.offer(30_000, 2, 500), "write 6 [1000], Connection");
     script.written(30_050, 6);
     assert_eq!(
         script.read(30_100, 2, 6),

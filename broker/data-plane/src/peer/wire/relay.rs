@@ -6,7 +6,7 @@
 //! barrier   1 B (3)
 //! read      1 B (4), section 8 B
 //! not read  1 B (5), section 8 B, reason text
-//! content   for each message: topic id 16 B, partition 4 B, length 4 B, envelope
+//! content   for each message: topic id 16 B, partition 4 B, length 4 B, envelope; of a probe: zeros
 //! ```
 //!
 //! The last two frames are receipts. They go back over the connection on which the pointer came.

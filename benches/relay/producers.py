@@ -39,7 +39,9 @@ def java(stand: Stand) -> None:
 
 
 def librdkafka(stand: Stand) -> None:
-    settings = ["linger.ms=100", "enable.idempotence=true", "enable.idempotence=true linger.ms=100"]
+    # With idempotence, only five batches are in flight to a broker, so each has to be large.
+    large = "linger.ms=100 sticky.partitioning.linger.ms=200 batch.size=8000000 message.max.bytes=8000000"
+    settings = ["linger.ms=100", "enable.idempotence=true", f"enable.idempotence=true {large}"]
     compare(stand, "librdkafka", [sys.executable, HERE / "sender.py"], settings)
 
 
@@ -66,7 +68,7 @@ def compare(stand: Stand, client: str, command: list[object], alternatives: list
 def measure(stand: Stand, command: list[object], settings: str, case: Case) -> None:
     rate = max(1, round(case.rate * stand.plan.load_factor))
     with contextlib.ExitStack() as stack:
-        topic = stack.enter_context(stand.topic("all", ON_ONE_BROKER))
+        topic = stack.enter_context(stand.topic("all", ON_ONE_BROKER, **{"max.message.bytes": 8 << 20}))
         if case.has_neighbour:
             start_neighbour(stand, stack)
         words = [*command, topic, rate, RECORD_BYTES, WARM_UP_SECONDS, stand.plan.seconds]

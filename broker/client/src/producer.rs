@@ -114,6 +114,11 @@ impl Producer {
         self.accumulator.borrow_mut().relayed_topics = topics;
     }
 
+    /// Whether there is any such topic.
+    pub fn has_relayed_topics(&self) -> bool {
+        !self.accumulator.borrow().relayed_topics.is_empty()
+    }
+
     /// The partition for records without a key, of a topic with `count` partitions.
     pub fn keyless_partition(&self, topic: &TopicName, count: usize) -> PartitionIndex {
         let now = self.config.clock.now();

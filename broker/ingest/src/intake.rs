@@ -120,6 +120,11 @@ impl Intake {
         })
     }
 
+    /// Whether the acknowledgements of any topic wait for the relay.
+    pub(crate) fn has_relayed_topics(&self) -> bool {
+        self.producer.has_relayed_topics()
+    }
+
     pub(crate) fn counters(&self) -> &IngestCounters {
         &self.config.counters
     }

@@ -25,7 +25,7 @@ use bytes::Bytes;
 use klamm_http::{Peer, Socket};
 use klamm_mqtt::{Acceptance, Connect};
 
-use self::connection::{CloseCause, ClosedConnection, IN_FLIGHT_MAX};
+use self::connection::{CloseCause, ClosedConnection, in_flight_max};
 use self::other_brokers::OtherBrokers;
 use self::publication::Publication;
 use self::queries::{ClientKey, Query, Takeover, micros_now};
@@ -238,7 +238,7 @@ impl ConnectOptions {
             assigned_id: self.has_assigned_id.then(|| device.client_id()),
             session_expiry: (self.session_expiry > SESSION_SECONDS_MAX)
                 .then_some(SESSION_SECONDS_MAX),
-            in_flight_max: IN_FLIGHT_MAX,
+            in_flight_max: in_flight_max(intake),
             packet_bytes_max: intake.config.settings.packet_bytes_max as u32,
         }
     }

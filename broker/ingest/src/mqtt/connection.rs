@@ -26,7 +26,9 @@ use crate::refusal::Refusal;
 use crate::upload::{LeasedBytes, Upload};
 
 /// A connection is not read while this many of its messages are unacknowledged.
-pub(super) const IN_FLIGHT_MAX: u16 = 64;
+const IN_FLIGHT_MAX: u16 = 64;
+/// The same in a cluster with topics that wait for the relay. There, 64 would allow only 120 messages a second.
+const RELAYED_IN_FLIGHT_MAX: u16 = 4_096;
 /// Up to this size, packets other than PUBLISH need no lease, so that pings are answered while the buffer is full.
 /// An incomplete packet up to this size waits in the socket's input, also without a lease.
 const SMALL_PACKET_BYTES: usize = 1 << 10;
@@ -88,6 +90,14 @@ struct MessageInFlight {
     /// Set for QoS 2, until the client releases the packet identifier with PUBREL.
     fingerprint: Option<Fingerprint>,
     receipt: Rc<Receipt>,
+}
+
+/// How many messages of a connection may be unacknowledged. A client is told this before its topics are known.
+pub(super) fn in_flight_max(intake: &Intake) -> u16 {
+    match intake.has_relayed_topics() {
+        true => RELAYED_IN_FLIGHT_MAX,
+        false => IN_FLIGHT_MAX,
+    }
 }
 
 impl Connection {
@@ -205,7 +215,7 @@ impl Connection {
         let in_flight_max = if self.waits_for_in_flight {
             1
         } else {
-            IN_FLIGHT_MAX.into()
+            in_flight_max(&self.intake).into()
         };
         self.in_flight.len() < in_flight_max && self.muted_until.is_none()
     }
@@ -344,7 +354,7 @@ impl Connection {
 
     fn add_in_flight(&mut self, message: MessageInFlight) {
         assert!(
-            self.in_flight.len() < IN_FLIGHT_MAX.into(),
+            self.in_flight.len() < RELAYED_IN_FLIGHT_MAX.into(),
             "a packet was read beyond the limit"
         );
         // A refusal may close the connection. Later messages would then be written but not acknowledged, and the

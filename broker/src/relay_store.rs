@@ -40,7 +40,7 @@ pub(crate) struct RelayObjects {
     connection: RefCell<Connection>,
     /// Notified when an attempt to open the store has ended.
     opened: Notify,
-    /// How many more sweeps have to succeed.
+    /// How many more sweeps are due.
     sweeps_left: Cell<u32>,
 }
 
@@ -94,7 +94,7 @@ impl RelayObjects {
             requests,
             connection: RefCell::new(Connection::Closed(String::new())),
             opened: Notify::new(),
-            sweeps_left: Cell::new(1),
+            sweeps_left: Cell::new(SWEEPS_AFTER_USE),
         }
     }
 
@@ -132,6 +132,20 @@ impl RelayObjects {
         }
     }
 
+    fn is_open(&self) -> bool {
+        matches!(*self.connection.borrow(), Connection::Open(_))
+    }
+
+    /// Closes a bucket whose versioning has been turned on. Each attempt to open it again reports that.
+    async fn close_if_versioned(self: &Rc<Self>) {
+        let asking = self
+            .clone()
+            .run(|store| async move { Ok(store.keeps_versions().await?) });
+        if self.is_open() && asking.await == Ok(Some(true)) {
+            self.connection.replace(Connection::Closed(String::new()));
+        }
+    }
+
     async fn connect(self: Rc<Self>) {
         let opening = open(
             self.config.place.clone(),
@@ -157,16 +171,17 @@ async fn open(
     let place = place.ok_or(RelayError::NoStore)?;
     let url = described(&place);
     let store = open_without_probe(place, open_bucket, requests).await?;
-    // Without the rights to list and to delete, objects would pile up. These requests also show that the store
-    // answers: the next one cannot tell an outage from a missing right.
+    // Without the rights to list and to delete, objects would pile up. The listing also shows that the store
+    // answers: the next request cannot tell an outage from a missing right.
     store.list(&prefix, None, 1).await?;
+    if store.keeps_versions().await? == Some(true) {
+        return Err(RelayError::KeepsVersions(url));
+    }
+    // Last, because a bucket with versioning would keep a marker for each attempt.
     store
         .delete(&ObjectKey::new(&format!("{prefix}never-written"))?)
         .await?;
-    match store.keeps_versions().await? {
-        Some(true) => Err(RelayError::KeepsVersions(url)),
-        Some(false) | None => Ok(store),
-    }
+    Ok(store)
 }
 
 impl RelayStore for RelayObjects {

@@ -23,14 +23,18 @@ pub(super) async fn run(objects: Rc<RelayObjects>) {
         if objects.sweeps_left.get() > 0 {
             let prefix = objects.prefix.clone();
             let timeout = objects.config.timeout;
-            match objects
+            objects.close_if_versioned().await;
+            let swept = objects
                 .clone()
                 .run(|store| sweep(store, prefix, timeout))
-                .await
-            {
-                Ok(()) => objects.sweeps_left.update(|left| left - 1),
-                // The lanes report a store that fails.
-                Err(error) => tracing::debug!(error, "the relay's old objects cannot be deleted"),
+                .await;
+            // An outage only postpones the sweeps. But a store that cannot be opened is not tried for good.
+            if swept.is_ok() || !objects.is_open() {
+                objects.sweeps_left.update(|left| left - 1);
+            }
+            // The lanes report a store that fails.
+            if let Err(error) = swept {
+                tracing::debug!(error, "the relay's old objects cannot be deleted");
             }
         }
         tokio::time::sleep(INTERVAL).await;

@@ -44,6 +44,17 @@ def test_a_bucket_with_versioning_is_reported_and_gets_no_object():
         return note
 
 
+def test_versioning_that_is_turned_on_later_is_reported():
+    with Region() as region:
+        bucket = region.zones_and_bucket()
+        cluster = region.cluster(bucket.settings() | ALWAYS_RELAY)
+        cluster.create_led_by("earlier", [0], {"klamm.relay": "all"})
+        with producing(cluster, "earlier", rate=100):
+            eventually("the relay works", lambda: bucket.counts()["read_bytes"] > 100_000)
+        bucket.server.client.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
+        return assert_reported(cluster, "has versioning")
+
+
 def test_a_directory_that_is_not_shared_is_reported():
     with Region() as region:
         cluster = region.cluster(ALWAYS_RELAY, lambda broker: {"klamm.relay.url": f"dir:{broker.directory}/own"})

@@ -32,7 +32,7 @@ const LATE: Failure<'_> = Failure {
 };
 const BUFFER_FULL: Failure<'_> = Failure {
     cause: Fallback::BufferFull,
-    reason: "more records are in transit than klamm.relay.buffer.bytes allows",
+    reason: "more records are in transit than fit into klamm.relay.buffer.bytes, or into a quarter of queued.max.request.bytes",
 };
 
 /// The settings of a [`Sender`].

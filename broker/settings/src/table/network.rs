@@ -48,7 +48,7 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Maximum total memory for responses that clients have not read yet. Above this limit, the broker closes the worst connection, ranked by unread bytes multiplied by waiting time. Records served from log files do not count, because they are in the page cache. Records served from the archive or from the buffer of recent writes do count. -1 means an eighth of the memory budget, up to 512 MiB. (Kafka has no limit.)"),
     int("klamm.requests.in.flight.max", "64")
         .valid(ValidValues::Between(1, 1_000_000))
-        .says("Maximum number of unanswered requests per connection. At this limit, the broker stops reading from the connection."),
+        .says("Maximum number of unanswered requests per connection. At this limit, the broker stops reading from the connection. Requests that wait for the [relay](relay.md#producers) do not count."),
     int("socket.send.buffer.bytes", "-1")
         .unit(Unit::Bytes)
         .valid(ValidValues::AtLeast(-1))

@@ -187,7 +187,8 @@ fn relay_advice(
         commands: commands(&topics, setting),
         topics,
         action,
-        caveat: caveat + " Brokers must not reach S3 through a NAT gateway.",
+        caveat: caveat
+            + " The bucket must not have versioning. Brokers must not reach S3 through a NAT gateway.",
     }
 }
 

@@ -139,7 +139,7 @@ impl IncomingLane {
         let range = &pointer.place.range;
         let size_bytes = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
         if relay.receiving_bytes.get().saturating_add(size_bytes) > relay.limits.buffer_bytes {
-            return Err("the follower's klamm.relay.buffer.bytes is used up".to_owned());
+            return Err("the follower has used up klamm.relay.buffer.bytes, or a quarter of queued.max.request.bytes".to_owned());
         }
         self.reading_bytes.update(|bytes| bytes + size_bytes);
         self.update_charge();

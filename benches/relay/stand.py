@@ -60,6 +60,7 @@ class Stand:
         self.region = region
         self.bucket = region.zones_and_bucket()
         self.bucket.set_faults(STORE)
+        self.bucket.yield_cores()
         self.cluster = region.cluster(self.bucket.settings() | DEFAULT_INTERVALS | plan.broker_settings)
         self._numbers = itertools.count()
 

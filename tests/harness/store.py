@@ -57,6 +57,9 @@ class S3Server:
         process.wait_for(port)
         return process
 
+    def pids(self):
+        return [process.pid for process in self._processes]
+
     def kill(self):
         for process in self._processes:
             process.kill()

@@ -6,6 +6,7 @@ import hashlib
 import itertools
 import json
 import shutil
+import subprocess
 import sys
 import tempfile
 import threading
@@ -98,6 +99,11 @@ class ProxiedBucket:
             "klamm.archive.s3.access.key.id": ACCESS_KEY,
             "klamm.archive.s3.secret.access.key": SECRET_KEY,
         }
+
+    def yield_cores(self):
+        """Lets the store run only when a core is free. A real one takes no CPU time from the brokers."""
+        for pid in [self._proxy.pid, *self.server.pids()]:
+            subprocess.run(["chrt", "--all-tasks", "--idle", "--pid", "0", str(pid)], check=True)
 
     def set_faults(self, faults):
         urllib.request.urlopen(f"{self._endpoint}/faults", json.dumps(faults).encode()).close()

@@ -201,6 +201,7 @@ fn three_failures_suspend_a_lane_until_a_probe_of_the_same_size_arrives() {
         script.not_written(1, 4),
         "send #3 to 2 write_failed, send #4 to 2 write_failed, barrier 2, suspended 2, delete 4"
     );
+    assert_eq!(script.tick(250), "");
     assert_eq!(script.offer(10_000, 2, 500), "Connection");
     assert_eq!(script.offer(10_001, 2, 500), "write 5 [1000], Connection");
     assert_eq!(script.0.next_deadline(), Some(at(10_751)));

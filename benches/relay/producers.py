@@ -39,9 +39,7 @@ def java(stand: Stand) -> None:
 
 
 def librdkafka(stand: Stand) -> None:
-    # With idempotence, only five batches are in flight to a broker, so each has to be large.
-    large = "linger.ms=100 sticky.partitioning.linger.ms=200 batch.size=8000000 message.max.bytes=8000000"
-    settings = ["linger.ms=100", "enable.idempotence=true", f"enable.idempotence=true {large}"]
+    settings = ["enable.idempotence=true"]
     compare(stand, "librdkafka", [sys.executable, HERE / "sender.py"], settings)
 
 

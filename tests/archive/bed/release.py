@@ -107,9 +107,11 @@ def write(world, name):
     fill_groups(one)
     fill_push(one)
     fill_mirror(one, world.cluster(world.no_store()))
-    three = world.cluster(world.no_store(), size=3, **WITH_PERMISSIONS)
+    relay = {"klamm_relay_url": f"dir:{world.directory / 'relay'}", "own_settings": own_rack}
+    three = world.cluster(world.no_store(), size=3, **relay, **WITH_PERMISSIONS)
     create = ["topic", "create", "three", "--partitions", 3, "--replication", 3]
     eventually("there are three brokers", lambda: three.try_klamm(*create).returncode == 0)
+    three.klamm("config", "set", "topic", "three", "klamm.relay=all")
     records.produce(three, "three", range(3000), 3)
     # A producer that is deleted could abort its transaction.
     _producers = [transactions.leave_one_open(cluster) for cluster in [one, three]]
@@ -130,6 +132,10 @@ def write(world, name):
         archive.add(store.directory, "archive")
         archive.add(world.directory / "bucket", "bucket")
     (FOLDER / f"{name}.json").write_text(json.dumps(found, indent=1, sort_keys=True) + "\n")
+
+
+def own_rack(broker):
+    return {"broker.rack": broker.directory.name}
 
 
 def fill(cluster):

@@ -64,12 +64,13 @@ class World:
     def no_store(self):
         return NoStore()
 
-    def cluster(self, store, size=1, disk_mebibytes=None, data=(), **settings):
+    def cluster(self, store, size=1, disk_mebibytes=None, data=(), own_settings=lambda _broker: {}, **settings):
         """Starts brokers that archive to the store. `disk_mebibytes` limits their disks, and `data` contains
         directories to copy as their log directories. `_` in the names of settings stands for `.`."""
         settings = {name.replace("_", "."): value for name, value in settings.items()}
         name = f"cluster-{sum(isinstance(one, Cluster) for one in self._running)}"
-        return self._own(Cluster(self.directory / name, size, store.settings() | settings, disk_mebibytes, data))
+        settings = store.settings() | settings
+        return self._own(Cluster(self.directory / name, size, settings, disk_mebibytes, data, own_settings))
 
     def registry(self, tls=None):
         """Starts a schema registry without schemas; its `url` is for the setting `klamm_schema_registry_url`."""

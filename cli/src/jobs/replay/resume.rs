@@ -1,16 +1,36 @@
 //! Finds where an interrupted replay ended: at its last copy in each partition.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::lineage::Lineage;
 use super::options::Options;
 use super::source::{ReadOutcome, Source, Span};
+use crate::clock;
 use crate::cluster::{BEGIN, Cluster, END, Partition};
+use crate::config::{self, Resource};
 use crate::error::CliError;
 
 /// Number of records at the end of a partition that are searched first. If others write there too,
 /// the copies may be further back, so each further search covers ten times as many.
 const FIRST_SEARCH_OFFSETS: i64 = 1000;
+
+/// The highest value of `klamm.relay.timeout.ms`, and a second in which the leader sends directly.
+const RELAY_TIME_MAX: Duration = Duration::from_secs(11);
+
+/// Waits until copies of an earlier process can no longer be in the relay. They would be invisible to the search,
+/// and would be written again. A client cannot see whether a leader has such records.
+fn wait_for_relay(cluster: &Cluster, topic: &str) {
+    // Without the right to read the settings, the topic may have any mode.
+    let entries = config::entries(cluster, &Resource::Topic(topic.to_owned())).ok();
+    let may_be_relayed = entries.is_none_or(|entries| {
+        let mut modes = entries.iter().filter(|entry| entry.name == "klamm.relay");
+        modes.any(|entry| entry.value.as_deref() == Some("all"))
+    });
+    if may_be_relayed {
+        clock::sleep(RELAY_TIME_MAX);
+    }
+}
 
 /// The lineage of the last copy, by partition. Partitions without a copy are not
 /// included. `cluster` is that of the target.
@@ -19,6 +39,7 @@ pub(super) fn last_copies(
     options: &Options,
     spans: &[Span],
 ) -> Result<BTreeMap<i32, Lineage>, CliError> {
+    wait_for_relay(cluster, &options.to);
     let partitions = spans
         .iter()
         .map(|span| (options.to.clone(), span.partition));

@@ -126,6 +126,8 @@ impl<'a> Source<'a> {
     ) -> Result<Self, CliError> {
         let mut config = cluster.config();
         config.set("enable.partition.eof", "true");
+        // A follower may report its end before it has all records of the span.
+        config.remove("client.rack");
         config.set("enable.auto.commit", "false");
         // Continue with the oldest record if retention has deleted the next one.
         config.set("auto.offset.reset", "earliest");

@@ -31,7 +31,11 @@ impl RelayState {
     /// the store.
     pub(super) fn configure(&self, topic: &TopicName, config: &TopicConfig) {
         if !topic.is_internal() && topic.as_str() != METADATA_TOPIC {
-            self.mode.set(config.relay);
+            self.mode.set(match config.relay {
+                // A share group writes its dead letters one run after the other, and stops while too many wait.
+                RelayMode::All if config.takes_dead_letters => RelayMode::Spare,
+                mode => mode,
+            });
         }
     }
 }

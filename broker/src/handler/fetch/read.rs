@@ -231,8 +231,12 @@ fn with_watermarks(index: i32, position: i64, driver: &PartitionDriver) -> Fetch
     let is_behind = if driver.is_leader() {
         driver.is_high_watermark_behind()
     } else {
+        // librdkafka reports the end of the partition if the high watermark equals its position. That must not happen
+        // while acknowledged records are known to be on their way, for example through the relay.
+        let is_false_end =
+            position == driver.high_watermark().get() && driver.lacks_visible_entries();
         // A power loss may have destroyed records that this replica served while it was the leader.
-        driver.is_recovering()
+        is_false_end || driver.is_recovering()
     };
     let high_watermark = driver.high_watermark();
     let is_known = is_told(high_watermark, position, is_behind);

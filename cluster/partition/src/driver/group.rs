@@ -166,6 +166,13 @@ impl PartitionDriver {
         replica.map_or(LogIndex::ZERO, |replica| replica.written_by(count))
     }
 
+    /// See [`Replica::lacks_visible_entries`].
+    pub fn lacks_visible_entries(&self) -> bool {
+        self.replica
+            .get()
+            .is_some_and(Replica::lacks_visible_entries)
+    }
+
     /// See [`Replica::streams_to`].
     pub fn streams_to(&self, follower: ReplicaId) -> bool {
         let replica = self.replica.get();

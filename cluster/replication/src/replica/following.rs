@@ -163,6 +163,12 @@ impl Replica {
         }
     }
 
+    /// Whether this follower has heard of a higher high watermark than its own.
+    pub fn lacks_visible_entries(&self) -> bool {
+        let (term, visible) = self.leader_visible;
+        term == self.consensus.term() && visible > self.visible.index
+    }
+
     /// The leader's high watermark, limited to the part of this log that is known to agree with the
     /// leader's.
     pub(super) fn visible_at_leader(&self) -> LogIndex {

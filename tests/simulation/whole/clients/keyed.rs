@@ -51,8 +51,8 @@ pub(in super::super) async fn produce(client: &mut Client, topic: &str, count: u
     world.elapsed() - begun
 }
 
-/// Fetches from a topic's first partition at one broker, until a response has records or an error.
-pub(in super::super) async fn fetch(
+/// Fetches from a topic's first partition at one broker.
+pub(in super::super) async fn fetch_once(
     client: &mut Client,
     place: usize,
     topic: &str,
@@ -66,14 +66,24 @@ pub(in super::super) async fn fetch(
         .with_partitions(vec![partition]);
     let request = FetchRequest::default()
         .with_min_bytes(1)
-        .with_max_wait_ms(100)
+        .with_max_wait_ms(150)
         .with_topics(vec![topic]);
-    for _ in 0..50 {
-        let mut response = client
-            .call(place, 12, &request)
-            .await
-            .expect("the broker runs");
-        let found = response.responses.remove(0).partitions.remove(0);
+    let mut response = client
+        .call(place, 12, &request)
+        .await
+        .expect("the broker runs");
+    response.responses.remove(0).partitions.remove(0)
+}
+
+/// Like [`fetch_once`], until a response has records or an error.
+pub(in super::super) async fn fetch(
+    client: &mut Client,
+    place: usize,
+    topic: &str,
+    offset: i64,
+) -> PartitionData {
+    for _ in 0..40 {
+        let found = fetch_once(client, place, topic, offset).await;
         if found.error_code != 0
             || found
                 .records

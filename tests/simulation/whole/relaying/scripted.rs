@@ -179,3 +179,42 @@ fn a_relayed_follower_calls_an_offset_out_of_range_only_if_it_does_not_arrive() 
         }
     });
 }
+
+#[test]
+fn a_relayed_follower_reports_no_end_while_acknowledged_records_are_in_transit() {
+    Bed::run("spare", async |bed| {
+        let spare = bed.relayed()[0];
+        // The lane becomes empty, so that the next record waits for a whole window.
+        sleep(Duration::from_secs(5)).await;
+        let end = bed.partition.driver().high_watermark().get();
+        assert_eq!(
+            keyed::fetch_once(&mut bed.client, spare, DATA, end)
+                .await
+                .high_watermark,
+            end
+        );
+        keyed::produce(&mut bed.client, DATA, 1).await;
+        assert_eq!(
+            keyed::fetch_once(&mut bed.client, spare, DATA, end)
+                .await
+                .high_watermark,
+            -1
+        );
+    });
+}
+
+#[test]
+fn a_topic_for_dead_letters_never_waits_for_the_store() {
+    Bed::run("all", async |bed| {
+        admin::configure(
+            &bed.world,
+            DATA,
+            "errors.deadletterqueue.group.enable",
+            true,
+        )
+        .await;
+        sleep(WINDOW).await;
+        assert!(bed.longest_wait(2 * WINDOW).await < DIRECT);
+        assert_eq!(bed.relayed().len(), 1);
+    });
+}

@@ -9,7 +9,7 @@ use klamm_archive::pressure::{self, Pressure};
 use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::tasks;
-use klamm_metadata::{MirrorLink, MirrorPhase};
+use klamm_metadata::{MirrorLink, MirrorPhase, RelayMode};
 use klamm_mirror::following::{Continuation, StopReason, Tail};
 use klamm_mirror_client::{FetchedPartition, Route, Source, SourceError};
 use klamm_model::record_batch::BatchHeader;
@@ -23,6 +23,8 @@ use crate::mirrors::{Mirror, reading};
 
 /// A partition is not fetched while more bytes than this wait for replication.
 const UNACKNOWLEDGED_BYTES_MAX: usize = 4 << 20;
+/// The same while they wait for the relay. It applies only to written batches, which take no memory here.
+const RELAYED_BYTES_MAX: usize = 16 << 20;
 /// The bytes that are staged before other tasks may run.
 const TURN_BYTES: usize = 256 << 10;
 /// A partition has a backlog if it was not complete for this long.
@@ -125,8 +127,12 @@ impl FollowedPartition {
         let end = driver.staged_offset();
         // The last batch and the open transactions are read from the log, which lacks the batches that are only staged.
         let needs_written_log = self.confirmed_end != Some(end) || self.source_start.is_some();
+        let bytes_max = match self.led.partition.relay_mode() {
+            RelayMode::All if end == driver.log_end_offset() => RELAYED_BYTES_MAX,
+            _ => UNACKNOWLEDGED_BYTES_MAX,
+        };
         driver.check_leadership(AppendOrigin::Mirror).is_ok()
-            && self.led.unacknowledged_bytes.get() <= UNACKNOWLEDGED_BYTES_MAX
+            && self.led.unacknowledged_bytes.get() <= bytes_max
             && self
                 .ready_at
                 .is_none_or(|at| at <= mirror.shard().clock.now())

@@ -37,7 +37,9 @@ impl Shard {
             .since(batch.base_offset())
             .unsigned_abs();
         let bytes = batch.size_bytes() as u64;
+        // A mirror keeps the batches of its source as they are.
         let is_compressible = bytes >= COMPRESSIBLE_BYTES_MIN
+            && !matches!(origin, AppendOrigin::Mirror)
             && batch.header().compression() == Some(Compression::None);
         let staged = partition
             .stage(batch, origin)

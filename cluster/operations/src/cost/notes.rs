@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use klamm_admin_api::cost::BrokerRates;
 use klamm_model::BrokerId;
 
-use super::CostModel;
+use super::{CostModel, relay};
 use crate::words;
 
 pub(super) fn all(model: &CostModel) -> Vec<String> {
@@ -34,6 +34,12 @@ pub(super) fn all(model: &CostModel) -> Vec<String> {
         }),
         brokers_with(model, |broker| broker.relay.is_suspended).map(|brokers| {
             format!("the relay fails on {brokers}, so records cross zones directly: see `klamm cluster status`")
+        }),
+        brokers_with(model, relay::is_bypassed).map(|brokers| {
+            format!(
+                "most records bypassed the relay on {brokers}: with klamm.relay=all, check that producers send large \
+                 batches, or use spare"
+            )
         }),
         brokers_with(model, |broker| broker.copied.other > 0.0).map(|brokers| {
             format!("logs were copied from {brokers}; that cost ends when the replicas are complete")

@@ -84,6 +84,13 @@ pub(super) fn direct_bytes(broker: &BrokerRates) -> impl Iterator<Item = f64> {
     expected.map(move |bytes| bytes * measured_share)
 }
 
+/// Whether a broker relays less than half of what it should, although it has enough bytes and a working store.
+pub(super) fn is_bypassed(broker: &BrokerRates) -> bool {
+    let offered = broker_bytes(broker, |spread| spread.relayed);
+    let is_enough = offered * broker.relay.window_seconds > broker.relay.object_bytes_min;
+    is_enough && !broker.relay.is_suspended && broker.relayed.other < offered / 2.0
+}
+
 fn broker_bytes(broker: &BrokerRates, followers: Followers) -> f64 {
     broker
         .topics

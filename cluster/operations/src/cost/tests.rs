@@ -304,3 +304,17 @@ fn racks_that_no_broker_has_are_pointed_out() {
     assert!(notes[0].contains(r#": "us-east-1a\n". The brokers are in a, b and c"#));
     assert!(notes[1].contains(r#"another zone: "d"."#));
 }
+
+#[test]
+fn a_relay_that_carries_too_little_gets_a_note() {
+    let has_note = |relayed_share: f64| {
+        let model = cluster(RATE, |broker| {
+            broker.topics[0].placement.as_mut().unwrap().relayed = 2.0;
+            broker.relayed.other = 2.0 * broker.topics[0].appended * relayed_share;
+        });
+        super::notes::all(&model)
+            .iter()
+            .any(|note| note.contains("bypassed the relay"))
+    };
+    assert_eq!([0.0, 0.4, 0.9].map(has_note), [true, true, false]);
+}

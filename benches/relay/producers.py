@@ -66,7 +66,7 @@ def compare(stand: Stand, client: str, command: list[object], alternatives: list
 def measure(stand: Stand, command: list[object], settings: str, case: Case) -> None:
     rate = max(1, round(case.rate * stand.plan.load_factor))
     with contextlib.ExitStack() as stack:
-        topic = stack.enter_context(stand.topic("all", ON_ONE_BROKER, **{"max.message.bytes": 8 << 20}))
+        topic = stack.enter_context(stand.topic("all", ON_ONE_BROKER))
         if case.has_neighbour:
             start_neighbour(stand, stack)
         words = [*command, topic, rate, RECORD_BYTES, WARM_UP_SECONDS, stand.plan.seconds]

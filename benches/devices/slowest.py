@@ -9,8 +9,8 @@ from collections.abc import Callable
 
 import boto3
 from botocore.config import Config
+from faulty_link import FaultyLink
 from packets import ACKNOWLEDGED, RawDevice, publish
-from relay import Relay
 from testbed import Testbed
 
 BYTES_PER_SECOND = 32_000
@@ -37,9 +37,9 @@ def mqtt(port: int) -> None:
 
 
 def over_slow_link(send: Callable[[int], None], port: int) -> str:
-    with Relay([port], BYTES_PER_SECOND) as relay:
+    with FaultyLink([port], BYTES_PER_SECOND) as link:
         began = time.monotonic()
-        send(relay.port)
+        send(link.port)
         return f"{send.__name__}: written after {time.monotonic() - began:.0f} s"
 
 

@@ -1,4 +1,4 @@
-"""Real clients with their own retries, behind a relay that throttles, stalls and cuts. `SEED` chooses its faults."""
+"""Real clients with their own retries, behind a link that throttles, stalls and cuts. `SEED` chooses its faults."""
 
 import collections
 import os
@@ -8,7 +8,7 @@ import sys
 import boto3
 import devices
 from botocore.config import Config
-from relay import Relay
+from faulty_link import FaultyLink
 from testbed import Testbed
 
 from harness.process import Process, free_port
@@ -21,14 +21,14 @@ SECONDS = 600
 
 
 class Roamer:
-    """A device behind a relay of its own."""
+    """A device behind a link of its own."""
 
     def __init__(self, bed, name, qos, bytes_between_faults=range(20, 900)):
         self.bed = bed
         self.name = name
         self.qos = qos
         ports = [broker.mqtt_port for broker in bed.brokers]
-        self.relay = bed.enter_context(Relay(ports, 32_000, f"{SEED} {name}", bytes_between_faults))
+        self.link = bed.enter_context(FaultyLink(ports, 32_000, f"{SEED} {name}", bytes_between_faults))
 
     def start(self, *words):
         self.process = Process(words, self.bed.directory / f"{self.name}.log")
@@ -52,7 +52,7 @@ class Bridge(Roamer):
         port, configuration = free_port(), bed.directory / f"{self.name}.conf"
         configuration.write_text(
             f"user root\nlistener {port} 127.0.0.1\nallow_anonymous true\nmax_inflight_messages 5\n"
-            f"connection klamm\naddress 127.0.0.1:{self.relay.port}\nremote_clientid {self.name}\n"
+            f"connection klamm\naddress 127.0.0.1:{self.link.port}\nremote_clientid {self.name}\n"
             f"bridge_protocol_version {version}\nnotification_topic state/{self.name}\n"
             f"keepalive_interval 5\nrestart_timeout 1\ntopic data out {qos}\n"
         )
@@ -69,7 +69,7 @@ class Bridge(Roamer):
 
 def library_device(bed, library, command, version, qos):
     device = Roamer(bed, f"{library}-{version}-{qos}", qos)
-    device.start(*command, device.relay.port, device.name, version, qos, COUNT)
+    device.start(*command, device.link.port, device.name, version, qos, COUNT)
     return device
 
 
@@ -92,7 +92,7 @@ def test_each_acknowledged_message_is_written_and_each_last_state_is_right():
         duplicates = collections.Counter()
         for device in fleet:
             acknowledged = eventually(f"{device.name} has sent everything", device.acknowledged, SECONDS)
-            device.relay.calm_down()
+            device.link.calm_down()
             written = device.written()
             assert len(acknowledged) > COUNT / 2 and acknowledged <= set(written), (
                 device.name,
@@ -111,7 +111,7 @@ def test_each_acknowledged_message_is_written_and_each_last_state_is_right():
             device.process.kill()
         bed.wait_for_mqtt_connections(0)
         assert have_state(b"0")
-        faults = sum((device.relay.faults for device in fleet), collections.Counter())
+        faults = sum((device.link.faults for device in fleet), collections.Counter())
         assert duplicates[1] > 0, "acknowledgements were lost"
         return f"faults: {dict(faults)}; duplicates by QoS: {dict(duplicates)}"
 
@@ -119,9 +119,11 @@ def test_each_acknowledged_message_is_written_and_each_last_state_is_right():
 def test_each_record_that_boto3_has_put_is_written():
     with Testbed(3) as bed:
         bed.create("t", 3)
-        relay = bed.enter_context(Relay([broker.http_port for broker in bed.brokers], 500_000, SEED, range(300_000)))
+        link = bed.enter_context(
+            FaultyLink([broker.http_port for broker in bed.brokers], 500_000, SEED, range(300_000))
+        )
         config = Config(connect_timeout=5, read_timeout=5, retries={"total_max_attempts": 20})
-        kinesis = boto3.client("kinesis", endpoint_url=f"http://127.0.0.1:{relay.port}", config=config)
+        kinesis = boto3.client("kinesis", endpoint_url=f"http://127.0.0.1:{link.port}", config=config)
         acknowledged = {}
         for batch in range(50):
             entries = [{"PartitionKey": f"{batch}-{number}", "Data": os.urandom(1_000)} for number in range(30)]
@@ -130,4 +132,4 @@ def test_each_record_that_boto3_has_put_is_written():
                 acknowledged[int(result["ShardId"][-12:]), int(result["SequenceNumber"])] = entry["Data"]
         written = {(record.partition, record.offset): record.value for record in bed.records("t")}
         assert len(acknowledged) == 1_500 and acknowledged.items() <= written.items()
-        return f"faults: {dict(relay.faults)}"
+        return f"faults: {dict(link.faults)}"

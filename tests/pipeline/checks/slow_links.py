@@ -7,8 +7,8 @@ import os
 
 import boto3
 from botocore.config import Config
+from faulty_link import FaultyLink
 from packets import ACKNOWLEDGED, RawDevice, publish
-from relay import Relay
 from testbed import Testbed
 
 BUFFER_BYTES = 32 << 20
@@ -49,12 +49,12 @@ def test_incomplete_uploads_beyond_the_buffer_hold_up_nobody():
 
 
 def test_a_slow_sender_gets_its_answer_and_one_that_has_stopped_is_dropped():
-    with Testbed() as bed, Relay([bed.brokers[0].http_port], 32_000) as relay, RawDevice(bed.brokers[0]) as device:
+    with Testbed() as bed, FaultyLink([bed.brokers[0].http_port], 32_000) as link, RawDevice(bed.brokers[0]) as device:
         bed.create("mqtt")
         stopped = begin_request(bed, PATH, bytes(100_000))
         device.socket.sendall(publish(bytes(100_000))[:-1])
         config = Config(read_timeout=300, retries={"total_max_attempts": 1})
-        kinesis = boto3.client("kinesis", endpoint_url=f"http://127.0.0.1:{relay.port}", config=config)
+        kinesis = boto3.client("kinesis", endpoint_url=f"http://127.0.0.1:{link.port}", config=config)
         # It takes 44 s.
         data = os.urandom(1 << 20)
         kinesis.put_record(StreamName="mqtt", PartitionKey="k" * 256, Data=data)

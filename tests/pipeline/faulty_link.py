@@ -24,7 +24,7 @@ FAULTS = {
 STALL_SECONDS = 0.7
 
 
-class Relay(contextlib.ExitStack):
+class FaultyLink(contextlib.ExitStack):
     """Passes each connection to another of the ports than the one before, at up to `rate` bytes per second.
 
     With `bytes_between_faults`, a range, connections fail as the seed decides, until `calm_down`."""

@@ -94,6 +94,8 @@ impl Target {
 
     /// Continues counting after the last copies that earlier processes have made.
     pub(super) fn continue_after(&mut self, last: &BTreeMap<i32, Lineage>) {
+        // The time of the search must not count towards the rate, or the copies would begin with a burst.
+        self.started = clock::now();
         self.copied_before = last.values().map(|copy| copy.count.unwrap_or(1)).sum();
         let counts = last
             .iter()

@@ -285,6 +285,11 @@ impl Step<'_> {
         let restored = self.update_links(|_, link| {
             link.phase = previous_phase;
             link.note = format!("{command} has failed: {error}");
+            // No later step would say this, for example if an earlier revert has already given up the fence.
+            if command == REVERT && link.fence == Fence::None {
+                link.note
+                    .push_str("; the source has no fence, and stays open");
+            }
         });
         if restored.await.is_err() {
             tokio::time::sleep(RETRY_PAUSE).await;

@@ -17,11 +17,13 @@ const NONZERO_WITHIN: usize = 16;
 pub struct Receiver {
     next: SectionNumber,
     waiting: BTreeMap<SectionNumber, Bytes>,
+    /// The size of the section that the caller is handling.
+    taken_bytes: usize,
 }
 
 impl Receiver {
     /// Whether the section has not arrived yet.
-    pub fn lacks(&self, section: SectionNumber) -> bool {
+    fn lacks(&self, section: SectionNumber) -> bool {
         section >= self.next && !self.waiting.contains_key(&section)
     }
 
@@ -34,15 +36,28 @@ impl Receiver {
         }
     }
 
-    /// Takes the next section, if it has arrived.
+    /// Takes the next section, if it has arrived. The caller has dropped the previous one.
     pub fn pop(&mut self) -> Option<Bytes> {
+        self.taken_bytes = 0;
         let frames = self.waiting.remove(&self.next)?;
         self.next.0 += 1;
+        self.taken_bytes = frames.len();
         Some(frames)
     }
 
-    /// The size of the waiting sections.
+    /// The size of the waiting sections, and of the one that is being handled.
     pub fn size_bytes(&self) -> usize {
-        self.waiting.values().map(Bytes::len).sum()
+        self.taken_bytes + self.waiting.values().map(Bytes::len).sum::<usize>()
     }
+}
+
+#[test]
+fn a_section_takes_memory_until_the_next_one_is_asked_for() {
+    let mut receiver = Receiver::default();
+    receiver.insert(SectionNumber(0), Bytes::from(vec![1; 100]));
+    assert!(receiver.pop().is_some());
+    receiver.insert(SectionNumber(2), Bytes::from(vec![1; 20]));
+    assert_eq!(receiver.size_bytes(), 120);
+    assert!(receiver.pop().is_none());
+    assert_eq!(receiver.size_bytes(), 20);
 }

@@ -116,8 +116,9 @@ impl IncomingLane {
             }
             // Also without a next section: even an empty slice keeps its buffer alive.
             *current = Bytes::new();
+            let next = self.receiver.borrow_mut().pop();
             self.update_charge();
-            *current = self.receiver.borrow_mut().pop()?;
+            *current = next?;
         }
     }
 

@@ -91,7 +91,7 @@ fn spread_of(
         .filter(|rack| Locality::between(own_rack, **rack) == Locality::Other)
         .count();
     let replicas = racks.len() + 1;
-    let needed = (replicas / 2 + 1).max(partition.replicas_wanted());
+    let needed = partition.replicas_needed(replicas);
     let spare = replicas.saturating_sub(needed).min(remote);
     let relayed = match partition.relay_mode() {
         RelayMode::None => 0,

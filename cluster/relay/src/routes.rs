@@ -67,7 +67,7 @@ pub enum Location {
 pub struct Flush {
     /// The follower's broker.
     pub to: BrokerId,
-    /// When the follower's last append entered the lane.
+    /// When the follower's last append entered the lane. Sections that began later stay in transit.
     pub through: Instant,
 }
 

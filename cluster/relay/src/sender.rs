@@ -15,7 +15,7 @@ use klamm_model::{Backoff, BrokerId, Instant};
 
 pub use self::events::{Effect, Event, Fallback};
 use self::lane::{Failure, Lane, PROBE_INTERVAL, Slot};
-use crate::{FrameBuffer, Frames, ObjectNumber, SectionPlace};
+use crate::{Flush, FrameBuffer, Frames, ObjectNumber, SectionPlace};
 
 /// The size at which an object is written before its window has ended.
 const OBJECT_BYTES_MAX: usize = 8 << 20;
@@ -187,7 +187,7 @@ impl Sender {
                 }
                 (None, _) => {}
             },
-            Event::Flush { to, through } => {
+            Event::Flush(Flush { to, through }) => {
                 if let Some(lane) = self.lanes.get_mut(&to) {
                     lane.flush(through, Fallback::RouteChanged, effects);
                 }

@@ -106,6 +106,11 @@ impl Partition {
         setting.min(self.holder_count()).max(1)
     }
 
+    /// How many of `voters` replicas must have a record before it is acknowledged, including the leader.
+    pub fn replicas_needed(&self, voters: usize) -> usize {
+        self.replicas_wanted().max(voters / 2 + 1)
+    }
+
     pub(super) fn asks_for_more_than_majority(&self, driver: &PartitionDriver) -> bool {
         let voters = driver.members().voters.len();
         self.replicas_wanted() > voters / 2 + 1

@@ -1,4 +1,4 @@
-//! Finds the zones of clients and brokers, for accounting only. Nothing is routed by them.
+//! Finds the zones of clients and brokers. A client's zone is only for accounting: nothing is routed by it.
 
 use klamm_model::BrokerId;
 
@@ -29,11 +29,11 @@ impl Shard {
 
     /// Where another broker is.
     pub fn locality_of(&self, broker: BrokerId) -> Locality {
-        let image = self.image();
+        let image = self.image.borrow();
         let rack = image
             .broker(broker)
             .and_then(|broker| broker.rack.as_deref());
-        Locality::between(self.rack().as_deref(), rack)
+        Locality::between(self.config.borrow().identity.rack.as_deref(), rack)
     }
 
     #[cold]

@@ -188,7 +188,7 @@ impl PartitionDriver {
     /// The followers that are at most 1,000 entries and a few messages behind. They catch up almost
     /// immediately, so they may vote, lead, and serve reads. Followers that have not reported any
     /// written entry to this leader are left out, since they may be down. Only a leader can tell.
-    pub fn caught_up(&self) -> impl Iterator<Item = ReplicaId> + '_ {
+    fn caught_up(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         let end = self.log.last_index();
         let near_end = self.sending.first_near_end();
         let is_close = move |written: LogIndex| {

@@ -1,8 +1,8 @@
 //! The input and output of the [`Sender`](super::Sender).
 
-use klamm_model::{BrokerId, Instant};
+use klamm_model::BrokerId;
 
-use crate::{Frames, ObjectNumber, Pointer, SectionNumber, SectionPlace};
+use crate::{Flush, Frames, ObjectNumber, Pointer, SectionNumber, SectionPlace};
 
 /// Something that has happened to a connection, an object or a follower.
 #[derive(Debug)]
@@ -28,12 +28,7 @@ pub enum Event {
         result: Result<(), String>,
     },
     /// A follower leaves the lane. Its next append takes the connection, and must not overtake its earlier ones.
-    Flush {
-        /// The follower's broker.
-        to: BrokerId,
-        /// When the follower's last append entered the lane. Sections that began later stay in transit.
-        through: Instant,
-    },
+    Flush(Flush),
     /// The time of [`Sender::next_deadline`](super::Sender::next_deadline) has come.
     Tick,
 }

@@ -92,7 +92,7 @@ impl World {
         if self.one_in(200) {
             self.streams[index].is_relayed ^= true;
             if let Some(through) = self.streams[index].last_relayed.take() {
-                self.handle(Event::Flush { to, through });
+                self.handle(Event::Flush(Flush { to, through }));
             }
         }
         let now = at(self.now);

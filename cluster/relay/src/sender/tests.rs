@@ -228,10 +228,10 @@ fn a_flush_leaves_later_sections_in_transit() {
     let mut script = Script::working();
     script.offer(0, 2, 1_000);
     script.offer(20, 2, 1_000);
-    let flush = Event::Flush {
+    let flush = Event::Flush(Flush {
         to: BrokerId(2),
         through: at(10),
-    };
+    });
     assert_eq!(
         script.handle(30, flush),
         "send #1 to 2 route_changed, barrier 2"

@@ -12,6 +12,7 @@
 //! The last two frames are receipts. They go back over the connection on which the pointer came.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use klamm_model::ByteReader;
 use klamm_partition::OutgoingMessage;
 use klamm_relay::{FrameBuffer, ObjectNumber, Pointer, SectionKey, SectionNumber, SectionPlace};
 use klamm_replication::frame::{self, Sink};
@@ -83,8 +84,7 @@ fn take_place(bytes: &mut Bytes) -> Result<SectionPlace, WireError> {
     if range.is_empty() {
         return Err(WireError::Number("range"));
     }
-    let mut key = SectionKey([0; 32]);
-    bytes.try_copy_to_slice(&mut key.0)?;
+    let key = SectionKey(bytes.try_get_array()?);
     Ok(SectionPlace { range, key })
 }
 
@@ -149,11 +149,7 @@ pub(crate) fn put_message(
 /// Takes the next message of a section: its partition, and its envelope.
 pub(crate) fn take_message(content: &mut Bytes) -> Result<(Group, Bytes), WireError> {
     let group = take_group(content)?;
-    let length = content.try_get_u32()? as usize;
-    if length > content.len() {
-        return Err(WireError::Truncated);
-    }
-    Ok((group, content.split_to(length)))
+    Ok((group, content.try_split_u32()?))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use klamm_relay::{
 };
 use klamm_replication::{PeerMessage, frame};
 
+use crate::counters::zones::Locality;
 use crate::partition::Partition;
 use crate::peer::wire::{self, Levels};
 use crate::shard::Shard;
@@ -107,8 +108,8 @@ impl Shard {
             true => self.review_as_leader(partition, now),
             false => partition.relay.routes.borrow_mut().clear(),
         };
-        for Flush { to, through } in flushes {
-            self.handle_relay_event(Event::Flush { to, through });
+        for flush in flushes {
+            self.handle_relay_event(Event::Flush(flush));
         }
     }
 
@@ -132,13 +133,12 @@ impl Shard {
                 });
             }
         }
-        let majority = members.voters.len() / 2 + 1;
         let view = GroupView {
             mode: partition.relay_mode(),
             epoch: driver.leader_epoch(),
             is_changing: driver.is_transferring_leadership() || members.is_joint(),
             end: driver.log().last_index(),
-            followers_needed: majority.max(partition.replicas_wanted()) - 1,
+            followers_needed: partition.replicas_needed(members.voters.len()) - 1,
             followers: &followers,
             timeout: self.relay.limits.timeout,
         };
@@ -146,13 +146,8 @@ impl Shard {
     }
 
     fn location_of(&self, broker: BrokerId) -> Location {
-        let image = self.image.borrow();
-        let config = self.config.borrow();
-        let rack = image.broker(broker).and_then(|broker| broker.rack.as_ref());
-        let racks = rack.zip(config.identity.rack.as_ref());
-        match racks.is_some_and(|(other, own)| other != own)
-            && self.relay.sender.borrow().has_lane(broker)
-        {
+        let has_lane = self.relay.sender.borrow().has_lane(broker);
+        match has_lane && self.locality_of(broker) == Locality::Other {
             true => Location::OtherRack,
             false => Location::DirectOnly,
         }

@@ -115,6 +115,7 @@ impl ZoneTraffic {
                 is_suspended: !shard.relay_suspensions().is_empty(),
                 window_seconds: config.relay.window.as_secs_f64(),
                 object_bytes_min: config.relay.object_bytes_min as f64,
+                object_bytes_max: shard.relay_limits().object_bytes_max() as f64,
                 writes: period.rate(before.store_writes, after.store_writes),
                 reads: period.rate(before.store_reads, after.store_reads),
             },

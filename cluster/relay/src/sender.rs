@@ -17,7 +17,7 @@ pub use self::events::{Effect, Event, Fallback};
 use self::lane::{Failure, Lane, PROBE_INTERVAL, Slot};
 use crate::{Flush, FrameBuffer, Frames, ObjectNumber, SectionPlace};
 
-/// The size at which an object is written before its window has ended.
+/// See [`Limits::object_bytes_max`].
 const OBJECT_BYTES_MAX: usize = 8 << 20;
 /// Objects are so small that at least this many fit into the buffer.
 const OBJECTS_IN_BUFFER_MIN: usize = 4;
@@ -46,6 +46,13 @@ pub struct Limits {
     pub object_bytes_min: usize,
     /// The limit for the frames in all lanes, and also for the objects that are being written.
     pub buffer_bytes: usize,
+}
+
+impl Limits {
+    /// The size at which an object is written before its window has ended.
+    pub fn object_bytes_max(&self) -> usize {
+        OBJECT_BYTES_MAX.min(self.buffer_bytes / OBJECTS_IN_BUFFER_MIN)
+    }
 }
 
 /// The way that a frame takes.
@@ -162,7 +169,7 @@ impl Sender {
         write(lane.buffer(now));
         let window_end = self.window_end().or(Some(now + self.limits.window));
         self.load = Load::High { window_end };
-        if self.open_bytes() >= self.object_bytes_max() {
+        if self.open_bytes() >= self.limits.object_bytes_max() {
             self.end_window(now, effects);
             self.delete_unneeded(effects);
         }
@@ -230,10 +237,6 @@ impl Sender {
             Load::Low { .. } => None,
             Load::High { window_end } => window_end,
         }
-    }
-
-    fn object_bytes_max(&self) -> usize {
-        OBJECT_BYTES_MAX.min(self.limits.buffer_bytes / OBJECTS_IN_BUFFER_MIN)
     }
 
     fn open_bytes(&self) -> usize {
@@ -340,7 +343,7 @@ impl Sender {
 
     /// Sends the oldest sections over their connections until the next object fits into the buffer.
     fn make_room(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        while self.bytes_in_transit() + self.object_bytes_max() > self.limits.buffer_bytes {
+        while self.bytes_in_transit() + self.limits.object_bytes_max() > self.limits.buffer_bytes {
             let filled = self
                 .lanes
                 .values_mut()

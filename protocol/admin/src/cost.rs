@@ -143,6 +143,8 @@ pub struct RelayUsage {
     pub is_suspended: bool,
     pub window_seconds: f64,
     pub object_bytes_min: f64,
+    /// At this size, an object is written before its window ends.
+    pub object_bytes_max: f64,
     /// Requests that write or list.
     pub writes: f64,
     pub reads: f64,

@@ -70,6 +70,11 @@ impl Shard {
         self.relay.sender.borrow().suspensions(self.clock.now())
     }
 
+    /// The times and sizes with which this broker's relay works.
+    pub fn relay_limits(&self) -> Limits {
+        self.relay.limits
+    }
+
     /// The memory of the frames that this broker sends and receives through the relay.
     pub fn relay_memory_bytes(&self) -> usize {
         self.relay.sending_bytes.get() + self.relay.receiving_bytes.get()

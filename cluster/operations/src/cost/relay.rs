@@ -9,8 +9,6 @@ use super::{CostModel, MONTH_SECONDS, share};
 /// Prices in dollars per request, for S3 Standard in us-east-1. Deleting is free.
 const WRITE_DOLLARS: f64 = 0.005 / 1000.0;
 const READ_DOLLARS: f64 = 0.0004 / 1000.0;
-/// At this size, an object is written before its window ends.
-const OBJECT_BYTES_MAX: f64 = (8 << 20) as f64;
 
 /// Selects a number of followers.
 pub(super) type Followers = fn(ReplicaSpread) -> f64;
@@ -66,7 +64,7 @@ fn requests_for(model: &CostModel, broker: &BrokerRates, followers: Followers) -
     if bytes * window <= broker.relay.object_bytes_min {
         return None;
     }
-    let objects = (1.0 / window).max(bytes / OBJECT_BYTES_MAX);
+    let objects = (1.0 / window).max(bytes / broker.relay.object_bytes_max);
     let readers = model.brokers.iter().filter(|peer| peer.rack != broker.rack);
     Some(request_dollars(objects, objects * readers.count() as f64))
 }

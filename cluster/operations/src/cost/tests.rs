@@ -51,6 +51,7 @@ fn cluster(rate: f64, change: impl Fn(&mut BrokerRates)) -> CostModel {
                 has_store: true,
                 window_seconds: 0.25,
                 object_bytes_min: 307_200.0,
+                object_bytes_max: 8_388_608.0,
                 ..RelayUsage::default()
             },
             has_rack_selector: true,
@@ -207,6 +208,17 @@ fn the_relay_is_advised_one_mode_at_a_time() {
         ),
         None
     );
+}
+
+#[test]
+fn small_objects_lower_the_saving_of_the_relay() {
+    let saved_with = |object_bytes_max| {
+        let model = cluster(RATE, |broker| {
+            broker.relay.object_bytes_max = object_bytes_max
+        });
+        saved(&model, CostChange::Relay).unwrap()
+    };
+    assert!(saved_with(6e5) < saved_with(8e6));
 }
 
 #[test]

@@ -26,9 +26,9 @@ use tokio::runtime::Handle;
 
 use super::listeners::{Bound, PeerPort};
 use super::start::{self, AdminShare};
+use super::threads::{BACKGROUND_THREADS_MAX, Threads};
 use super::{
-    BACKGROUND_THREADS_MAX, BinaryHooks, BucketOpener, ServeError, Threads, await_current_disks,
-    become_ready, begin_serving,
+    BinaryHooks, BucketOpener, ServeError, await_current_disks, become_ready, begin_serving,
 };
 use crate::broker::{Broker, follow};
 use crate::operations::{commands, forcing};

@@ -45,7 +45,8 @@ pub(super) use self::announcing::{announce, announce_addresses, announce_obstacl
 pub(super) use self::registering::register_late;
 use super::identity::Identity;
 use super::listeners::{Bound, PeerPort};
-use super::{ServeError, Threads, identity, limits, listeners, open_files, seeking};
+use super::threads::Threads;
+use super::{ServeError, identity, limits, listeners, open_files, seeking};
 use crate::accounts::Accounts;
 use crate::broker::{Broker, events};
 use crate::cleaner::Cleaner;

@@ -28,6 +28,7 @@ BROKERS = 3
 MODES = ["none", "spare", "all"]
 # Any load is relayed, and a busy machine does not make the store look slow.
 ALWAYS_RELAY = {"klamm.relay.min.bytes": 0, "klamm.relay.timeout.ms": 10_000}
+RACK_SELECTOR = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
 
 
 class Region(contextlib.ExitStack):
@@ -175,6 +176,10 @@ class RelayCluster(Cluster):
             return len(sizes) == 1 and sizes
 
         return eventually(f"all replicas of {topic} have the same size", common_size).pop()
+
+
+def fetched_bytes(broker):
+    return broker.metric("klamm_fetched_bytes_total")
 
 
 def log_bytes(broker, topic):

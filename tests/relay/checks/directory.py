@@ -3,7 +3,7 @@
 import re
 
 from confluent_kafka import OFFSET_END, TopicPartition
-from region import ALWAYS_RELAY, Region, assert_holds, producing
+from region import ALWAYS_RELAY, RACK_SELECTOR, Region, assert_holds, fetched_bytes, producing
 
 from harness import records
 from harness.store import Directory
@@ -45,8 +45,7 @@ def relayed_bytes(brokers):
 
 def test_a_consumer_at_the_end_gets_to_the_relayed_replica_in_its_rack():
     with Region() as region:
-        selector = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
-        cluster = region.cluster(Directory(region.directory).settings() | ALWAYS_RELAY | selector)
+        cluster = region.cluster(Directory(region.directory).settings() | ALWAYS_RELAY | RACK_SELECTOR)
         cluster.create_led_by(TOPIC, [0], {"klamm.relay": "spare"})
         leader, *followers = cluster.brokers
         readers = []
@@ -97,7 +96,3 @@ class RackReader:
             assert not message.error(), str(message.error())
             self._messages.append(message)
         return self._messages
-
-
-def fetched_bytes(broker):
-    return broker.metric("klamm_fetched_bytes_total")

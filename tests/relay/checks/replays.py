@@ -1,6 +1,6 @@
-"""A replay into a topic with `all`."""
+"""Replays from and into topics that use the relay."""
 
-from region import ALWAYS_RELAY, Region, log_bytes
+from region import ALWAYS_RELAY, RACK_SELECTOR, Region, fetched_bytes, log_bytes
 
 from harness import records
 from harness.process import Process
@@ -26,3 +26,15 @@ def test_a_replay_that_is_killed_does_not_repeat_the_copies_in_the_relay():
         cluster.klamm(*replay)
         copies = cluster.klamm("replay", "export", "target").splitlines()
         assert len(copies) == RECORDS, len(copies)
+
+
+def test_an_export_reads_from_the_leader_although_it_has_the_rack_of_a_follower():
+    with Region() as region:
+        cluster = region.cluster(Directory(region.directory).settings() | ALWAYS_RELAY | RACK_SELECTOR)
+        cluster.create_led_by("source", [0], {"klamm.relay": "spare"})
+        records.produce(cluster, "source", range(RECORDS))
+        for follower in cluster.brokers[1:]:
+            rack = follower.settings["broker.rack"]
+            lines = cluster.klamm("replay", "export", "source", "-X", f"client.rack={rack}").splitlines()
+            assert len(lines) == RECORDS, len(lines)
+            assert fetched_bytes(follower) == 0, f"the export has read in {rack}"

@@ -359,7 +359,10 @@ impl Consensus {
         }
         let number = ready.number();
         self.node.advance_append_async(ready);
-        self.node.advance_apply();
+        // `advance_apply` would stop at this replica's last fsync. Committed entries beyond it can be deleted, and
+        // raft-rs panics if an entry that is not applied is missing when the replica stands for election.
+        let log = &mut self.node.raft.raft_log;
+        log.applied = log.committed;
         Some(StepOutput {
             number,
             hard_state: self.changed_hard_state(),

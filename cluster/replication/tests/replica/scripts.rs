@@ -116,6 +116,26 @@ fn relayed_appends_leave_the_window_of_messages_but_acknowledge_nothing() {
     }
 }
 
+#[test]
+fn a_follower_stands_for_election_after_deleting_entries_that_only_others_had_fsynced() {
+    let mut world = World::default();
+    let lines = [
+        "replica voters=3",
+        "start",
+        "hear 2 1 append after=0/0 noop/1 2/1 flush",
+        "journal-synced 1",
+        "written 2",
+        "hear 2 1 append after=2/1 commit=2",
+        "begins 3",
+        "synced 2",
+    ];
+    for line in lines {
+        world.run(line);
+    }
+    let effects = world.run("ticks 120");
+    assert!(effects.contains("pre-vote? last=#2/1"), "{effects}");
+}
+
 /// Creates a leader of three voters with one entry, which has begun to offer sleep.
 const QUIET_LEADER: [&str; 22] = [
     "replica voters=3",

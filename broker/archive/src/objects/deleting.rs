@@ -12,8 +12,8 @@ use super::agreement;
 use crate::state::Archiver;
 
 /// Deletes records of a partition that is led here, and returns the new log start offset. The
-/// deletion is durable before this returns, also on the followers that can be reached, so deleted
-/// records never come back. Panics if the offset is beyond the log end.
+/// deletion is durable before this returns, also on the followers that are reachable and in sync, so
+/// deleted records never come back. Panics if the offset is beyond the log end.
 pub async fn delete_before(
     archiver: &Rc<Archiver>,
     partition: &Rc<Partition>,
@@ -24,10 +24,12 @@ pub async fn delete_before(
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     delete_from_disk(archiver, partition, before).await?;
+    log_starts::await_followers(&archiver.shard, partition, before).await?;
     Ok(partition.driver().earliest_offset())
 }
 
-/// Deletes records of a partition that is led here from the disks, but not from the archive.
+/// Deletes records of a partition that is led here from the disks, but not from the archive. Followers that are
+/// behind keep them for now: see [`log_starts::await_followers`].
 pub(crate) async fn delete_from_disk(
     archiver: &Rc<Archiver>,
     partition: &Rc<Partition>,

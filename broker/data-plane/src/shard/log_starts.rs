@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use klamm_model::{BrokerId, Offset};
+use klamm_protocol::ErrorCode;
 
 use crate::partition::Partition;
 use crate::peer::{Answer, Group, Request};
@@ -14,6 +16,10 @@ use crate::tasks;
 /// Maximum number of partitions that are announced to a broker at a time. After an election, all of
 /// them could be due.
 const PARTITIONS_AT_ONCE_MAX: usize = 200;
+/// The pause before a follower that has refused the offset is told again.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// How long followers may keep refusing. Longer than the highest `klamm.relay.timeout.ms`.
+const REFUSAL_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Tells the other brokers the log start offsets of partitions led here, unless they know them
 /// already.
@@ -52,12 +58,38 @@ pub async fn tell_followers(shard: &Rc<Shard>, partition: &Rc<Partition>) {
     }
 }
 
+/// Repeats [`tell_followers`] until all reachable followers that are in sync have deleted the records before `offset`.
+///
+/// A follower refuses an offset that it has not reached, and a relayed one is always a little behind. If it became the
+/// leader in that state, the deleted records would return for good.
+pub async fn await_followers(
+    shard: &Rc<Shard>,
+    partition: &Rc<Partition>,
+    offset: Offset,
+) -> Result<(), ErrorCode> {
+    let deadline = shard.clock.now() + REFUSAL_TIME_MAX;
+    let is_awaited = |broker| partition.is_in_sync(broker) && partition.start_told(broker) < offset;
+    loop {
+        if partition.is_deleted() || !partition.driver().is_leader() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        if !uninformed(shard, partition).into_iter().any(is_awaited) {
+            return Ok(());
+        }
+        if shard.clock.now() >= deadline {
+            return Err(ErrorCode::RequestTimedOut);
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+        tell_followers(shard, partition).await;
+    }
+}
+
 /// The reachable brokers with a replica that may not know the log start offset. Empty if the
 /// partition is not led here.
 fn uninformed(shard: &Shard, partition: &Partition) -> Vec<BrokerId> {
     let driver = partition.driver();
     let start = driver.log_start_offset();
-    if start == Offset::ZERO || !driver.is_leader() {
+    if start == Offset::ZERO || !driver.is_leader() || partition.is_deleted() {
         return Vec::new();
     }
     let followers = driver.followers();

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{FetchRequest, ProduceRequest};
+use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest, ProduceRequest};
 use klamm_model::record_batch::BatchBuilder;
 use klamm_simulation::history::event::Partition;
 
@@ -49,6 +52,25 @@ pub(in super::super) async fn produce(client: &mut Client, topic: &str, count: u
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     }
     world.elapsed() - begun
+}
+
+/// Deletes all records of a topic's first partition at its leader. Returns the new log start offset.
+pub(in super::super) async fn delete_all(client: &mut Client, leader: usize, topic: &str) -> i64 {
+    const HIGH_WATERMARK: i64 = -1;
+    let partition = DeleteRecordsPartition::default().with_offset(HIGH_WATERMARK);
+    let topic = DeleteRecordsTopic::default()
+        .with_name(topic_name(topic))
+        .with_partitions(vec![partition]);
+    let request = DeleteRecordsRequest::default()
+        .with_timeout_ms(30_000)
+        .with_topics(vec![topic]);
+    let response = client
+        .call(leader, 2, &request)
+        .await
+        .expect("the broker runs");
+    let result = &response.topics[0].partitions[0];
+    assert_eq!(result.error_code, 0);
+    result.low_watermark
 }
 
 /// Fetches from a topic's first partition at one broker.

@@ -165,6 +165,25 @@ fn a_relayed_follower_takes_over_without_waiting_for_its_lane() {
 }
 
 #[test]
+fn deleted_records_do_not_return_when_the_relayed_follower_takes_over() {
+    Bed::run("spare", async |bed| {
+        let spare = bed.relayed()[0];
+        // The lane becomes empty, so that the next record waits for a whole window.
+        sleep(Duration::from_secs(5)).await;
+        keyed::produce(&mut bed.client, DATA, 1).await;
+        let start = keyed::delete_all(&mut bed.client, bed.leader, DATA).await;
+        let group = bed.partition.group();
+        bed.world.have_lead(group, spare);
+        let leads = bed
+            .world
+            .wait_for(WINDOW, |world| world.leader_of(group) == Some(spare));
+        assert!(leads.await);
+        let found = keyed::fetch(&mut bed.client, spare, DATA, start - 1).await;
+        assert_eq!(found.error_code, ErrorCode::OffsetOutOfRange.code());
+    });
+}
+
+#[test]
 fn a_relayed_follower_calls_an_offset_out_of_range_only_if_it_does_not_arrive() {
     Bed::run("spare", async |bed| {
         let spare = bed.relayed()[0];

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_data_plane::shard::log_starts;
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 use klamm_tiering::{
     ArchivedObject, BatchFilter, ObjectName, PartitionArchive, RewriteError, StoreError,
@@ -231,6 +232,9 @@ impl<'a> RecordSearch<'a> {
         if is_on_disk {
             self.check_archive_covers_log_start()?;
             delete_from_disk(self.archiver, self.partition, end)
+                .await
+                .map_err(ErasureError::Disks)?;
+            log_starts::await_followers(&self.archiver.shard, self.partition, end)
                 .await
                 .map_err(ErasureError::Disks)?;
         }

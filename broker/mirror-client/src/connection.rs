@@ -221,28 +221,40 @@ impl Connection {
         read: impl FnOnce(R::Response) -> T + Send + 'static,
     ) -> Result<T, SourceError> {
         let version = self.version::<R>()?;
-        self.correlation_id = self.correlation_id.wrapping_add(1);
-        let id = self.correlation_id;
+        let id = self.next_correlation_id();
         let request = build(version);
-        let frames = unanswered
-            .iter()
-            .chain([&request])
-            .map(|request| request.frame(version, id, CLIENT_ID));
-        let mut frames = frames.collect::<Result<Vec<_>, _>>().map_err(|error| {
-            SourceError::Malformed(format!("it cannot be repeated in a request: {error}"))
-        })?;
-        let frame = if frames.len() == 1 {
-            frames.remove(0)
-        } else {
-            frames.concat().into()
-        };
-        let decode = move |response| {
-            let decoded = R::checked_response(response, version, id);
-            decoded
-                .map(read)
-                .map_err(|error| SourceError::Malformed(format!("{} {version}: {error}", R::API)))
-        };
-        self.exchange(frame, RESPONSE_TIMEOUT, decode).await
+        let requests = unanswered.iter().chain([&request]);
+        let frames = encode_all(requests.map(|request| (request, id)), version)?;
+        let decode = move |response| decode::<R>(response, version, id).map(read);
+        self.exchange(frames, RESPONSE_TIMEOUT, decode).await
+    }
+
+    /// Sends all requests at once, and returns a result for each. The responses must fit into the socket's buffers,
+    /// because none is read until all requests are sent.
+    pub(crate) async fn call_all<R: ForeignRequest<Response: Send>>(
+        &mut self,
+        requests: &[R],
+    ) -> Result<Vec<Result<R::Response, SourceError>>, SourceError> {
+        let version = self.version::<R>()?;
+        let ids = Vec::from_iter(requests.iter().map(|_| self.next_correlation_id()));
+        let mut unsent = encode_all(requests.iter().zip(ids.iter().copied()), version)?;
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let mut results = Vec::new();
+        for id in ids {
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            let decode = move |response| decode::<R>(response, version, id);
+            // A failure closes the socket, so all later requests count as interrupted.
+            results.push(
+                self.exchange(std::mem::take(&mut unsent), time_left, decode)
+                    .await,
+            );
+        }
+        Ok(results)
+    }
+
+    fn next_correlation_id(&mut self) -> i32 {
+        self.correlation_id = self.correlation_id.wrapping_add(1);
+        self.correlation_id
     }
 
     /// The versions in which the broker serves an API.
@@ -271,4 +283,28 @@ impl Connection {
         self.socket = Some(socket);
         Ok(response)
     }
+}
+
+/// Encodes requests with their correlation ids, one after the other.
+fn encode_all<'a, R: ForeignRequest + 'a>(
+    requests: impl Iterator<Item = (&'a R, i32)>,
+    version: i16,
+) -> Result<Bytes, SourceError> {
+    let frames = requests.map(|(request, id)| request.frame(version, id, CLIENT_ID));
+    let mut frames = frames.collect::<Result<Vec<_>, _>>().map_err(|error| {
+        SourceError::Malformed(format!("it cannot be repeated in a request: {error}"))
+    })?;
+    Ok(match frames.len() {
+        1 => frames.remove(0),
+        _ => frames.concat().into(),
+    })
+}
+
+fn decode<R: ForeignRequest>(
+    response: Bytes,
+    version: i16,
+    id: i32,
+) -> Result<R::Response, SourceError> {
+    R::checked_response(response, version, id)
+        .map_err(|error| SourceError::Malformed(format!("{} {version}: {error}", R::API)))
 }

@@ -1,5 +1,6 @@
 //! Reads and writes the records of a source, and looks up offsets.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,7 +20,8 @@ use tokio::time::Instant;
 
 use crate::metadata::{ByPartition, RoutedPartition, by_topic};
 use crate::{
-    Connection, FetchPosition, FetchSpec, FetchedPartition, PartitionKey, Source, SourceError,
+    Address, Connection, FetchPosition, FetchSpec, FetchedPartition, PartitionKey, Source,
+    SourceError,
 };
 
 /// How long the source may wait for its replicas.
@@ -30,6 +32,9 @@ pub const SLOW_READ_MS: i32 = 20_000;
 /// How long to retry a read whose responses a quota leaves empty. Each attempt asks for half as many bytes. Kafka
 /// remembers earlier traffic for 11 s.
 const THROTTLED_READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The outcome of one batch.
+type ProduceResult = Result<AppendedBatch, SourceError>;
 
 /// A batch that the source has acknowledged.
 #[derive(Clone, Copy, Debug)]
@@ -124,22 +129,61 @@ impl Source {
         found?.ok_or_else(SourceError::incomplete)
     }
 
-    /// Writes one batch to each partition, with `acks=all`.
+    /// Writes a list of batches to each partition with `acks=all`, in order and without waiting in between. Returns the
+    /// result of each batch. A batch may be written although an earlier one has failed.
     pub async fn produce(
         &self,
         partitions: &[PartitionKey],
-        batches: &[Bytes],
-    ) -> Vec<Result<AppendedBatch, SourceError>> {
+        batches: &[Vec<Bytes>],
+    ) -> Vec<Vec<ProduceResult>> {
         let produced = self.call_leaders(partitions, async |address, routed| {
-            let request = produce_request(routed.iter().map(|partition| {
-                (
-                    &partitions[partition.list_index],
-                    &batches[partition.list_index],
-                )
-            }));
-            self.call(address, |_| request).await.map(produce_results)
+            let indexes = routed.iter().map(|partition| partition.list_index);
+            let lists = BTreeMap::from_iter(
+                indexes.map(|index| (&partitions[index], batches[index].as_slice())),
+            );
+            self.produce_at(address, &lists).await
         });
-        produced.await
+        let results = produced.await.into_iter().zip(batches);
+        results
+            .map(|(results, list)| results.unwrap_or_else(|error| vec![Err(error); list.len()]))
+            .collect()
+    }
+
+    /// Like [`produce`](Self::produce), for the partitions of one leader.
+    async fn produce_at(
+        &self,
+        address: &Address,
+        lists: &BTreeMap<&PartitionKey, &[Bytes]>,
+    ) -> Result<ByPartition<Vec<ProduceResult>>, SourceError> {
+        // A request can have only one batch of a partition, so the nth request has the nth batch of each.
+        let longest = lists.values().map(|list| list.len()).max().unwrap_or(0);
+        let requests = Vec::from_iter((0..longest).map(|position| {
+            produce_request(
+                lists
+                    .iter()
+                    .filter_map(|(key, list)| Some((*key, list.get(position)?))),
+            )
+        }));
+        let call = async |connection: &mut Connection| connection.call_all(&requests).await;
+        let responses = self.with_connection(address, call).await?.into_iter();
+        let mut responses = Vec::from_iter(responses.map(|response| response.map(produce_results)));
+
+        let mut by_partition = ByPartition::new();
+        for (&key, list) in lists {
+            let results = Vec::from_iter(responses[..list.len()].iter_mut().map(|response| {
+                match response {
+                    Ok(results) => results
+                        .remove(key)
+                        .unwrap_or_else(|| Err(SourceError::incomplete())),
+                    Err(error) => Err(error.clone()),
+                }
+            }));
+            if results.iter().any(Result::is_err) {
+                self.invalidate_routes(&key.0);
+            }
+            by_partition.insert(key.clone(), Ok(results));
+        }
+        Ok(by_partition)
     }
 
     /// Writes batches to one partition, in order and in one round trip. The result is that of the last.

@@ -88,7 +88,7 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// A connection that carries one request at a time.
+/// A connection that has one user at a time.
 pub(crate) enum Socket {
     Real(BufReader<Box<dyn Stream>>),
     /// A simulated connection, which stays on the simulation's thread.

@@ -1,7 +1,7 @@
 //! Passes the batches of producers on to the source, whose topic is still the writable one.
 //!
 //! The source removes duplicates, and the records return by mirroring. A connection always uses the same
-//! lane, which has one batch of each partition in flight, so that batches keep their order.
+//! lane. A lane works in *rounds*: it sends its batches in order, and waits for all results before it sends more.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -25,8 +25,10 @@ const LANES: usize = 8;
 const PRODUCER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The pause before a batch is sent again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// The size of a request, unless it has only one batch.
-const REQUEST_BYTES: usize = 8 << 20;
+/// A round takes no further batch once it has this size.
+const ROUND_BYTES_MAX: usize = 8 << 20;
+/// The most batches in a round. Their responses must fit into a socket's buffers.
+const ROUND_BATCHES_MAX: usize = 500;
 
 /// The result of forwarding one batch.
 pub(crate) type ForwardResult = Result<AppendedBatch, ForwardError>;
@@ -196,51 +198,75 @@ async fn run(mirror: Rc<Mirror>, lane_index: usize) {
                 continue;
             }
         };
-        let (keys, batches): (Vec<_>, Vec<_>) = sendable
-            .iter()
-            .map(|queued| (queued.led.key.clone(), queued.batch.to_bytes()))
-            .unzip();
-        for (mut queued, result) in sendable
-            .into_iter()
-            .zip(source.produce(&keys, &batches).await)
-        {
+        let mut keys = Vec::new();
+        let mut batches = Vec::new();
+        for of_partition in sendable.chunk_by(|left, right| left.led.key == right.led.key) {
+            keys.push(of_partition[0].led.key.clone());
+            batches.push(Vec::from_iter(
+                of_partition.iter().map(|queued| queued.batch.to_bytes()),
+            ));
+        }
+        let results = source.produce(&keys, &batches).await.into_iter().flatten();
+        let mut retries = Vec::new();
+        for (mut queued, result) in sendable.into_iter().zip(results) {
             match result {
                 Err(error) if queued.is_safe_to_retry(&error) && clock.now() < queued.deadline => {
                     queued.retry_at = clock.now() + RETRY_PAUSE;
-                    lane.queue.borrow_mut().push_front(queued);
+                    retries.push(queued);
                 }
                 result => queued.finish(&mirror, result.map_err(|error| producer_error(&error))),
             }
+        }
+        // In their old order, and before all newer batches.
+        for queued in retries.into_iter().rev() {
+            lane.queue.borrow_mut().push_front(queued);
         }
     }
     lane.is_running.set(false);
 }
 
-/// Takes the first batch of each partition, unless it is waiting for a retry. Fails the batches that must not be
-/// sent any more.
+/// Takes the batches of the next round, sorted by partition. Fails the batches that must not be sent any more.
+///
+/// An idempotent producer has at most one batch of a partition in a round, because its next batch must not be written
+/// if this one fails. Other producers do not wait for responses, so with one batch a round they would outrun a slow
+/// source.
 fn take_sendable(mirror: &Mirror, lane: &Lane) -> Vec<ForwardedBatch> {
     let mut sendable = Vec::new();
-    let mut seen = BTreeSet::new();
+    // The partitions and producers whose further batches wait for a later round.
+    let mut blocked = BTreeSet::new();
     let mut bytes = 0;
     let now = mirror.shard().clock.now();
     for queued in lane.queue.take() {
-        let group = queued.led.partition.group();
-        if seen.contains(&group) {
+        let writer = (
+            queued.led.partition.group(),
+            queued.batch.header().producer_id(),
+        );
+        let has_room = bytes < ROUND_BYTES_MAX && sendable.len() < ROUND_BATCHES_MAX;
+        if blocked.contains(&writer) {
             lane.queue.borrow_mut().push_back(queued);
         } else if let Err(refusal) = queued.check_still_allowed() {
             queued.finish(mirror, Err(refusal));
-        } else if seen.insert(group) && queued.retry_at <= now && bytes < REQUEST_BYTES {
+        } else if queued.retry_at <= now && has_room {
+            if queued.is_idempotent() {
+                blocked.insert(writer);
+            }
             bytes += queued.batch.size_bytes();
             sendable.push(queued);
         } else {
+            blocked.insert(writer);
             lane.queue.borrow_mut().push_back(queued);
         }
     }
+    // The sort is stable, so the batches of a partition keep their order.
     sendable.sort_by(|left, right| left.led.key.cmp(&right.led.key));
     sendable
 }
 
 impl ForwardedBatch {
+    fn is_idempotent(&self) -> bool {
+        self.batch.header().producer_id().0 >= 0
+    }
+
     fn check_still_allowed(&self) -> Result<(), ForwardError> {
         let checked = match self.led.phase() {
             None => Err(StageError::NotLeader),
@@ -264,7 +290,7 @@ impl ForwardedBatch {
         match error {
             SourceError::Unreachable(..)
             | SourceError::Refused(ErrorCode::LeaderNotAvailable, _) => true,
-            _ if self.batch.header().producer_id().0 < 0 => false,
+            _ if !self.is_idempotent() => false,
             SourceError::Interrupted(..) => true,
             _ => error
                 .code()

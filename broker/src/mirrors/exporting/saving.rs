@@ -2,7 +2,9 @@
 //! is deleted.
 
 use klamm_data_plane::peer::Group;
-use klamm_metadata::NewTopic;
+use klamm_metadata::image::RELAY_LEVEL;
+use klamm_metadata::topic_config::RELAY_SETTING;
+use klamm_metadata::{NewTopic, RelayMode};
 use klamm_mirror::comparison::OffsetHeader;
 use klamm_mirror::following::is_same_batch;
 use klamm_model::{Offset, PartitionIndex};
@@ -102,17 +104,25 @@ impl Export<'_> {
         let shard = self.mirror.shard();
         let name = format!("{}.unmirrored", self.led.topic());
         if shard.image().topic(&name).is_none() {
-            let settings = [
+            let mut settings = vec![
                 ("retention.ms", "-1"),
                 ("retention.bytes", "-1"),
                 ("cleanup.policy", "delete"),
             ];
+            // Batches are saved one after the other, and each would wait for the store. Below this level, the
+            // controller may not know the setting.
+            if shard.config().topic_defaults.relay == RelayMode::All
+                && shard.image().level() >= RELAY_LEVEL
+            {
+                settings.push((RELAY_SETTING, RelayMode::None.name()));
+            }
             let topic = NewTopic {
                 num_partitions: i32::try_from(self.link.partitions.len()).unwrap_or(1),
                 replication_factor: i16::try_from(self.led.partition.holder_count()).unwrap_or(-1),
                 configs: settings
+                    .into_iter()
                     .map(|(key, value)| (key.to_owned(), Some(value.to_owned())))
-                    .into(),
+                    .collect(),
                 ..NewTopic::with_defaults(&name)
             };
             create_topic(&self.mirror.context.controller, topic)

@@ -151,6 +151,7 @@ impl Sender {
         };
         lane.last_offer = now;
         if !lane.is_working() {
+            lane.note_bypass(now, size_bytes, self.limits.window);
             if lane.is_probe_due(now) {
                 self.probe(now, to, effects);
             }
@@ -313,7 +314,7 @@ impl Sender {
         self.write_next_object(sections, effects);
     }
 
-    /// Tests the store with a section that no record waits for. It has the size of those that failed, and as
+    /// Tests the store with a section that no record waits for. It has the size of a real one, and as
     /// little time. Otherwise a store that is too slow would pass each probe, and then delay producers again.
     fn probe(&mut self, now: Instant, to: BrokerId, effects: &mut Vec<Effect>) {
         let room = self
@@ -329,7 +330,7 @@ impl Sender {
                 position: 0,
             }),
         );
-        let padding = Frames::padding(lane.failed_bytes.min(room));
+        let padding = Frames::padding(lane.take_probe_bytes().min(room));
         self.write_next_object(vec![padding], effects);
     }
 

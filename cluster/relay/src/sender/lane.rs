@@ -20,7 +20,8 @@ pub(super) struct Lane {
     state: State,
     failures_in_row: u32,
     /// The size of the largest section among these failures.
-    pub(super) failed_bytes: usize,
+    failed_bytes: usize,
+    bypassed: BypassedLoad,
     /// The frames of the next section.
     open: FrameBuffer,
     /// When the first of these frames was added.
@@ -41,6 +42,15 @@ enum State {
     Untested,
     Working,
     Suspended { next_probe: Instant, reason: String },
+}
+
+/// The frames that have taken the connection since the last probe, because the lane does not work.
+#[derive(Debug, Default)]
+struct BypassedLoad {
+    window_end: Instant,
+    window_bytes: usize,
+    /// The most bytes in one window.
+    peak_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -74,6 +84,7 @@ impl Lane {
             state: State::Untested,
             failures_in_row: 0,
             failed_bytes: 0,
+            bypassed: BypassedLoad::default(),
             open: FrameBuffer::default(),
             open_since: None,
             next_section: SectionNumber::default(),
@@ -104,6 +115,24 @@ impl Lane {
                 State::Working => false,
                 State::Suspended { next_probe, .. } => next_probe <= now,
             }
+    }
+
+    /// Called for each frame that takes the connection because the lane does not work.
+    pub(super) fn note_bypass(&mut self, now: Instant, size_bytes: usize, window: Duration) {
+        let load = &mut self.bypassed;
+        if load.window_end <= now {
+            load.window_end = now + window;
+            load.window_bytes = 0;
+        }
+        load.window_bytes += size_bytes;
+        load.peak_bytes = load.peak_bytes.max(load.window_bytes);
+    }
+
+    /// The size of the next probe: that of the failed sections, unless the load has become smaller. Otherwise a single
+    /// burst that was too large for the store would suspend the lane for good.
+    pub(super) fn take_probe_bytes(&mut self) -> usize {
+        self.failed_bytes
+            .min(std::mem::take(&mut self.bypassed).peak_bytes)
     }
 
     pub(super) fn open_bytes(&self) -> usize {

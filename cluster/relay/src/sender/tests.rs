@@ -187,7 +187,7 @@ fn a_small_window_does_not_give_up_an_object_in_transit() {
 }
 
 #[test]
-fn three_failures_suspend_a_lane_until_a_probe_of_the_same_size_arrives() {
+fn three_failures_suspend_a_lane_until_a_probe_as_large_as_its_load_arrives() {
     let mut script = Script::working();
     for size in [1_000, 1_000, 1_000, 10] {
         script.offer(0, 2, size);
@@ -214,7 +214,11 @@ fn three_failures_suspend_a_lane_until_a_probe_of_the_same_size_arrives() {
         script.0.suspensions(at(30_000)).is_empty(),
         "no partition wants the lane"
     );
-    assert_eq!(script.offer(30_000, 2, 500), "write 6 [1000], Connection");
+    assert_eq!(
+        script.offer(30_000, 2, 500),
+        "write 6 [500], Connection",
+        "the load has become smaller"
+    );
     script.written(30_050, 6);
     assert_eq!(
         script.read(30_100, 2, 6),

@@ -209,9 +209,12 @@ fn saving(
     }
 }
 
-/// The topics that save at least a cent, the largest saving first.
+/// The topics that are worth a change, the largest saving first. Those that save little count only if no topic saves
+/// much more, because many small topics can add up.
 fn ranked(saved: &ByTopic<'_, f64>) -> Vec<String> {
-    let mut topics = Vec::from_iter(saved.iter().filter(|(_, dollars)| **dollars >= 0.01));
+    let largest = saved.values().copied().fold(0.0, f64::max);
+    let dollars_min = (largest / 10.0).clamp(0.01, SAVED_DOLLARS_MIN);
+    let mut topics = Vec::from_iter(saved.iter().filter(|(_, dollars)| **dollars >= dollars_min));
     topics.sort_by(|(_, left), (_, right)| right.total_cmp(left));
     topics
         .into_iter()

@@ -291,6 +291,7 @@ fn topics_are_sorted_by_their_saving() {
             ..topic("", 1e6)
         };
         broker.topics = vec![
+            topic("saves-cents", 1_000.0),
             topic("-few", 1e6),
             topic("idle", 0.0),
             topic("many", 3e6),

@@ -249,8 +249,9 @@ async fn search_or_erase(
         .collect())
 }
 
-/// Returns the high watermark of each partition, once a majority has synced the records below it. Only then are
-/// they *committed*, and can be searched. The high watermark advances earlier, when a majority has written them.
+/// Returns the log end offset of each partition, once a majority has synced the records below it. Only then are
+/// they *committed*, and can be searched. The high watermark would not do: records with `acks=1` are acknowledged
+/// before it passes them.
 async fn await_committed_ends(
     archiver: &Archiver,
     led: &[Rc<ArchivedPartition>],
@@ -258,12 +259,14 @@ async fn await_committed_ends(
     let mut ends = BTreeMap::new();
     let deadline = archiver.shard.clock.now() + WAIT_MAX;
     for partition in led {
-        let end = partition.driver().high_watermark();
+        let mut end = partition.driver().log_end_offset();
         while partition.driver().committed_offset() < end {
             if archiver.shard.clock.now() >= deadline {
                 return Err(ErasureError::Behind(partition.id().to_string()));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
+            // Another leader may have truncated the log.
+            end = end.min(partition.driver().log_end_offset());
         }
         ends.insert(partition.id().partition, end);
     }

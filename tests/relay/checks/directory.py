@@ -10,6 +10,8 @@ from harness.store import Directory
 from runner.programs import eventually
 
 TOPIC = "orders"
+# A new client is ready before the relay has delivered the last records.
+LONG_WINDOW = {"klamm.relay.window.ms": 3000}
 
 
 def test_a_topic_changes_its_mode_and_its_leader_under_load():
@@ -70,6 +72,38 @@ def test_a_consumer_at_the_end_gets_to_the_relayed_replica_in_its_rack():
             reader.assert_reads_until(len(numbers))
             reader.consumer.close()
         assert fetched_bytes(leader) == from_leader, "a consumer has returned to the leader"
+
+
+def test_the_leader_does_not_hold_a_consumer_for_its_whole_fetch_wait():
+    with Region() as region:
+        cluster = region.cluster(Directory(region.directory).settings() | ALWAYS_RELAY | RACK_SELECTOR | LONG_WINDOW)
+        cluster.create_led_by(TOPIC, [0], {"klamm.relay": "spare"})
+        leader, *followers = cluster.brokers
+        with producing(cluster, TOPIC) as numbers:
+            wait_until_relayed([leader])
+        consumers = []
+        for follower in followers:
+            patient = {"client.rack": follower.settings["broker.rack"], "fetch.wait.max.ms": 50_000}
+            consumers.append(records.reader(cluster, TOPIC, [], **patient))
+            consumers[-1].assign([TopicPartition(TOPIC, 0, numbers[-1])])
+        for consumer in consumers:
+            message = consumer.poll(25)
+            assert message and message.offset() == numbers[-1], "the last record has not arrived"
+            consumer.close()
+
+
+def test_an_erasure_finds_a_record_that_only_the_leader_has_yet():
+    with Region() as region:
+        cluster = region.cluster(Directory(region.directory).settings() | ALWAYS_RELAY | LONG_WINDOW)
+        cluster.create_led_by(TOPIC, [0], {"klamm.relay": "all", "remote.storage.enable": "true"})
+        with producing(cluster, TOPIC):
+            wait_until_relayed(cluster.brokers)
+        records.produce(cluster, TOPIC, [0], acks=1, **{"enable.idempotence": False})
+        cluster.klamm("erase", TOPIC, "--key", records.key(0), "--yes")
+        # This record waits until the earlier ones are visible.
+        records.produce(cluster, TOPIC, [1])
+        keys = {message.key().decode() for message in records.consume_all(cluster, TOPIC)}
+        assert records.key(0) not in keys and records.key(1) in keys
 
 
 class RackReader:

@@ -1,11 +1,17 @@
 //! Chooses the replica that a consumer should read from: one in its own rack (KIP-392,
 //! `RackAwareReplicaSelector`).
 
+use std::time::Duration;
+
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_model::{BrokerId, Offset};
 use klamm_partition::PartitionDriver;
 use klamm_replication::ReplicaId;
+
+/// How long the leader holds a fetch for a relayed follower. The follower's progress wakes no fetch, so the consumer has
+/// to ask again.
+pub(super) const WAIT_MAX: Duration = Duration::from_millis(100);
 
 /// A follower in the consumer's rack.
 #[derive(Clone, Copy, Debug)]

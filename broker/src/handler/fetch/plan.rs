@@ -84,12 +84,17 @@ impl Plan {
         for topic in context.topics().iter().enumerate() {
             add_topic(&mut partitions, call, request, topic, admitted);
         }
+        let mut wait = Duration::from_millis(count(request.max_wait_ms) as u64)
+            .min(shard.config().fetch.max_wait);
+        if !request.rack_id.is_empty() && partitions.iter().any(|planned| planned.nearby.is_some())
+        {
+            wait = wait.min(nearby::WAIT_MAX);
+        }
         Self {
             partitions,
             bytes_min: count(request.min_bytes).min(bytes_max),
             bytes_max,
-            wait: Duration::from_millis(count(request.max_wait_ms) as u64)
-                .min(shard.config().fetch.max_wait),
+            wait,
             read_committed: request.isolation_level == READ_COMMITTED,
             version: call.version(),
             may_follow: call.version() >= RACK_FROM,

@@ -3,6 +3,7 @@ only its table, loses nothing, and is in the status with its remedy."""
 
 import contextlib
 import datetime
+import itertools
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -44,9 +45,16 @@ def beside_another_writer(cluster, glue, catalog, has):
         eventually("pyiceberg expires snapshots", lambda: is_committed(catalog, expire))
         glue.lost_share = 0.3
         producing.result()
-    has("lake.orders", range(30, 12_000), partitions=PARTITIONS)
+    numbers = itertools.count(12_000)
+
+    def has_lost_a_response():
+        """On a busy machine, all records can be in the table before the losses begin."""
+        records.produce(cluster, "orders", [next(numbers)], PARTITIONS)
+        return glue.losses
+
+    eventually("a response is lost", has_lost_a_response)
+    has("lake.orders", range(30, next(numbers)), partitions=PARTITIONS)
     glue.lost_share = 0
-    assert glue.losses
     assert "lake" in cluster.klamm("table", "ddl", "orders", "--engine", "athena")
 
 

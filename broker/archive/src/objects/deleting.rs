@@ -12,8 +12,9 @@ use super::agreement;
 use crate::state::Archiver;
 
 /// Deletes records of a partition that is led here, and returns the new log start offset. The
-/// deletion is durable before this returns, also on the followers that are reachable and in sync, so
-/// deleted records never come back. Panics if the offset is beyond the log end.
+/// deletion is durable before this returns, also on the followers that are reachable and in sync. Other
+/// followers learn it within seconds of catching up; if one becomes the leader before that, it serves the
+/// records again. Panics if the offset is beyond the log end.
 pub async fn delete_before(
     archiver: &Rc<Archiver>,
     partition: &Rc<Partition>,

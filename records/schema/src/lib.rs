@@ -32,6 +32,7 @@ pub use json::{
     COLUMN_NAME, COLUMN_TYPE, DOTS_AS_UNDERSCORES, IGNORE_CASE, RawJson, RawKind, TIME_UNIT,
     check_json,
 };
+pub use protobuf::COMMON_FILES;
 pub use rules::{Edition, RowRules};
 pub use scalar::SHOWN_MICROS;
 pub use value::Value;

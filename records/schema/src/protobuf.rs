@@ -22,6 +22,7 @@ use crate::json_text::JsonText;
 use crate::rules::{Edition, RowRules};
 use crate::scalar::TimeRange;
 use crate::value::{VALUES_MAX, Value};
+pub use common::COMMON_FILES;
 use decode::Reader;
 use files::Files;
 use resolve::Resolver;

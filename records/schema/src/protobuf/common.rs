@@ -5,8 +5,8 @@
 
 use super::Kind;
 
-/// One file for each package.
-pub(super) const FILES: [&str; 3] = [
+/// The types that schemas import without a reference: those of `google.protobuf`, `google.type` and `confluent.type`.
+pub const COMMON_FILES: [&str; 3] = [
     r#"syntax = "proto3"; package google.protobuf;
     message Any { string type_url = 1; bytes value = 2; }
     message Duration { int64 seconds = 1; int32 nanos = 2; }

@@ -50,7 +50,7 @@ struct FileOptions {
 
 static COMMON: LazyLock<Files> = LazyLock::new(|| {
     let mut files = Files::default();
-    for text in common::FILES {
+    for text in common::COMMON_FILES {
         let added = files.add(text, RowRules::Strict(Edition::Level11));
         added.expect("the common files are valid");
     }

@@ -37,6 +37,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("cluster/partition", "metadata model replication storage"),
     ("cluster/relay", "metadata model replication"),
     ("cluster/replication", "model"),
+    ("records/languages", "schema"),
     ("records/schema", "model"),
     // Decodes the records of the coordinators, too.
     ("records/search", "coordinator model schema view"),
@@ -78,8 +79,9 @@ const HOMES: &[(&str, &str)] = &[
     ("rdkafka hdrhistogram", "cli cli/push-worker"),
     ("openssl-src", ""),
     ("parquet", "tiering/lake tiering/table"),
-    ("prost", "broker/ingest records/schema"),
-    ("prost-types protox-parse", "records/schema"),
+    ("prost", "broker/ingest records/languages records/schema"),
+    ("prost-types protox-parse", "records/languages records/schema"),
+    ("prost-reflect", "records/languages"),
     ("aws-config aws-credential-types aws-sdk-s3 aws-smithy-http-client aws-smithy-types", "tiering/s3"),
 ];
 

@@ -1,0 +1,18 @@
+//! Checks, prints and compares schemas in Avro, Protobuf and JSON Schema. Pure.
+//!
+//!
+//! Not here: subjects, versions and ids; and the decoding of values, which is in `klamm-schema`.
+#![forbid(unsafe_code)]
+
+
+
+mod comparison;
+mod json;
+mod problem;
+mod source;
+
+
+pub use comparison::{Policy, Verdict};
+pub use klamm_schema::SchemaKind;
+pub use problem::Problem;
+pub use source::{REFERENCES_MAX, ReferencedText, Source, Strictness};

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 
+mod avro;
 
 mod comparison;
 mod json;

@@ -6,6 +6,7 @@
 
 
 mod avro;
+mod json_schema;
 
 mod comparison;
 mod json;

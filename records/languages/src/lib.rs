@@ -7,6 +7,7 @@
 
 mod avro;
 mod json_schema;
+mod protobuf;
 
 mod comparison;
 mod json;

@@ -163,3 +163,6 @@ impl Kind {
         matches!(self, Self::Primitive("float" | "double"))
     }
 }
+
+#[cfg(test)]
+mod tests;

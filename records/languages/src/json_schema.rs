@@ -158,3 +158,6 @@ impl Kind {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,9 +1,11 @@
 //! Checks, prints and compares schemas in Avro, Protobuf and JSON Schema. Pure.
 //!
+//! Start with [`Schema`]. It keeps everything that a text says, such as names, defaults and options.
 //!
 //! Not here: subjects, versions and ids; and the decoding of values, which is in `klamm-schema`.
 #![forbid(unsafe_code)]
 
+mod schema;
 
 mod avro;
 mod json_schema;
@@ -14,8 +16,11 @@ mod json;
 mod problem;
 mod source;
 
+#[cfg(test)]
+mod testing;
 
 pub use comparison::{Policy, Verdict};
 pub use klamm_schema::SchemaKind;
 pub use problem::Problem;
+pub use schema::{Format, Schema};
 pub use source::{REFERENCES_MAX, ReferencedText, Source, Strictness};

@@ -114,3 +114,6 @@ fn type_of(field: &Field) -> String {
         name => name.to_owned(),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,86 @@
+//! A parsed schema in any of the three languages.
+
+use klamm_schema::SchemaKind;
+
+use crate::avro::AvroSchema;
+use crate::comparison::{Policy, Verdict};
+use crate::json_schema::JsonSchema;
+use crate::problem::{Path, Problem};
+use crate::protobuf::ProtobufSchema;
+use crate::source::{Source, Strictness};
+
+/// A valid schema with all that it references.
+#[derive(Debug)]
+pub struct Schema(Language);
+
+#[derive(Debug)]
+enum Language {
+    Avro(AvroSchema),
+    Json(JsonSchema),
+    Protobuf(Box<ProtobufSchema>),
+}
+
+/// A way to print a schema. A language that lacks one prints [`Format::Canonical`] instead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// Without comments, and with fixed spacing. A registry stores this text.
+    Canonical,
+    /// Also sorts everything whose order has no meaning.
+    Normalized,
+    /// Avro with the referenced types written out.
+    Resolved,
+    /// Protobuf as a descriptor in base 64.
+    Serialized,
+}
+
+impl Schema {
+    /// Parses and checks a schema.
+    pub fn parse(source: Source<'_>, strictness: Strictness) -> Result<Self, Problem> {
+        source.check_limits()?;
+        Ok(Self(match source.kind {
+            SchemaKind::Avro => Language::Avro(AvroSchema::parse(source, strictness)?),
+            SchemaKind::Json => Language::Json(JsonSchema::parse(source, strictness)?),
+            SchemaKind::Protobuf => {
+                Language::Protobuf(Box::new(ProtobufSchema::parse(source, strictness)?))
+            }
+        }))
+    }
+
+    /// Prints the schema.
+    ///
+    /// # Errors
+    /// An Avro text would be nested too deeply, or a stored Protobuf file is too faulty to have a descriptor.
+    pub fn print(&self, format: Format) -> Result<String, Problem> {
+        match (&self.0, format) {
+            (Language::Avro(schema), Format::Normalized) => schema.normalized_text(),
+            (Language::Avro(schema), Format::Resolved) => schema.resolved_text(),
+            (Language::Avro(schema), _) => schema.canonical_text(),
+            (Language::Json(schema), Format::Normalized) => Ok(schema.normalized_text()),
+            (Language::Json(schema), _) => Ok(schema.canonical_text()),
+            (Language::Protobuf(schema), Format::Normalized) => Ok(schema.normalized_text()),
+            (Language::Protobuf(schema), Format::Serialized) => schema.serialized(),
+            (Language::Protobuf(schema), _) => Ok(schema.canonical_text()),
+        }
+    }
+
+    /// Whether both say the same, so that they can share an id although their texts differ. Only Avro also compares
+    /// the referenced schemas, since it can write them out.
+    pub fn is_equivalent_to(&self, other: &Self) -> bool {
+        match (&self.0, &other.0) {
+            (Language::Avro(own), Language::Avro(other)) => own.is_equivalent_to(other),
+            (Language::Json(own), Language::Json(other)) => own.is_equivalent_to(other),
+            (Language::Protobuf(own), Language::Protobuf(other)) => own.is_equivalent_to(other),
+            _ => false,
+        }
+    }
+
+    /// Checks whether a consumer with this schema can read the records that were written with `writer`.
+    pub fn check_reads(&self, writer: &Self, policy: Policy) -> Verdict {
+        match (&self.0, &writer.0) {
+            (Language::Avro(reader), Language::Avro(writer)) => reader.check_reads(writer),
+            (Language::Json(reader), Language::Json(writer)) => reader.check_reads(writer, policy),
+            (Language::Protobuf(reader), Language::Protobuf(writer)) => reader.check_reads(writer),
+            _ => Verdict::refusal(Path::root("").problem("the schemas have different types")),
+        }
+    }
+}

@@ -128,6 +128,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX])
         .download("python3 tests/relay --list"),
+    step("schemas-short", Short, Side, Tests("python3 tests/schemas"))
+        .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas")
+        .after(BUILD)
+        .needs(JAVA_AND_PYTHON)
+        .download("python3 tests/schemas --list"),
     step("tables-short", Short, Side, Target("process", ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
         .after(BUILD)
@@ -202,6 +207,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(&[PYTHON, UTIL_LINUX, OPENSSL, JAVA, MAVEN])
         .download("python3 tests/mirror --list"),
+    step("schemas", Full, Main, Tests("env KLAMM_SCHEMA_PAIRS=100000 python3 tests/schemas"))
+        .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
+        .after(BUILD)
+        .needs(JAVA_AND_PYTHON)
+        .download("python3 tests/schemas --list"),
     step("console", Full, Main, Tests("node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
         .after(BUILD_AND_S3)

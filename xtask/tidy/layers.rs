@@ -38,6 +38,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("cluster/relay", "metadata model replication"),
     ("cluster/replication", "model"),
     ("records/languages", "schema"),
+    ("records/registry", "languages"),
     ("records/schema", "model"),
     // Decodes the records of the coordinators, too.
     ("records/search", "coordinator model schema view"),

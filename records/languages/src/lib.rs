@@ -1,6 +1,7 @@
 //! Checks, prints and compares schemas in Avro, Protobuf and JSON Schema. Pure.
 //!
 //! Start with [`Schema`]. It keeps everything that a text says, such as names, defaults and options.
+//! `docs/development/design/schemas.md` has the rules and their sources.
 //!
 //! Not here: subjects, versions and ids; and the decoding of values, which is in `klamm-schema`.
 #![forbid(unsafe_code)]

@@ -1,7 +1,12 @@
 //! The state and the decisions of a schema registry, in the records of Confluent's topic `_schemas`. Pure.
 //!
+//! Only [`Registry::apply`] changes the state, one record at a time. A request for a change returns a [`Decision`], whose
+//! records the caller appends to the log. `docs/development/design/schemas.md` explains why an id never means two schemas.
+//!
 //! Not here: the log, HTTP and permissions; and the rules of each language, which are in `klamm-languages`.
 #![forbid(unsafe_code)]
+
+mod registry;
 
 mod config;
 mod contract;
@@ -16,3 +21,6 @@ pub use definition::{Definition, Guid, Reference};
 pub use error::Refusal;
 pub use names::{ContextId, Id, Subject, SubjectVersion, Version};
 pub use record::{Record, SkippedRecord};
+pub use registry::{
+    Decision, Deletion, Filter, Force, Proposal, Registration, Registry, VersionEntry,
+};

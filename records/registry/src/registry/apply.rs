@@ -1,0 +1,189 @@
+//! Changes the state by the records of `_schemas`, which any registry may have written.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::from_slice;
+
+use super::{Filter, Registry, StoredSchema, VersionState};
+use crate::config::Config;
+use crate::names::{Id, Subject, SubjectVersion, Version};
+use crate::record::{HighestIdValue, Key, ModeValue, SchemaValue, ScopeKey, SkippedRecord};
+
+impl Registry {
+    /// Applies the next record of the log. Records of unknown types are ignored.
+    ///
+    /// # Errors
+    /// The record was skipped. The caller reports that, and continues with the next.
+    pub fn apply(&mut self, key_bytes: &[u8], value: Option<&[u8]>) -> Result<(), SkippedRecord> {
+        let key: Key = from_slice(key_bytes)?;
+        let Some(value) = value else {
+            remove_from_index(&mut self.other_spellings, &key, &key_bytes.to_vec());
+            self.remove(&key);
+            return Ok(());
+        };
+        if key != Key::Other && key.encode() != key_bytes {
+            add_to_index(&mut self.other_spellings, key.clone(), key_bytes.to_vec());
+        }
+        self.put(key, value)
+    }
+
+    fn put(&mut self, key: Key, value: &[u8]) -> Result<(), SkippedRecord> {
+        match key {
+            Key::Schema(key) => match from_slice(value) {
+                Ok(value) => self.put_version(key, value)?,
+                Err(error) => {
+                    // For example, a plugin has added a language. Records use the id, so it must not be assigned.
+                    self.raise_highest_id(
+                        key.subject.context(),
+                        from_slice::<HighestIdValue>(value)?.id,
+                    );
+                    return Err(error.into());
+                }
+            },
+            Key::Config(ScopeKey { subject }) => {
+                self.configs
+                    .insert(subject, Config::new(from_slice(value)?)?);
+            }
+            Key::Mode(ScopeKey { subject }) => {
+                self.modes
+                    .insert(subject, from_slice::<ModeValue>(value)?.mode);
+            }
+            Key::DeleteSubject(ScopeKey { subject }) => {
+                let last = from_slice::<SubjectVersion>(value)?.version;
+                for (_, state) in self
+                    .versions
+                    .range_mut(subject.at(Version(i32::MIN))..=subject.at(last))
+                {
+                    state.is_deleted = true;
+                }
+            }
+            Key::ClearSubject(ScopeKey { subject }) => {
+                for entry in self.entries_in(&subject, Filter::Deleted) {
+                    self.remove_version(&entry.key);
+                }
+            }
+            Key::Context { context, .. } => {
+                let context = Subject::of_context(&context);
+                self.contexts
+                    .extend(Some(context).filter(|context| !context.is_default_context()));
+            }
+            Key::KlammHighestId(ScopeKey { subject }) => {
+                self.raise_highest_id(subject, from_slice::<HighestIdValue>(value)?.id);
+            }
+            Key::Other => {}
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, key: &Key) {
+        match key {
+            Key::Schema(key) => self.remove_version(key),
+            Key::Config(scope) => {
+                self.configs.remove(&scope.subject);
+            }
+            Key::Mode(scope) => {
+                self.modes.remove(&scope.subject);
+            }
+            Key::Context { context, .. } => {
+                self.contexts.remove(&Subject::of_context(context));
+            }
+            Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::KlammHighestId(_) | Key::Other => {}
+        }
+    }
+
+    fn put_version(
+        &mut self,
+        key: SubjectVersion,
+        value: SchemaValue,
+    ) -> Result<(), SkippedRecord> {
+        let state = VersionState {
+            id: value.id,
+            is_deleted: value.deleted,
+        };
+        let id = key.subject.id(value.id);
+        let stored_guid = value.stored_guid();
+        let definition = value.into_definition();
+        // The first schema stays, because consumers have cached it.
+        if self
+            .schemas
+            .get(&id)
+            .is_some_and(|stored| !stored.definition.has_same_schema(&definition))
+        {
+            return Err(SkippedRecord::IdInUse(key));
+        }
+        self.remove_version(&key);
+        self.raise_highest_id(id.context.clone(), id.id);
+        let stored = self.schemas.entry(id.clone()).or_insert_with(|| {
+            let guid = stored_guid.unwrap_or_else(|| definition.guid());
+            add_to_index(&mut self.ids_by_guid, guid, id.clone());
+            for reference in &definition.references {
+                add_to_index(
+                    &mut self.referrers,
+                    reference.target(&id.context),
+                    id.clone(),
+                );
+            }
+            StoredSchema {
+                definition: Arc::new(definition),
+                guid,
+                versions: Vec::new(),
+            }
+        });
+        insert_sorted(&mut stored.versions, key.clone());
+        self.versions.insert(key, state);
+        Ok(())
+    }
+
+    fn remove_version(&mut self, key: &SubjectVersion) {
+        let Some(state) = self.versions.remove(key) else {
+            return;
+        };
+        let id = key.subject.id(state.id);
+        let stored = self
+            .schemas
+            .get_mut(&id)
+            .expect("each version has a schema");
+        remove_sorted(&mut stored.versions, key);
+        if stored.versions.is_empty() {
+            remove_from_index(&mut self.ids_by_guid, &stored.guid, &id);
+            for reference in &stored.definition.references {
+                remove_from_index(&mut self.referrers, &reference.target(&id.context), &id);
+            }
+            self.schemas.remove(&id);
+        }
+    }
+
+    fn raise_highest_id(&mut self, context: Subject, id: Id) {
+        let highest = self.highest_ids.entry(context).or_default();
+        *highest = id.max(*highest);
+    }
+}
+
+fn add_to_index<K: Ord, V: Ord>(index: &mut BTreeMap<K, Vec<V>>, key: K, value: V) {
+    insert_sorted(index.entry(key).or_default(), value);
+}
+
+fn remove_from_index<K: Ord, V: Ord>(index: &mut BTreeMap<K, Vec<V>>, key: &K, value: &V) {
+    if let Some(values) = index.get_mut(key) {
+        remove_sorted(values, value);
+        if values.is_empty() {
+            index.remove(key);
+        }
+    }
+}
+
+/// Most of these sets have one element, for which a `BTreeSet` would reserve room for eleven, and a `Vec` for four.
+fn insert_sorted<T: Ord>(set: &mut Vec<T>, value: T) {
+    if set.is_empty() {
+        *set = vec![value];
+    } else if let Err(position) = set.binary_search(&value) {
+        set.insert(position, value);
+    }
+}
+
+fn remove_sorted<T: Ord>(set: &mut Vec<T>, value: &T) {
+    if let Ok(position) = set.binary_search(value) {
+        set.remove(position);
+    }
+}

@@ -1,0 +1,99 @@
+//! Parses a definition together with the schemas that it references.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klamm_languages::{Format, REFERENCES_MAX, ReferencedText, Schema, Source, Strictness};
+
+use super::{Filter, Registry, VersionEntry};
+use crate::definition::Definition;
+use crate::error::Refusal;
+use crate::names::Subject;
+
+/// The schemas that one definition references, directly or through others.
+#[derive(Default)]
+struct ReferencedSchemas {
+    /// Each comes after those that it references.
+    list: Vec<ReferencedSchema>,
+    /// Also those whose references are still being collected.
+    names: BTreeSet<String>,
+}
+
+struct ReferencedSchema {
+    name: String,
+    definition: Arc<Definition>,
+}
+
+impl Registry {
+    /// Prints a stored schema in another format.
+    pub fn print(&self, entry: &VersionEntry, format: Format) -> Result<String, Refusal> {
+        Ok(self.parse_stored(entry)?.print(format)?)
+    }
+
+    pub(super) fn parse_stored(&self, entry: &VersionEntry) -> Result<Schema, Refusal> {
+        self.parse(&entry.key.subject, &entry.definition, Strictness::Stored)
+    }
+
+    pub(super) fn parse(
+        &self,
+        subject: &Subject,
+        definition: &Definition,
+        strictness: Strictness,
+    ) -> Result<Schema, Refusal> {
+        // Records may still use a stored schema whose references were soft-deleted after it.
+        let filter = match strictness {
+            Strictness::New => Filter::Live,
+            Strictness::Stored => Filter::All,
+        };
+        let mut referenced = ReferencedSchemas::default();
+        self.collect_references(subject, definition, filter, &mut referenced)?;
+        let references = referenced.list.iter();
+        let references: Vec<_> = references
+            .map(|schema| ReferencedText {
+                name: &schema.name,
+                text: &schema.definition.text,
+            })
+            .collect();
+        let source = Source {
+            kind: definition.kind,
+            text: &definition.text,
+            references: &references,
+        };
+        Ok(Schema::parse(source, strictness)?)
+    }
+
+    fn collect_references(
+        &self,
+        subject: &Subject,
+        definition: &Definition,
+        filter: Filter,
+        referenced: &mut ReferencedSchemas,
+    ) -> Result<(), Refusal> {
+        for reference in &definition.references {
+            let invalid = |reason: String| {
+                Refusal::InvalidSchema(format!("the reference {} {reason}", reference.name))
+            };
+            let target = reference.target(subject);
+            let entry = self.requested_entry(&target, filter);
+            let entry =
+                entry.ok_or_else(|| invalid(format!("is {target}, which does not exist")))?;
+            if entry.definition.kind != definition.kind {
+                return Err(invalid("has another schema type".to_owned()));
+            }
+            // As in clients, the first reference with a name counts. This also ends cycles.
+            if !referenced.names.insert(reference.name.clone()) {
+                continue;
+            }
+            // Checked on the way down, so it limits the recursion, too.
+            if referenced.names.len() > REFERENCES_MAX {
+                return Err(invalid(format!("is one too many max={REFERENCES_MAX}")));
+            }
+            self.collect_references(&target.subject, &entry.definition, filter, referenced)?;
+            referenced.list.push(ReferencedSchema {
+                name: reference.name.clone(),
+                definition: entry.definition,
+            });
+        }
+        Ok(())
+    }
+}

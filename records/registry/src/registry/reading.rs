@@ -1,0 +1,233 @@
+//! Finds subjects, versions and schemas by their names and numbers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::Registry;
+use crate::definition::{Definition, Guid};
+use crate::error::Refusal;
+use crate::names::{ContextId, Id, Subject, SubjectVersion, Version};
+
+/// Which versions a request is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Filter {
+    /// Those that are not deleted.
+    Live,
+    /// The soft-deleted ones.
+    Deleted,
+    /// Both.
+    All,
+}
+
+impl Filter {
+    fn accepts(self, is_deleted: bool) -> bool {
+        match self {
+            Self::Live => !is_deleted,
+            Self::Deleted => is_deleted,
+            Self::All => true,
+        }
+    }
+}
+
+/// A version with its schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VersionEntry {
+    /// The subject and the version.
+    pub key: SubjectVersion,
+    /// The schema's id in the subject's context.
+    pub id: Id,
+    /// The schema's GUID.
+    pub guid: Guid,
+    /// Whether the version is soft-deleted.
+    pub is_deleted: bool,
+    /// The schema.
+    pub definition: Arc<Definition>,
+}
+
+impl Registry {
+    /// All contexts, beginning with the default one.
+    pub fn contexts(&self) -> impl Iterator<Item = Subject> {
+        [Subject::default()]
+            .into_iter()
+            .chain(self.contexts.iter().cloned())
+    }
+
+    /// The subjects that begin with `prefix`, whose context can be `:*:` for all. A subject is deleted if all its versions
+    /// are.
+    pub fn subjects(&self, prefix: &str, filter: Filter) -> Vec<Subject> {
+        let name_in_any_context = prefix.strip_prefix(":*:");
+        let prefix = Subject::new(prefix);
+        let has_prefix = |subject: &Subject| match name_in_any_context {
+            Some(name) => subject.name().starts_with(name),
+            None => {
+                subject.context_name() == prefix.context_name()
+                    && subject.name().starts_with(prefix.name())
+            }
+        };
+        let mut is_deleted = BTreeMap::new();
+        for (key, state) in self
+            .versions
+            .iter()
+            .filter(|(key, _)| has_prefix(&key.subject))
+        {
+            *is_deleted.entry(&key.subject).or_insert(true) &= state.is_deleted;
+        }
+        is_deleted.retain(|_, is_deleted| filter.accepts(*is_deleted));
+        is_deleted.into_keys().cloned().collect()
+    }
+
+    /// The versions of a subject, in ascending order.
+    pub fn versions(
+        &self,
+        subject: &Subject,
+        filter: Filter,
+    ) -> impl DoubleEndedIterator<Item = VersionEntry> + use<'_> {
+        let versions = self
+            .versions
+            .range(subject.at(Version(i32::MIN))..=subject.at(Version(i32::MAX)));
+        versions.filter_map(move |(key, _)| self.entry(key, filter))
+    }
+
+    /// A version of a subject. If the subject has no context, the others are tried after the default one.
+    pub fn version(
+        &self,
+        subject: &Subject,
+        version: Version,
+        filter: Filter,
+    ) -> Result<VersionEntry, Refusal> {
+        version.check()?;
+        let entry = self
+            .in_each_context(subject)
+            .find_map(|subject| self.requested_entry(&subject.at(version), filter));
+        entry.ok_or_else(|| self.version_not_found(subject.at(version), filter))
+    }
+
+    /// The newest version whose metadata has all these properties.
+    pub fn latest_with(
+        &self,
+        subject: &Subject,
+        properties: &BTreeMap<String, String>,
+        filter: Filter,
+    ) -> Result<VersionEntry, Refusal> {
+        let entry = self.versions(subject, filter).rfind(|entry| {
+            properties
+                .iter()
+                .all(|(key, value)| entry.definition.contract.property(key) == Some(value))
+        });
+        entry.ok_or_else(|| self.schema_not_found(subject, filter))
+    }
+
+    /// A version with this id, even a soft-deleted one, since records still use it.
+    ///
+    /// A consumer knows its subject, but may not know the context. So this prefers a context in which `subject` has the
+    /// id. Otherwise the id counts in the subject's own context.
+    pub fn by_id(&self, id: Id, subject: &Subject) -> Result<VersionEntry, Refusal> {
+        let in_subject = self.in_each_context(subject).find_map(|subject| {
+            let versions = &self.schemas.get(&subject.id(id))?.versions;
+            let up_to_subject = &versions[..versions.partition_point(|key| key.subject <= subject)];
+            self.entry(
+                up_to_subject.last().filter(|key| key.subject == subject)?,
+                Filter::All,
+            )
+        });
+        let entry = in_subject.or_else(|| self.versions_with(&subject.id(id), Filter::All).next());
+        entry.ok_or(Refusal::SchemaNotFound)
+    }
+
+    /// The versions that have this id.
+    pub fn versions_with(
+        &self,
+        id: &ContextId,
+        filter: Filter,
+    ) -> impl Iterator<Item = VersionEntry> + use<'_> {
+        let keys = self
+            .schemas
+            .get(id)
+            .into_iter()
+            .flat_map(|stored| &stored.versions);
+        keys.filter_map(move |key| self.entry(key, filter))
+    }
+
+    /// The ids that have this GUID, beginning with the default context.
+    pub fn ids_with(&self, guid: Guid) -> &[ContextId] {
+        self.ids_by_guid.get(&guid).map_or(&[], Vec::as_slice)
+    }
+
+    /// The versions that reference this one directly.
+    pub fn referrers_of(
+        &self,
+        key: &SubjectVersion,
+        filter: Filter,
+    ) -> impl Iterator<Item = VersionEntry> + use<'_> {
+        let ids = self.referrers.get(key).into_iter().flatten();
+        ids.flat_map(move |id| self.versions_with(id, filter))
+    }
+
+    /// The versions of a subject, or of all subjects in a context.
+    pub(super) fn entries_in(&self, scope: &Subject, filter: Filter) -> Vec<VersionEntry> {
+        if !scope.name().is_empty() {
+            return self.versions(scope, filter).collect();
+        }
+        let keys = self
+            .versions
+            .keys()
+            .filter(|key| scope.covers(&key.subject));
+        keys.filter_map(|key| self.entry(key, filter)).collect()
+    }
+
+    pub(super) fn latest(&self, subject: &Subject) -> Option<VersionEntry> {
+        self.versions(subject, Filter::Live).next_back()
+    }
+
+    /// Like [`entry`](Self::entry), but the version may be [`Version::LATEST`].
+    pub(super) fn requested_entry(
+        &self,
+        key: &SubjectVersion,
+        filter: Filter,
+    ) -> Option<VersionEntry> {
+        match key.version {
+            Version::LATEST => self.latest(&key.subject),
+            _ => self.entry(key, filter),
+        }
+    }
+
+    pub(super) fn entry(&self, key: &SubjectVersion, filter: Filter) -> Option<VersionEntry> {
+        let state = self
+            .versions
+            .get(key)
+            .filter(|state| filter.accepts(state.is_deleted))?;
+        let stored = &self.schemas[&key.subject.id(state.id)];
+        Some(VersionEntry {
+            key: key.clone(),
+            id: state.id,
+            guid: stored.guid,
+            is_deleted: state.is_deleted,
+            definition: stored.definition.clone(),
+        })
+    }
+
+    /// The subject itself and, if it names no context, those with its name in the other contexts.
+    pub(super) fn in_each_context(&self, subject: &Subject) -> impl Iterator<Item = Subject> {
+        let others = self
+            .contexts
+            .iter()
+            .take_while(|_| subject.is_in_default_context());
+        [subject.clone()]
+            .into_iter()
+            .chain(others.map(|context| context.resolve(subject.name())))
+    }
+
+    pub(super) fn version_not_found(&self, key: SubjectVersion, filter: Filter) -> Refusal {
+        match self.versions(&key.subject, filter).next() {
+            Some(_) => Refusal::VersionNotFound(key),
+            None => Refusal::SubjectNotFound(key.subject),
+        }
+    }
+
+    pub(super) fn schema_not_found(&self, subject: &Subject, filter: Filter) -> Refusal {
+        match self.versions(subject, filter).next() {
+            Some(_) => Refusal::SchemaNotFound,
+            None => Refusal::SubjectNotFound(subject.clone()),
+        }
+    }
+}

@@ -95,6 +95,12 @@ fn clients_see_no_anomaly_in_clusters_with_faults() {
     }
 }
 
+/// With this seed, a consumer asks a restarted replica while the partition has no leader.
+#[test]
+fn a_replica_between_leaders_shows_no_outdated_high_watermark() {
+    run(194, None, &Trace::default());
+}
+
 #[test]
 fn a_broker_with_a_full_disk_lets_others_lead_and_votes() {
     const SEEDS: Seeds = Seeds {

@@ -130,7 +130,7 @@ pub(super) fn read_more(plan: &Plan, result: &mut PlanReadResult, waits: bool) {
             Ok(found) => found,
             Err(ReadObstacle::Refused(error)) if plan.awaits_successor(planned, error) => {
                 result.awaits_successor = true;
-                unread(planned).into()
+                between_leaders(planned).into()
             }
             Err(ReadObstacle::Refused(error)) => {
                 refused(planned.index, as_told(plan.version, error)).into()
@@ -223,6 +223,16 @@ fn unread(planned: &PlannedPartition) -> FetchablePartition {
     match &planned.partition {
         Ok(partition) => with_watermarks(planned.index, planned.fetch_offset, &partition.driver()),
         Err(_) => refused(planned.index, ErrorCode::None),
+    }
+}
+
+/// The response for a partition that waits for its next leader. It has no watermarks: after a restart, this replica's
+/// may be as low as the consumer's position, which the consumer would take for the end of the partition.
+fn between_leaders(planned: &PlannedPartition) -> FetchablePartition {
+    FetchablePartition {
+        high_watermark: -1,
+        last_stable_offset: -1,
+        ..unread(planned)
     }
 }
 

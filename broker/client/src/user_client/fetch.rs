@@ -96,10 +96,17 @@ impl UserClient {
                 ErrorCode::OffsetOutOfRange => return Ok(None),
                 code => ClientError::check(&name, code)?,
             }
-            let end = match isolation {
+            let mut end = match isolation {
                 Isolation::Committed => fetched.last_stable_offset,
                 Isolation::Uncommitted => fetched.high_watermark,
             };
+            // A broker hides the end if it is below the offset, but also while leaders change. Only the first means
+            // that there is no record.
+            if end < 0 {
+                let ends = self.look_up_offsets(&[partition], isolation.end()).await;
+                let known = ends.get(&partition.id);
+                end = *known.ok_or_else(|| self.missing_offset_error(partition))?;
+            }
             if offset >= end {
                 return Ok(None);
             }

@@ -13,6 +13,7 @@ use klamm_model::record_batch::BatchBuilder;
 use super::moves::{commit, coordinator};
 use super::{Cluster, leader_as_told, metadata};
 use crate::binary::archive::offset_of;
+use crate::binary::http_api::{Api, CONSOLE};
 use crate::binary::small_disk::SmallDisk;
 use crate::client::Client;
 use crate::requests::{
@@ -141,6 +142,7 @@ fn a_new_leader_looks_up_no_time_before_it_knows_the_high_watermark() {
     const COUNT: i64 = 24;
     const BEGINNING: i64 = 1_700_000_000_000;
     let mut cluster = Cluster::of(3);
+    cluster.settings = &[CONSOLE];
     cluster.slots[0].disk = Some(SmallDisk::mount(200));
     cluster.start_all();
     cluster.create_topic("t", 1);
@@ -170,6 +172,10 @@ fn a_new_leader_looks_up_no_time_before_it_knows_the_high_watermark() {
     let last = BEGINNING + COUNT - 1;
     let found = offset_of(&mut client, "t", last);
     assert_eq!(found, Err(OFFSET_NOT_AVAILABLE));
+    // The HTTP API does not deny that the record exists either.
+    let request = format!("GET /v1/topics/t/partitions/0/records/{}/value", COUNT - 1);
+    let reply = Api::of(cluster.broker(1)).send_bare(&request, &[]);
+    assert_eq!(reply.status, 503, "{reply:?}");
     disk(&cluster, SmallDisk::free);
     eventually("the offset is known", || {
         (offset_of(&mut client, "t", last) == Ok(COUNT - 1)).then_some(())

@@ -136,6 +136,10 @@ impl Schemas for RegistrySchemas {
         schema.map_err(|error| error.to_string())
     }
 
+    fn has_glue(&self) -> bool {
+        self.registry.has_glue()
+    }
+
     fn exists(&self) -> bool {
         self.registry.is_configured()
     }

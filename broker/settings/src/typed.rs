@@ -338,6 +338,8 @@ pub struct ArchiveConfig {
     pub lookup_limit: Duration,
     /// `klamm.schema.registry.url`; `None` if there is none.
     pub registry: Option<RegistryConfig>,
+    /// `klamm.schema.glue.enable`.
+    pub has_glue_schemas: bool,
     /// `klamm.catalog.*`.
     pub catalogs: CatalogSettings,
     /// `klamm.catalog.ssl.*`.

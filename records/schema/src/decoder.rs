@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use crate::avro::AvroType;
 use crate::column::ColumnKind;
 use crate::error::NotDecoded;
-use crate::frame::{Frame, SchemaId, take_path};
+use crate::frame::{Frame, SchemaId};
 use crate::json::check_json;
 use crate::json_text::JsonText;
 use crate::protobuf::ProtobufSchema;
@@ -19,7 +19,7 @@ use crate::value::Value;
 use crate::value_type::RegisteredSchema;
 
 /// Nothing that is decoded here is stored, so the newest rules apply.
-const RULES: RowRules = RowRules::Lenient(Edition::Level11);
+const RULES: RowRules = RowRules::Lenient(Edition::Level19);
 
 /// A value that names a schema, in its first bytes or in a header.
 #[derive(Clone, Debug)]
@@ -83,21 +83,23 @@ impl Decoder {
 
     /// Decodes a value that names this decoder's schema.
     pub fn decode(&self, value: FramedValue) -> Result<DecodedValue, NotDecoded> {
-        let Frame {
-            mut rest, value, ..
-        } = value.0;
+        let mut frame = value.0;
+        frame.inflate()?;
+        if matches!(self.0, DecoderKind::Avro(AvroType::Bytes)) {
+            frame.take_bytes_length()?;
+        }
         match &self.0 {
-            DecoderKind::Avro(schema) => avro(schema, value.unwrap_or(rest)),
+            DecoderKind::Avro(schema) => avro(schema, frame.into_value()),
             DecoderKind::AvroOrJson(schema) => {
-                let bytes = value.unwrap_or(rest);
+                let bytes = frame.into_value();
                 avro(schema, bytes.clone()).or_else(|fault| json(&bytes).map_err(|_| fault))
             }
-            DecoderKind::Json => json(&value.unwrap_or(rest)),
+            DecoderKind::Json => json(&frame.into_value()),
             DecoderKind::Protobuf(schema) => {
-                let path = take_path(&mut rest).ok_or(NotDecoded::NoSchemaId)?;
+                let path = frame.take_message_path(schema)?;
                 let name = schema.name_at(&path).map_err(NotDecoded::UnusableSchema)?;
                 decode_with(SchemaKind::Protobuf, |out| {
-                    schema.write_json(name, value.unwrap_or(rest), out)
+                    schema.write_json(name, frame.into_value(), out)
                 })
             }
         }
@@ -159,11 +161,15 @@ mod tests {
     use super::*;
 
     fn decode(schema: &str, value: &[u8]) -> Result<DecodedValue, NotDecoded> {
+        decode_after(b"\0\0\0\0\x07", schema, value)
+    }
+
+    fn decode_after(prefix: &[u8], schema: &str, value: &[u8]) -> Result<DecodedValue, NotDecoded> {
         let record = Record {
             offset: Offset::ZERO,
             timestamp: Timestamp(0),
             key: None,
-            value: Some([b"\0\0\0\0\x07", value].concat().into()),
+            value: Some([prefix, value].concat().into()),
             headers: Vec::new(),
         };
         let schema = RegisteredSchema {
@@ -257,6 +263,27 @@ mod tests {
         check(file, value, SchemaKind::Protobuf, json);
         check(file, b"\0", SchemaKind::Protobuf, "{}");
         check_refused(file, b"\x02\x04", "no such message");
+    }
+
+    #[test]
+    fn glue_numbers_messages_by_name_and_keeps_the_length_of_bytes() {
+        let check = |schema: &str, value: &[u8], expected: Option<&str>| {
+            let decoded = decode_after(b"\x03\x000123456789abcdef", schema, value);
+            assert_eq!(
+                decoded.ok().map(|decoded| decoded.json).as_deref(),
+                expected
+            );
+        };
+        let file = r#"syntax = "proto3"; package p; message Z { int32 z = 1; }
+            message A { message N { int32 n = 1; } map<int32, int32> m = 1; }"#;
+        check(file, b"\0", Some(r#"{"m":{}}"#));
+        // The index 1 belongs to `A.MEntry`.
+        check(file, b"\x02\x08\x05", Some(r#"{"n":5}"#));
+        check(file, b"\x03\x08\x05", Some(r#"{"z":5}"#));
+        check(file, b"\x04", None);
+        check(file, b"", None);
+        check(r#""bytes""#, b"\x02\xff", Some(r#""/w==""#));
+        check(r#""bytes""#, b"\x04\xff", None);
     }
 
     #[test]

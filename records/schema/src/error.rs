@@ -18,6 +18,11 @@ pub enum NotDecoded {
     /// The registry does not know the id.
     #[error("the registry has no schema of the id {0}")]
     UnknownSchema(SchemaId),
+    /// Glue does not know the id, or the broker may not ask it.
+    #[error(
+        "AWS Glue has no schema version {0} in this account and region, or klamm.schema.glue.enable is false"
+    )]
+    UnknownInGlue(SchemaId),
     /// The schema is invalid or too large.
     #[error("the schema cannot be used: {0}")]
     UnusableSchema(String),

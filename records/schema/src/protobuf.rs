@@ -12,7 +12,7 @@ mod resolve;
 mod wire;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
@@ -34,6 +34,8 @@ pub(crate) struct ProtobufSchema {
     files: Files,
     rules: RowRules,
     shallow: Arc<ShallowMessages>,
+    /// The paths of the last file's messages, in the order of their full names.
+    sorted_paths: OnceLock<Vec<Vec<usize>>>,
 }
 
 /// All messages by full name. Their nested messages are [`Kind::Json`], so that types can contain
@@ -121,6 +123,7 @@ impl ProtobufSchema {
             files,
             rules,
             shallow: Arc::new(shallow),
+            sorted_paths: OnceLock::new(),
         })
     }
 
@@ -148,6 +151,35 @@ impl ProtobufSchema {
             name = Some(found);
         }
         Ok(name.ok_or("no message is named")?)
+    }
+
+    /// The path of the message that has this index in Glue's format. Glue sorts all messages of the
+    /// file by their full names, including nested ones and the entries of maps.
+    pub(crate) fn path_of_glue_index(&self, index: u64) -> Result<Vec<usize>, String> {
+        let paths = self.sorted_paths.get_or_init(|| {
+            let mut by_name = BTreeMap::new();
+            self.collect_paths(&self.files.top, &[], &mut by_name);
+            by_name.into_values().collect()
+        });
+        let path = usize::try_from(index)
+            .ok()
+            .and_then(|index| paths.get(index));
+        Ok(path.ok_or("the schema has no such message")?.clone())
+    }
+
+    fn collect_paths<'a>(
+        &'a self,
+        names: &'a [String],
+        parent: &[usize],
+        by_name: &mut BTreeMap<&'a str, Vec<usize>>,
+    ) {
+        for (index, name) in names.iter().enumerate() {
+            let path = [parent, &[index]].concat();
+            // An invalid file may repeat a name at each depth, which would multiply the work.
+            if by_name.insert(name, path.clone()).is_none() {
+                self.collect_paths(&self.files.messages[name].nested, &path, by_name);
+            }
+        }
     }
 
     /// Decodes the message with this full name, and writes it as JSON.

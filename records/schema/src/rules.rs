@@ -35,6 +35,8 @@ pub enum Edition {
     Level11,
     /// In addition, a whole number in JSON is a mismatch if a `double` would change its digits.
     Level16,
+    /// In addition, values may have the format of AWS Glue's schema registry.
+    Level19,
 }
 
 impl RowRules {

@@ -10,7 +10,7 @@ use crate::column::{Column, ColumnKind, Source, WHOLE_VALUE};
 use crate::decoder::SchemaKind;
 use crate::earlier::EarlierColumns;
 use crate::error::NotDecoded;
-use crate::frame::{Frame, take_path};
+use crate::frame::Frame;
 use crate::json::{JsonType, check_json, check_schema, check_surrogates, parse_schema};
 use crate::protobuf::{ProtobufSchema, RowMessage};
 use crate::rules::{Edition, RowRules};
@@ -122,8 +122,9 @@ impl ParsedSchema {
     /// Takes the position of the value's type in the schema from its frame. Only Protobuf files
     /// have several types.
     pub fn take_path(&self, frame: &mut Frame) -> Result<Vec<usize>, NotDecoded> {
-        match self.0 {
-            Language::Protobuf(_) => take_path(&mut frame.rest).ok_or(NotDecoded::NoSchemaId),
+        match &self.0 {
+            Language::Protobuf(schema) => frame.take_message_path(schema),
+            Language::Avro(AvroType::Bytes) => frame.take_bytes_length().map(|()| Vec::new()),
             Language::Avro(_) | Language::Json(..) => Ok(Vec::new()),
         }
     }

@@ -8,7 +8,7 @@ use klamm_schema::{DecodedValue, FramedValue, RawJson, SchemaId, SchemaKind};
 use klamm_view::record::Content;
 
 use crate::offsets;
-use crate::registry::{Registry, Schemas};
+use crate::registry::{Registry, Schemas, is_likely};
 
 /// Decodes the values of one topic.
 #[derive(Debug)]
@@ -46,6 +46,9 @@ pub(crate) enum Format {
     Binary,
 }
 
+const WITHOUT_GLUE: &str = "the value seems to name a schema in AWS Glue: searches need \
+    klamm.schema.glue.enable=true, and `klamm consume` needs --glue";
+
 impl Decoders {
     pub(crate) fn new(topic: &str, schemas: Arc<dyn Schemas>) -> Self {
         match topic {
@@ -72,6 +75,11 @@ impl Decoders {
             },
             Self::Registry(registry) => match FramedValue::of(record).filter(has_possible_id) {
                 None => DecodeOutcome::default(),
+                // Filters treat it like any other binary value.
+                Some(value) if registry.lacks_glue_for(&value) => DecodeOutcome {
+                    schema: None,
+                    result: is_likely(&value).then(|| Err(WITHOUT_GLUE.to_owned())),
+                },
                 Some(value) => DecodeOutcome {
                     schema: Some(value.id()),
                     result: Some(registry.decode(value).map(with_format)),

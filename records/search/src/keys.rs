@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_model::record_batch::{Header, Record};
-use klamm_schema::FramedValue;
+use klamm_schema::{FramedValue, SchemaId};
 
 use crate::decoding::{has_possible_id, is_unprintable};
 use crate::registry::{Registry, Schemas};
@@ -26,6 +26,8 @@ pub(crate) struct DecodedKey {
     pub(crate) json: Option<String>,
     /// Whether the key names a schema, but could not be decoded in any way.
     pub(crate) has_failed: bool,
+    /// The schema that the key names.
+    pub(crate) schema: Option<SchemaId>,
 }
 
 impl KeyDecoder {
@@ -41,12 +43,14 @@ impl KeyDecoder {
         let (Some(registry), Some(key)) = (&mut self.0, &record.key) else {
             return DecodedKey::default();
         };
-        let decoded = Self::frame(record).map(|framed| registry.decode(framed));
-        let names_schema = decoded.is_some();
+        let framed = Self::frame(record).filter(|framed| !registry.lacks_glue_for(framed));
+        let schema = framed.as_ref().map(FramedValue::id);
+        let decoded = framed.map(|framed| registry.decode(framed));
         let json = decoded.and_then(Result::ok).map(|decoded| decoded.json);
         let json = json.or_else(|| Some(integer(key)?.to_string()));
         DecodedKey {
-            has_failed: names_schema && json.is_none(),
+            has_failed: schema.is_some() && json.is_none(),
+            schema,
             json,
         }
     }
@@ -57,7 +61,7 @@ impl KeyDecoder {
             .headers
             .iter()
             .rfind(|header| header.key == KEY_HEADER);
-        if header.is_none() && !matches!(key.first(), Some(0 | 1)) {
+        if header.is_none() && !matches!(key.first(), Some(0 | 1 | 3)) {
             return None;
         }
         // Keys name their schema as values do.

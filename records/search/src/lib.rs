@@ -14,6 +14,7 @@
 
 mod matcher;
 mod query;
+mod record_decoder;
 
 pub mod filter;
 
@@ -32,4 +33,5 @@ pub use filter::FilterError;
 pub use klamm_schema::{RegisteredSchema, SchemaId};
 pub use matcher::{Matcher, Presentation};
 pub use query::Query;
+pub use record_decoder::{DecodedRecord, RecordDecoder};
 pub use registry::Schemas;

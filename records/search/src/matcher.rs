@@ -111,7 +111,7 @@ impl Matcher {
     }
 }
 
-fn line<'a>(topic: &'a str, partition: i32, record: &'a Record) -> Line<'a> {
+pub(crate) fn line<'a>(topic: &'a str, partition: i32, record: &'a Record) -> Line<'a> {
     let headers = record.headers.iter();
     let headers = headers.map(|header| (&*header.key, Content::of(header.value.as_deref())));
     Line {
@@ -145,7 +145,7 @@ fn truncate<'a>(line: &mut Line<'a>, details: Option<&mut Details<'a>>, bytes_ma
 const PROBLEM_BYTES_MAX: usize = 512;
 
 /// The fields that describe a key and a value.
-struct Details<'a> {
+pub(crate) struct Details<'a> {
     format: Option<Format>,
     schema: Option<SchemaId>,
     decoded: Content<'a>,
@@ -154,7 +154,11 @@ struct Details<'a> {
 }
 
 impl<'a> Details<'a> {
-    fn new(decoding: &'a DecodeOutcome, key: Option<&'a str>, value: Content<'_>) -> Self {
+    pub(crate) fn new(
+        decoding: &'a DecodeOutcome,
+        key: Option<&'a str>,
+        value: Content<'_>,
+    ) -> Self {
         let (format, problem) = match &decoding.result {
             Some(Ok(decoded)) => (Some(decoded.format), None),
             Some(Err(problem)) => (Format::of(value).0, Some(problem.clone())),
@@ -174,11 +178,14 @@ impl<'a> Details<'a> {
         }
     }
 
-    fn write(self, object: &mut Object<'_>) {
+    pub(crate) fn write(self, object: &mut Object<'_>) {
         object.value("format", self.format.map(Format::name));
         match self.schema {
             Some(SchemaId::Number(number)) => object.value("schema", number),
             other => object.value("schema", other.map(|guid| guid.to_string())),
+        }
+        if self.schema.is_some_and(SchemaId::is_in_glue) {
+            object.text("registry", "glue");
         }
         for (name, decoded) in [("decoded", self.decoded), ("decoded_key", self.decoded_key)] {
             match decoded {

@@ -1,6 +1,6 @@
 //! The schemas that one search has requested, and the limits on further requests.
 //!
-//! Any binary value that begins with the byte 0 or 1 seems to name a schema, usually a different
+//! Any binary value that begins with the byte 0, 1 or 3 seems to name a schema, usually a different
 //! one for each record. So a search stops asking after a number of unknown ids. Likely and unlikely
 //! ids are counted separately, so that such values rarely prevent the decoding of real ones.
 
@@ -23,11 +23,16 @@ pub trait Schemas: Send + Sync {
     fn exists(&self) -> bool {
         true
     }
+
+    /// Whether AWS Glue may be asked. Otherwise its ids are never requested.
+    fn has_glue(&self) -> bool {
+        false
+    }
 }
 
 /// Parsed schemas that a search keeps.
 const DECODERS_MAX: usize = 256;
-/// Requests that may fail. Each can take as long as the timeout.
+/// Requests to one registry that may fail. Each can take as long as the timeout.
 const FAILURES_MAX: usize = 3;
 /// Requests for likely ids that the registry does not know.
 const LIKELY_MISSES_MAX: usize = 32;
@@ -62,7 +67,29 @@ impl Registry {
 
     /// Whether a request to a registry has failed.
     pub(crate) fn has_failed(&self) -> bool {
-        !self.failures.is_empty() && self.schemas.exists()
+        self.failures
+            .iter()
+            .any(|(id, _)| id.is_in_glue() || self.schemas.exists())
+    }
+
+    /// Whether the value has Glue's format, but Glue may not be asked.
+    pub(crate) fn lacks_glue_for(&self, value: &FramedValue) -> bool {
+        value.id().is_in_glue() && !self.schemas.has_glue()
+    }
+
+    /// The failed request that keeps this id from being requested: its own, or the last of
+    /// `FAILURES_MAX` to its registry.
+    pub(crate) fn failure(&self, id: SchemaId) -> Option<&str> {
+        if self.decoders.contains_key(&id) {
+            return None;
+        }
+        let mut of_registry = self
+            .failures
+            .iter()
+            .filter(|(failed, _)| failed.is_in_glue() == id.is_in_glue());
+        let own = self.failures.iter().find(|(failed, _)| *failed == id);
+        let (_, reason) = own.or_else(|| of_registry.nth(FAILURES_MAX - 1))?;
+        Some(reason)
     }
 
     pub(crate) fn decode(&mut self, value: FramedValue) -> Result<DecodedValue, String> {
@@ -84,6 +111,7 @@ impl Registry {
 
     fn request(&mut self, id: SchemaId, is_likely: bool) -> Result<Arc<RegisteredSchema>, String> {
         let unknown = || format!("the registry has no schema {id}");
+        let failure = self.failure(id).map(str::to_owned);
         let (misses, misses_max) = match is_likely {
             true => (&mut self.likely_misses, LIKELY_MISSES_MAX),
             false => (&mut self.unlikely_misses, UNLIKELY_MISSES_MAX),
@@ -91,10 +119,8 @@ impl Registry {
         if misses.contains(&id) {
             return Err(unknown());
         }
-        // A failed id is not requested again. After `FAILURES_MAX` failures, no id is.
-        let own_failure = self.failures.iter().find(|(failed, _)| *failed == id);
-        if let Some((_, reason)) = own_failure.or(self.failures.get(FAILURES_MAX - 1)) {
-            return Err(reason.clone());
+        if let Some(reason) = failure {
+            return Err(reason);
         }
         if misses.len() >= misses_max {
             return Err(format!(
@@ -121,8 +147,15 @@ impl fmt::Debug for Registry {
     }
 }
 
-fn is_likely(value: &FramedValue) -> bool {
-    value.has_id_in_header() || matches!(value.id(), SchemaId::Number(..=LIKELY_ID_MAX))
+/// Whether the value names a schema on purpose, as far as its id shows.
+pub(crate) fn is_likely(value: &FramedValue) -> bool {
+    match value.id() {
+        _ if value.has_id_in_header() => true,
+        SchemaId::Number(number) => number <= LIKELY_ID_MAX,
+        SchemaId::Guid(_) => false,
+        // A random UUID has the version 4 and the variant 2.
+        SchemaId::Glue(uuid) => (uuid >> 76) & 0xf == 4 && (uuid >> 62) & 3 == 2,
+    }
 }
 
 #[cfg(test)]
@@ -154,6 +187,19 @@ mod tests {
         assert_eq!(run(10_000..20_000), (LIKELY_MISSES_MAX, 0));
         let random = (1..10_000).map(|step| LIKELY_ID_MAX + step * 7_919);
         assert_eq!(run(random.chain([ORDER_ID])), (UNLIKELY_MISSES_MAX + 1, 1));
+    }
+
+    #[test]
+    fn failures_of_glue_do_not_affect_the_other_registry() {
+        let schemas = Arc::new(SampleSchemas::default());
+        let mut registry = Registry::new("t-value".to_owned(), schemas.clone());
+        let mut decode =
+            |value: &[u8]| registry.decode(FramedValue::of(&record("", value)).unwrap());
+        for byte in 0..10 {
+            assert!(decode(&[&[3, 0][..], &[byte; 16]].concat()).is_err());
+        }
+        assert!(decode(ORDER).is_ok());
+        assert_eq!(schemas.requests(), FAILURES_MAX + 1);
     }
 
     #[test]

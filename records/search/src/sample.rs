@@ -38,6 +38,7 @@ impl Schemas for SampleSchemas {
             SchemaId::Number(4) => r#""string""#,
             SchemaId::Number(id) if FAILING_IDS.contains(&id) => return Err("no response".into()),
             SchemaId::Number(_) => return Ok(None),
+            SchemaId::Glue(_) => return Err("access is denied".into()),
         };
         Ok(Some(Arc::new(RegisteredSchema {
             schema: schema.to_owned(),

@@ -172,12 +172,13 @@ const RECORD_FIELDS: [&str; 6] = [
     "topic",
     "offset",
 ];
-const SEARCH_FIELDS: [&str; 9] = [
+const SEARCH_FIELDS: [&str; 10] = [
     "key_bytes",
     "value_bytes",
     "archived",
     "format",
     "schema",
+    "registry",
     "decoded",
     "decoded_key",
     "problem",

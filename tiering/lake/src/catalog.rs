@@ -11,7 +11,7 @@ use klamm_model::TopicId;
 use klamm_tiering::ObjectTag;
 use serde_json::Value;
 
-pub use self::glue::Glue;
+pub use self::glue::{Glue, send_to_glue};
 pub use self::rest::Rest;
 use crate::error::LakeError;
 use crate::files::Files;

@@ -47,7 +47,9 @@ mod rebuild;
 mod rewrite;
 mod version;
 
-pub use catalog::{Catalog, CatalogClient, CatalogReply, CatalogRequest, ClientFuture, Glue, Rest};
+pub use catalog::{
+    Catalog, CatalogClient, CatalogReply, CatalogRequest, ClientFuture, Glue, Rest, send_to_glue,
+};
 pub use committer::{CommitterAnswer, CommitterLink, LockGuard};
 pub use erasure::{FoundRows, RowFilter, RowSearch};
 pub use error::LakeError;

@@ -143,12 +143,16 @@ impl TableBuilder {
             }
         }
         self.next = end;
+        self.end_full_row_groups();
+        Ok(())
+    }
+
+    fn end_full_row_groups(&mut self) {
         if self.held_bytes >= self.config.row_group_bytes {
             self.rows.end_row_groups();
             self.errors.end_row_groups();
             self.held_bytes = 0;
         }
-        Ok(())
     }
 
     /// Takes the registry's answer for a schema that [`add`](Self::add) asked for. `None` means
@@ -196,6 +200,11 @@ impl TableBuilder {
             match self.payload.of_record(self.config.key, &record) {
                 Ok(payload) => self.add_row(batch, &record, payload),
                 Err(fault) => self.add_error(batch, record, &fault, 1),
+            }
+            // Compressed values can be a thousand times larger than their batch, so the check at its end is too late.
+            if let inflated @ 1.. = self.payload.take_inflated_bytes() {
+                self.held_bytes += inflated;
+                self.end_full_row_groups();
             }
         }
         self.skip_to(batch.next_offset());

@@ -55,7 +55,9 @@ impl Fault {
             Self::Value(NotDecoded::ValueNotText) => "value_not_text",
             Self::Value(NotDecoded::NotJson(_)) => "not_json",
             Self::Value(NotDecoded::NoSchemaId) => "no_schema_id",
-            Self::Value(NotDecoded::UnknownSchema(_)) => "unknown_schema",
+            Self::Value(NotDecoded::UnknownSchema(_) | NotDecoded::UnknownInGlue(_)) => {
+                "unknown_schema"
+            }
             Self::Value(NotDecoded::UnusableSchema(_)) => "unusable_schema",
             Self::Value(NotDecoded::NotDecodable(_)) => "not_decodable",
         }

@@ -74,6 +74,14 @@ impl Payload {
         }
     }
 
+    /// The size of the values that were decompressed since the last call. Their rows hold this memory.
+    pub(crate) fn take_inflated_bytes(&mut self) -> usize {
+        match self {
+            Self::Typed(typed) => typed.take_inflated_bytes(),
+            Self::Raw | Self::Json => 0,
+        }
+    }
+
     /// The columns of the table, including those that the values need in addition.
     pub(crate) fn needed_columns(&self) -> Vec<Column> {
         match self.changed() {

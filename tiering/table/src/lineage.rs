@@ -82,7 +82,7 @@ pub(crate) fn values(
         Value::Boolean(record.value.is_none()),
         match schema_id {
             Some(SchemaId::Number(number)) => Value::Int(number),
-            Some(SchemaId::Guid(_)) | None => Value::Null,
+            Some(SchemaId::Guid(_) | SchemaId::Glue(_)) | None => Value::Null,
         },
     ]
 }

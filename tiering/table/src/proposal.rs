@@ -12,7 +12,7 @@ use crate::definition::hive_type;
 use crate::format::Payload;
 use crate::schema::TableSchema;
 
-const RULES: RowRules = RowRules::Lenient(Edition::Level16);
+const RULES: RowRules = RowRules::Lenient(Edition::Level19);
 
 /// The settings that suit some records.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,10 +41,9 @@ impl Proposal {
     ) -> Result<Self, E> {
         let values = || records.iter().filter_map(|record| record.value.as_deref());
         let is_majority = |count: usize| count * 2 > values().count();
-        let framed = records
-            .iter()
-            .filter(|record| Frame::of(record, RULES).is_some())
-            .count();
+        let frames = || records.iter().filter_map(|record| Frame::of(record, RULES));
+        let is_in_glue = is_majority(frames().filter(|frame| frame.id.is_in_glue()).count());
+        let glue_note = is_in_glue.then_some("The values seem to name schemas in AWS Glue, but none fits: check klamm.schema.glue.enable.");
         let no_registry = |_| Ok(None);
         let plain = |name, note| {
             Self::evaluate(records, name, None, &no_registry).map(|proposal| Self {
@@ -58,11 +57,11 @@ impl Proposal {
                 "The topic has no values yet, so each will be one column of JSON text.",
             );
         }
-        if is_majority(framed) {
+        if is_majority(frames().count()) {
             let Some(registry) = registry else {
                 return plain(
                     "raw",
-                    "The values seem to name schemas, but klamm.schema.registry.url is not set.",
+                    glue_note.unwrap_or("The values seem to name schemas, but klamm.schema.registry.url is not set."),
                 );
             };
             for name in ["avro", "protobuf", "json-schema"] {
@@ -73,7 +72,9 @@ impl Proposal {
             }
             return plain(
                 "raw",
-                "The values seem to name schemas, but those in the registry do not fit.",
+                glue_note.unwrap_or(
+                    "The values seem to name schemas, but those in the registry do not fit.",
+                ),
             );
         }
         let json: Vec<_> = values().filter(|value| check_json(value).is_ok()).collect();

@@ -95,6 +95,7 @@ pub fn redrive<E>(
     let mut rows = Files::new(columns, config.partitioning.as_ref(), place, plan, config);
     let mut rest = new_error_file(plan, config);
     let mut count = 0;
+    let mut held_bytes = 0;
     for error in errors
         .into_iter()
         .filter(|error| !done.contains(&error.record.offset))
@@ -114,8 +115,17 @@ pub fn redrive<E>(
             Ok(_) if payload.changed().is_some() => {}
             Ok(values) => {
                 count += 1;
+                // The size of the error file limits the memory for all values except compressed ones.
+                if let inflated @ 1.. = payload.take_inflated_bytes() {
+                    held_bytes += inflated
+                        + values.iter().map(Value::count).sum::<usize>() * size_of::<Value>();
+                }
                 let row = [lineage(plan, &payload, &error), values].concat();
                 rows.append(&error.record, row);
+                if held_bytes >= config.row_group_bytes {
+                    rows.end_row_groups();
+                    held_bytes = 0;
+                }
             }
             Err(fault) => {
                 let mut row = [lineage(plan, &payload, &error), fault].concat();

@@ -1,5 +1,5 @@
 //! Client of the schema registry that values refer to. It uses Confluent's API: `GET
-//! /schemas/ids/{id}` and `/schemas/guids/{guid}`.
+//! /schemas/ids/{id}` and `/schemas/guids/{guid}`. Ids in the format of AWS Glue go to [`GlueSchemas`].
 //!
 //! If the registry is unavailable or refuses a request, the tables that need it wait. Records only
 //! become errors if the registry says that it does not know a schema. Answers are cached for a
@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::runtime::Handle;
 
+use super::glue::{GlueError, GlueSchemas};
 use super::http_client::{WebAnswer, WebClient, WebRequest};
 
 /// How long a schema is cached.
@@ -43,11 +44,15 @@ pub enum RegistryError {
     Refused { status: u16, text: String },
     #[error("the schema registry did not return a valid schema: {0}")]
     Malformed(&'static str),
+    #[error(transparent)]
+    Glue(#[from] GlueError),
 }
 
 /// The client, with its cached answers.
 pub struct Registry {
     config: Option<RegistryConfig>,
+    /// `None` unless `klamm.schema.glue.enable` is set.
+    glue: Option<GlueSchemas>,
     /// The index of the server that answered last.
     current: AtomicUsize,
     client: WebClient,
@@ -59,6 +64,8 @@ pub struct Registry {
 struct CachedAnswer {
     schema: Option<Arc<RegisteredSchema>>,
     since: Instant,
+    /// Glue never changes a version or reuses its id.
+    is_permanent: bool,
 }
 
 impl CachedAnswer {
@@ -68,7 +75,7 @@ impl CachedAnswer {
         } else {
             UNKNOWN_ID_CACHE_TIME
         };
-        now.since(self.since) < limit
+        self.is_permanent || now.since(self.since) < limit
     }
 
     /// Whether the registry had the schema and all its references.
@@ -96,11 +103,21 @@ impl Registry {
     pub(crate) fn new(config: Option<RegistryConfig>, client: WebClient, runtime: Handle) -> Self {
         Self {
             config,
+            glue: None,
             current: AtomicUsize::new(0),
             client,
             runtime,
             known: Mutex::default(),
         }
+    }
+
+    pub(crate) fn with_glue(self, glue: Option<GlueSchemas>) -> Self {
+        Self { glue, ..self }
+    }
+
+    /// Whether `klamm.schema.glue.enable` is set.
+    pub fn has_glue(&self) -> bool {
+        self.glue.is_some()
     }
 
     /// Returns the schema of an id that a record of a subject has, such as `orders-value`; `None` if
@@ -112,6 +129,8 @@ impl Registry {
         now: Instant,
     ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
         let known = || self.known.lock();
+        // The ids of Glue mean the same in all topics.
+        let subject = if id.is_in_glue() { "" } else { subject };
         let key = (subject.to_owned(), id);
         if let Some(known) = known().get(&key).filter(|known| known.is_recent(now)) {
             return Ok(known.schema.clone());
@@ -120,6 +139,7 @@ impl Registry {
         let answer = CachedAnswer {
             schema: schema.clone(),
             since: now,
+            is_permanent: id.is_in_glue() && schema.is_some(),
         };
         let mut known = known();
         // Values that only seem to name a schema must not fill the memory.
@@ -144,6 +164,7 @@ impl Registry {
             // subjects after the type.
             SchemaId::Number(_) => vec![path_of_id(&id, subject), format!("schemas/ids/{id}")],
             SchemaId::Guid(_) => vec![format!("schemas/guids/{id}")],
+            SchemaId::Glue(_) => return self.fetch_from_glue(id),
         };
         for path in paths {
             if let Some(answer) = self.ask(&path)? {
@@ -156,6 +177,14 @@ impl Registry {
             }
         }
         Ok(None)
+    }
+
+    fn fetch_from_glue(&self, id: SchemaId) -> Result<Option<RegisteredSchema>, RegistryError> {
+        match &self.glue {
+            Some(glue) => Ok(self.runtime.block_on(glue.schema(id))?),
+            // An error would stop the table for good, whereas its error rows can be redriven.
+            None => Ok(None),
+        }
     }
 
     /// Collects the references of the schema in an answer.

@@ -27,6 +27,7 @@ use super::local_state::ArchivedPartition;
 use super::open_archive::OpenArchive;
 use super::table_state::Lakes;
 use crate::clients::bucket::BucketOpener;
+use crate::clients::glue::GlueSchemas;
 use crate::clients::http_client::{CatalogConnector, WebClient};
 use crate::clients::registry::Registry;
 
@@ -90,6 +91,12 @@ impl Archiver {
         let clock = shard.clock;
         let memory = shard.config().memory;
         let config = &shard.config().archive;
+        let glue = config.has_glue_schemas.then(|| {
+            GlueSchemas::new(
+                connect_catalog(config, clock),
+                config.catalogs.glue_endpoint.clone(),
+            )
+        });
         let registry = Registry::new(config.registry.clone(), http_client, runtime.clone());
         Self {
             shard,
@@ -106,7 +113,7 @@ impl Archiver {
             upload_permits: Semaphore::new(memory.archive_uploads()),
             table_permits: Semaphore::new(MemoryBudget::TABLE_WRITERS),
             lakes: Lakes::new(connect_catalog),
-            registry: Arc::new(registry),
+            registry: Arc::new(registry.with_glue(glue)),
             throttle: Arc::new(Throttle::new(clock)),
             read_throttle: Throttle::new(clock),
             request_samples: HourlySamples::default(),

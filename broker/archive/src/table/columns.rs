@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_metadata::{
-    EXACT_FOLDERS_LEVEL, FIELD_COLUMNS_LEVEL, KLAMM_VERSION, ROW_RULES_LEVEL,
+    EXACT_FOLDERS_LEVEL, FIELD_COLUMNS_LEVEL, KLAMM_VERSION, ROW_RULES_LEVEL, SCHEMAS_LEVEL,
     TABLE_PARTITIONS_LEVEL, TableSettings,
 };
 use klamm_model::TopicId;
@@ -85,6 +85,8 @@ fn next_rules(archiver: &Archiver, settings: &TableSettings, schema: &TableSchem
         return schema.rules();
     }
     let edition = schema.next_edition(match level {
+        // Without Glue, this edition would only change the code of some errors.
+        Some(SCHEMAS_LEVEL..) if archiver.registry.has_glue() => Edition::Level19,
         Some(TABLE_PARTITIONS_LEVEL..) => Edition::Level16,
         Some(FIELD_COLUMNS_LEVEL..) => Edition::Level11,
         Some(EXACT_FOLDERS_LEVEL..) => Edition::Level7,

@@ -80,7 +80,8 @@ pub async fn propose(
     let count = records.len() as u64;
     let proposed = archiver.runtime.spawn_blocking(move || {
         let ask = |id| registry.schema(&subject, id, now);
-        Proposal::of(&records, registry.is_configured().then_some(&ask))
+        let has_registry = registry.is_configured() || registry.has_glue();
+        Proposal::of(&records, has_registry.then_some(&ask))
     });
     let proposal = proposed
         .await

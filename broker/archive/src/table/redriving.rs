@@ -135,7 +135,10 @@ impl Attempt {
             };
             let registry = archiver.registry.clone();
             let now = archiver.shard.clock.now();
-            let config = config.clone();
+            let mut config = config.clone();
+            config.row_group_bytes = config
+                .row_group_bytes
+                .min(archiver.memory().table_plan_bytes());
             let content = content.clone();
             let done = self.done.clone();
             let attempt = self.number;

@@ -38,6 +38,7 @@ impl Resolver<'_> {
             fetch_wait: self.millis("remote.fetch.max.wait.ms"),
             lookup_limit: self.millis("remote.list.offsets.request.timeout.ms"),
             registry: self.registry()?,
+            has_glue_schemas: self.flag("klamm.schema.glue.enable"),
             catalogs: self.catalogs()?,
             catalog_tls: ClientTls::from_settings(&|name| self.catalog_setting(name)).map_err(
                 |error| {

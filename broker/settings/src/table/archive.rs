@@ -69,6 +69,8 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Password of the keystore for the schema registry."),
     setting("klamm.schema.registry.ssl.key.password", Kind::Password, None)
         .says("Password of the private key for the schema registry. Needed if the key and the keystore have different passwords."),
+    boolean("klamm.schema.glue.enable", "false")
+        .says("Whether tables and searches decode records in the format of AWS Glue Schema Registry. Brokers need the permission `glue:GetSchemaVersion`, and use `klamm.catalog.region` and `klamm.catalog.glue.endpoint`. Set the same value on all brokers."),
     string("klamm.catalog.region", "")
         .says("AWS region for Glue, and for signing requests to a REST catalogue. By default, the region comes from the bucket, the environment, the AWS profile or the instance metadata."),
     string("klamm.catalog.glue.endpoint", "")

@@ -174,20 +174,8 @@ impl Glue {
 
     async fn call(&self, operation: &str, mut body: Value) -> Result<GlueReply, LakeError> {
         body["DatabaseName"] = self.database.as_str().into();
-        let request = CatalogRequest {
-            url: self.url().await.map_err(LakeError::Unavailable)?,
-            headers: vec![
-                ("content-type", "application/x-amz-json-1.1".to_owned()),
-                ("x-amz-target", format!("AWSGlue.{operation}")),
-            ],
-            body: Some(body.to_string().into()),
-            signing_name: Some("glue".to_owned()),
-        };
-        let reply = self
-            .client
-            .send(request)
-            .await
-            .map_err(LakeError::Unavailable)?;
+        let reply = send_to_glue(&*self.client, self.endpoint.as_deref(), operation, &body).await;
+        let reply = reply.map_err(LakeError::Unavailable)?;
         self.parse_reply(operation, &reply)
     }
 
@@ -223,15 +211,36 @@ impl Glue {
         let reason = reason();
         Err(LakeError::Refused { remedy, reason })
     }
+}
 
-    async fn url(&self) -> Result<String, String> {
-        if let Some(endpoint) = &self.endpoint {
-            return Ok(format!("{}/", endpoint.trim_end_matches('/')));
+/// Sends a signed request to Glue. `endpoint` is `None` for AWS itself.
+///
+/// # Errors
+/// The region or the credentials are missing, or Glue does not answer.
+pub async fn send_to_glue(
+    client: &dyn CatalogClient,
+    endpoint: Option<&str>,
+    operation: &str,
+    body: &Value,
+) -> Result<CatalogReply, String> {
+    let url = match endpoint {
+        Some(endpoint) => format!("{}/", endpoint.trim_end_matches('/')),
+        None => {
+            let region = client.region().await?;
+            let china = if region.starts_with("cn-") { ".cn" } else { "" };
+            format!("https://glue.{region}.amazonaws.com{china}/")
         }
-        let region = self.client.region().await?;
-        let china = if region.starts_with("cn-") { ".cn" } else { "" };
-        Ok(format!("https://glue.{region}.amazonaws.com{china}/"))
-    }
+    };
+    let request = CatalogRequest {
+        url,
+        headers: vec![
+            ("content-type", "application/x-amz-json-1.1".to_owned()),
+            ("x-amz-target", format!("AWSGlue.{operation}")),
+        ],
+        body: Some(body.to_string().into()),
+        signing_name: Some("glue".to_owned()),
+    };
+    client.send(request).await
 }
 
 fn classify(table: Option<Value>, topic_id: TopicId) -> Lookup<Value> {

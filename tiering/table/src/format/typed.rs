@@ -30,6 +30,8 @@ pub(crate) struct TypedDecoder {
     common: Option<Reader>,
     /// Number of fields that did not match their schema and were replaced by null.
     mismatches: u64,
+    /// The size of the values that were decompressed since this number was last taken.
+    inflated_bytes: usize,
 }
 
 /// The decoder for the values of one schema.
@@ -48,6 +50,7 @@ impl TypedDecoder {
             readers: BTreeMap::new(),
             common: None,
             mismatches: 0,
+            inflated_bytes: 0,
         };
         let rules = typed.agreed.rules();
         let common = match format {
@@ -80,6 +83,11 @@ impl TypedDecoder {
         self.mismatches
     }
 
+    /// The size of the values that were decompressed since the last call.
+    pub(crate) fn take_inflated_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.inflated_bytes)
+    }
+
     /// The id of the schema that a record names.
     pub(crate) fn schema_id(&self, record: &Record) -> Option<SchemaId> {
         self.frame(record).map(|frame| frame.id)
@@ -107,6 +115,7 @@ impl TypedDecoder {
         };
         let source = match schema {
             Some(schema) => ParsedSchema::parse(language, schema, self.agreed.rules()),
+            None if id.is_in_glue() => Err(NotDecoded::UnknownInGlue(id)),
             None => Err(NotDecoded::UnknownSchema(id)),
         };
         self.registered.insert(id, source);
@@ -127,6 +136,7 @@ impl TypedDecoder {
             .get(&frame.id)
             .expect("a schema is learned before its values are decoded");
         let source = source.as_ref().map_err(Clone::clone)?;
+        self.inflated_bytes += frame.inflate()?;
         let path = source.take_path(&mut frame)?;
         let needed = &mut self.needed;
         let reader = self.readers.entry((frame.id, path));

@@ -9,7 +9,7 @@
 //!
 //! | key | meaning |
 //! |---|---|
-//! | `"level": 11` or `16` | the rules of that level apply; `rules` then names those that created the earlier columns |
+//! | `"level": 11`, `16` or `19` | the rules of that level apply; `rules` then names those that created the earlier columns |
 //! | `"earlier_ids": 1002` | columns with lower ids were created by earlier rules |
 //! | `"field": "userId"`, `"holds": "rest"` | the source of a column |
 
@@ -48,10 +48,10 @@ impl fmt::Display for TableSchema {
             json!({"version": self.version, "next_id": self.next_id, "columns": columns});
         let mut rules = self.rules;
         if rules.include(Edition::Level11) {
-            let level = if rules.include(Edition::Level16) {
-                16
-            } else {
-                11
+            let level = match rules.edition() {
+                Some(Edition::Level19) => 19,
+                Some(Edition::Level16) => 16,
+                _ => 11,
             };
             schema["level"] = level.into();
             rules = rules.in_edition(
@@ -101,6 +101,7 @@ impl TableSchema {
                 None => named,
                 Some(11) => named.in_edition(Edition::Level11),
                 Some(16) => named.in_edition(Edition::Level16),
+                Some(19) => named.in_edition(Edition::Level19),
                 Some(_) => return Err(invalid("level")),
             },
         })

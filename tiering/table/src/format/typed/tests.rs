@@ -192,6 +192,30 @@ fn mismatched_fields_are_counted() {
     assert!(strict.decode(&value).is_err());
 }
 
+#[test]
+fn only_plans_of_level_19_read_the_format_of_glue() {
+    // The number 7, compressed.
+    let value = record(&b"\x03\x050123456789abcdef\x78\x9c\xe3\x03\x00\x00\x0f\x00\x0f"[..]);
+    let decoder = |edition| {
+        settled(
+            &ValueFormat::Avro,
+            RowRules::Lenient(edition),
+            &avro(NUMBER).schema,
+            &value,
+        )
+    };
+    let mut older = decoder(Edition::Level16);
+    assert!(older.registered.is_empty());
+    assert_eq!(older.decode(&value), Err(NotDecoded::NoSchemaId));
+
+    let mut newer = decoder(Edition::Level19);
+    assert_eq!(newer.take_inflated_bytes(), 1);
+    assert_eq!(newer.decode(&value), Ok(vec![Value::Int(7)]));
+    let stored = TableSchema::parse(&newer.agreed.to_string()).unwrap();
+    // Otherwise brokers with different settings would add versions in turn.
+    assert_eq!(stored.next_edition(Edition::Level16), Edition::Level19);
+}
+
 const NEWEST: RowRules = RowRules::Lenient(Edition::Level11);
 
 /// Decodes a value in a table, and returns the table's columns in Hive's notation.

@@ -28,6 +28,7 @@ use serde_json::Value;
 use ureq::http::StatusCode;
 
 pub(crate) use self::client::{Client, HttpOptions, HttpResult, percent_encoded, with_query};
+pub(crate) use self::login::is_private;
 pub(crate) use self::ports::AddressOrigin;
 use self::ports::{BrokerSelection, PortKind};
 pub(crate) use self::response::{BrokerResponse, parse};
@@ -122,6 +123,11 @@ pub(crate) fn http_port(
         BrokerSelection::Any,
     )?;
     Ok(resolved.ports.into_inner().swap_remove(0))
+}
+
+/// The URLs of the schema registry, as the brokers tell them.
+pub(crate) fn registry_ports(connection: &Connection) -> Result<Vec<String>, CliError> {
+    discovery::discover(connection, PortKind::Registry, BrokerSelection::Any)
 }
 
 impl Admin {

@@ -87,7 +87,9 @@ impl Connection {
             config.set("bootstrap.servers", bootstrap);
         }
         for (key, value) in &self.property {
-            config.set(key, value);
+            if !file::is_for_registry(key) {
+                config.set(key, value);
+            }
         }
         let protocol = config
             .get("security.protocol")
@@ -102,6 +104,11 @@ impl Connection {
         }
         look_for_certificates(&mut config);
         Ok(config)
+    }
+
+    /// The properties for a schema registry, from the file and `-X`.
+    pub(crate) fn registry_file(&self) -> Result<ClientFile, CliError> {
+        ClientFile::read_for_registry(self.client_config.as_deref(), &self.property)
     }
 
     /// Whether the user has named brokers, in any way.

@@ -103,6 +103,16 @@ impl Client {
         Self::with(Properties(vec![trust]), true, Some(timeout))
     }
 
+    /// A client with the certificates of a file that has been read already.
+    pub(crate) fn of_file(
+        file: &ClientFile,
+        has_tls: bool,
+        timeout: Duration,
+    ) -> Result<Self, CliError> {
+        let properties = Properties(file.properties.clone().into_iter().collect());
+        Self::with(properties, has_tls, Some(timeout))
+    }
+
     fn with(
         properties: Properties,
         has_tls: bool,
@@ -144,6 +154,15 @@ impl Client {
     pub(super) fn post(&self, port: &str, path: &str, body: &str) -> HttpResult {
         let url = url(port, path);
         self.log_in(self.agent.post(&url), &url).send(body)
+    }
+
+    /// Sends a request as it is, without adding a login.
+    pub(crate) fn run(
+        &self,
+        request: ureq::http::request::Builder,
+        body: impl ureq::AsSendBody,
+    ) -> HttpResult {
+        self.agent.run(request.body(body)?)
     }
 
     /// Whether the user has a password that cannot be sent to this port.

@@ -1,4 +1,4 @@
-//! Asks the brokers, over Kafka's protocol, where their admin and HTTP ports are.
+//! Asks the brokers, over Kafka's protocol, where their admin, HTTP and registry ports are.
 //!
 //! A broker describes its ports as the settings of a pseudo-topic. The broker's own settings would not do: they may
 //! name port 0, or a default port that another broker has taken.
@@ -46,7 +46,7 @@ pub(super) fn discover(
     }
     if found.is_empty() {
         return Err(CliError::Unreachable {
-            bootstrap: format!("an {}", kind.name()),
+            bootstrap: format!("{} {}", kind.article(), kind.name()),
             why: format!(
                 "{}; {} names one directly",
                 problems.join("; "),

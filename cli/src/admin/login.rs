@@ -82,7 +82,7 @@ impl Properties {
 }
 
 /// Whether nobody else can read a request to this URL: it is encrypted, or stays on this machine.
-fn is_private(url: &str) -> bool {
+pub(crate) fn is_private(url: &str) -> bool {
     let Ok(url) = url.parse::<Uri>() else {
         return false;
     };

@@ -24,6 +24,7 @@ use crate::output::note;
 pub(crate) enum PortKind {
     Admin,
     Http,
+    Registry,
 }
 
 /// The brokers that a command is for.
@@ -49,28 +50,37 @@ impl BrokerSelection {
 }
 
 impl PortKind {
-    fn choose<T>(self, admin: T, http: T) -> T {
+    fn choose<T>(self, admin: T, http: T, registry: T) -> T {
         match self {
             Self::Admin => admin,
             Self::Http => http,
+            Self::Registry => registry,
         }
     }
 
     pub(super) fn name(self) -> &'static str {
-        self.choose("admin port", "HTTP port")
+        self.choose("admin port", "HTTP port", "registry port")
+    }
+
+    pub(super) fn article(self) -> &'static str {
+        self.choose("an", "an", "a")
     }
 
     pub(super) fn option(self) -> &'static str {
-        self.choose("--admin", "--http")
+        self.choose("--admin", "--http", "--registry")
     }
 
     pub(super) fn setting(self) -> &'static str {
-        self.choose("klamm.admin.listener", "klamm.http.listeners")
+        self.choose(
+            "klamm.admin.listener",
+            "klamm.http.listeners",
+            "klamm.registry.listeners",
+        )
     }
 
     /// The name under which brokers describe the port.
     pub(super) fn entry(self) -> &'static str {
-        self.choose("admin", "http")
+        self.choose("admin", "http", "registry")
     }
 
     /// The ports to use, at least one. `named` are those in the option or in its variable.
@@ -88,7 +98,7 @@ impl PortKind {
         if !named.is_empty() {
             return Ok(named.to_vec());
         }
-        let default = SocketAddr::from((Ipv4Addr::LOCALHOST, self.choose(9644, 8080)));
+        let default = SocketAddr::from((Ipv4Addr::LOCALHOST, self.choose(9644, 8080, 8081)));
         // Bootstrap brokers from a variable or a file identify the cluster, but not which broker is `self`.
         if selection == BrokerSelection::Own || !connection.names_brokers() {
             return Ok(vec![default.to_string()]);
@@ -108,7 +118,9 @@ impl PortKind {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct AddressOrigin {
     /// The command line has `--bootstrap`, but neither `--admin` nor `--http`.
-    pub(super) has_only_bootstrap: bool,
+    pub(crate) has_only_bootstrap: bool,
+    /// The command line has `--registry`.
+    pub(crate) has_registry: bool,
 }
 
 impl FromArgMatches for AddressOrigin {
@@ -119,6 +131,7 @@ impl FromArgMatches for AddressOrigin {
         };
         Ok(Self {
             has_only_bootstrap: is_typed("bootstrap") && !is_typed("admin") && !is_typed("http"),
+            has_registry: is_typed("registry"),
         })
     }
 

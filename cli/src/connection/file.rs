@@ -18,13 +18,9 @@ use crate::{files, properties};
 pub(super) type Properties = BTreeMap<String, String>;
 
 /// Prefixes of the properties of other programs, which often share a file with Kafka's client.
-const FOREIGN_PREFIXES: [&str; 5] = [
-    "schema.registry.",
-    "basic.auth.",
-    "bearer.auth.",
-    "confluent.",
-    "zookeeper.",
-];
+const FOREIGN_PREFIXES: [&str; 2] = ["confluent.", "zookeeper."];
+/// Prefixes of the properties for a schema registry.
+const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 const PROVIDERS: &str = "config.providers";
 
 /// See the [module](self).
@@ -37,18 +33,21 @@ pub(crate) struct ClientFile {
     tls_error: Option<String>,
 }
 
-/// Whether the `sasl.*` properties are converted for librdkafka.
+/// The client that the properties are read for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum LoginHandling {
-    Convert,
-    Keep,
+enum Purpose {
+    Librdkafka,
+    /// Takes the `sasl.*` properties as they are.
+    Mirror,
+    /// Takes the registry's properties, too.
+    Registry,
 }
 
 impl ClientFile {
     /// Reads the file, if there is one.
     pub(crate) fn read(path: Option<&Path>) -> Result<Self, CliError> {
         path.map_or(Ok(Self::default()), |path| {
-            Self::parse(&files::read_text(path)?, path, LoginHandling::Convert)
+            Self::parse(&files::read_text(path)?, path, Purpose::Librdkafka)
         })
     }
 
@@ -56,11 +55,46 @@ impl ClientFile {
     /// mirrors, which supports more mechanisms than librdkafka.
     pub(crate) fn read_with_login(path: Option<&Path>) -> Result<Self, CliError> {
         path.map_or(Ok(Self::default()), |path| {
-            Self::parse(&files::read_text(path)?, path, LoginHandling::Keep)
+            Self::parse(&files::read_text(path)?, path, Purpose::Mirror)
         })
     }
 
-    fn parse(text: &str, path: &Path, login: LoginHandling) -> Result<Self, CliError> {
+    /// Reads the file for a schema registry's client. `schema.registry.ssl.*` replaces the same parts of `ssl.*`.
+    pub(crate) fn read_for_registry(
+        path: Option<&Path>,
+        overrides: &[(String, String)],
+    ) -> Result<Self, CliError> {
+        let mut file = path.map_or(Ok(Self::default()), |path| {
+            Self::parse(&files::read_text(path)?, path, Purpose::Registry)
+        })?;
+        file.properties.extend(overrides.iter().cloned());
+        let own_tls = file.properties.iter().filter_map(|(key, value)| {
+            let name = key.strip_prefix("schema.registry.ssl.")?;
+            Some((format!("ssl.{name}"), value.clone()))
+        });
+        let mut own_tls: Properties = own_tls.collect();
+        if let Err(error) = stores::convert(&mut own_tls) {
+            file.tls_error = Some(format!("schema.registry.ssl.*: {error}"));
+        }
+        // Otherwise Kafka's `ssl.ca.pem` would win over the registry's `ssl.ca.location`.
+        for part in ["ssl.ca.", "ssl.key.", "ssl.certificate."] {
+            if own_tls.keys().any(|key| key.starts_with(part)) {
+                file.properties.retain(|key, _| !key.starts_with(part));
+            }
+        }
+        file.properties.extend(own_tls);
+        Ok(file)
+    }
+
+    /// The value of a property, unless it is empty.
+    pub(crate) fn get(&self, key: &str) -> Option<&str> {
+        self.properties
+            .get(key)
+            .map(String::as_str)
+            .filter(|value| !value.is_empty())
+    }
+
+    fn parse(text: &str, path: &Path, purpose: Purpose) -> Result<Self, CliError> {
         let with_path = |why: String| format!("{}: {why}", path.display());
         let note_ignored =
             |key: &str, why| note(&with_path(format!("{} is ignored: {why}", printable(key))));
@@ -78,8 +112,11 @@ impl ClientFile {
 
         // 2. Drop the properties that this client does not have. Their references need not be resolvable.
         properties.retain(|key, value| {
-            if login == LoginHandling::Keep && key.starts_with("sasl.") {
+            if purpose == Purpose::Mirror && key.starts_with("sasl.") {
                 return true;
+            }
+            if is_for_registry(key) {
+                return purpose == Purpose::Registry;
             }
             let is_foreign = FOREIGN_PREFIXES
                 .iter()
@@ -109,8 +146,9 @@ impl ClientFile {
                 let is_security = ["security.", "sasl.", "ssl."]
                     .iter()
                     .any(|prefix| key.starts_with(prefix));
-                let is_usable =
-                    is_security || try_property(key, value) == RDKafkaConfRes::RD_KAFKA_CONF_OK;
+                let is_usable = is_security
+                    || is_for_registry(key)
+                    || try_property(key, value) == RDKafkaConfRes::RD_KAFKA_CONF_OK;
                 if !is_usable {
                     note_ignored(key, "this client does not accept its value");
                 }
@@ -119,9 +157,9 @@ impl ClientFile {
         }
 
         // 5. Convert Java's login and stores.
-        let login_error = match login {
-            LoginHandling::Convert => java::convert_login(&mut properties).err(),
-            LoginHandling::Keep => None,
+        let login_error = match purpose {
+            Purpose::Librdkafka | Purpose::Registry => java::convert_login(&mut properties).err(),
+            Purpose::Mirror => None,
         };
         Ok(Self {
             login_error: login_error.map(with_path),
@@ -152,6 +190,12 @@ impl ClientFile {
     }
 }
 
+pub(super) fn is_for_registry(key: &str) -> bool {
+    REGISTRY_PREFIXES
+        .iter()
+        .any(|prefix| key.starts_with(prefix))
+}
+
 /// Asks librdkafka whether it knows a property and accepts the value.
 fn try_property(key: &str, value: &str) -> RDKafkaConfRes {
     match ClientConfig::new().set(key, value).create_native_config() {
@@ -177,7 +221,7 @@ mod tests {
         "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required";
 
     fn parse(text: &str) -> ClientFile {
-        ClientFile::parse(text, Path::new("file"), LoginHandling::Convert)
+        ClientFile::parse(text, Path::new("file"), Purpose::Librdkafka)
             .unwrap_or_else(|error| panic!("{error}"))
     }
 

@@ -36,7 +36,12 @@ pub(super) fn is_java(text: &str, properties: &Properties) -> bool {
         key => is_converted(key) || IGNORED.split_whitespace().any(|ignored| ignored == key),
     };
     // `Properties.store` escapes the colon before a port.
-    let is_stored = |line: &str| line.starts_with("bootstrap.servers") && line.contains("\\:");
+    let is_stored = |line: &str| {
+        ["bootstrap.servers", "schema.registry.url"]
+            .iter()
+            .any(|key| line.starts_with(key))
+            && line.contains("\\:")
+    };
     properties.iter().any(is_java) || text.lines().any(is_stored)
 }
 

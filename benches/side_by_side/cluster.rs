@@ -133,11 +133,17 @@ impl Cluster {
         let mut brokers = klamm_test_support::cluster::Cluster::new(&program, &home, size);
         brokers.set(&[("num.partitions", PARTITIONS)]);
         if contestant == Contestant::Klamm {
-            // Both are on by default, so they belong to what is measured.
+            // These ports are on by default, so they belong to what is measured. Earlier releases lack the last one.
             for node in &mut brokers.nodes {
-                for name in ["klamm.admin.listener", "klamm.http.listeners"] {
-                    node.settings
-                        .set(name, format!("127.0.0.1:{}", brokers.ports.add()));
+                for name in [
+                    "klamm.admin.listener",
+                    "klamm.http.listeners",
+                    "klamm.registry.listeners",
+                ] {
+                    if node.settings.get(name).is_some() {
+                        node.settings
+                            .set(name, format!("127.0.0.1:{}", brokers.ports.add()));
+                    }
                 }
             }
         }

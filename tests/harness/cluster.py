@@ -1,5 +1,6 @@
 """Starts brokers and runs `klamm` commands against them."""
 
+import functools
 import json
 import re
 import shutil
@@ -7,7 +8,7 @@ import urllib.request
 
 from confluent_kafka.admin import AdminClient
 
-from runner.programs import attempt, binary, environment, eventually
+from runner.programs import attempt, binary, environment, eventually, run
 
 from .network import LOOPBACK
 from .process import Process, free_port
@@ -23,8 +24,14 @@ SOON = {
 }
 
 
+@functools.cache
+def has_setting(program, name):
+    """Whether a binary knows a setting. Earlier releases refuse to start with newer ones."""
+    return f"`{name}`" in run(program, "settings")
+
+
 class Broker:
-    """A broker that keeps its directory and ports when it restarts."""
+    """A broker that keeps its directory and ports when it restarts. A setting that is `None` keeps its default."""
 
     def __init__(self, directory, number, settings, host=LOOPBACK):
         self.host = host
@@ -32,6 +39,7 @@ class Broker:
         self.directory.mkdir()
         self.port, self.peer_port, self.admin_port = free_port(), free_port(), free_port()
         self.settings = settings
+        self.program = binary()
         self.disk_mebibytes = None
         self.process = None
 
@@ -48,14 +56,17 @@ class Broker:
         return f"{self.host.address}:{self.admin_port}"
 
     def start(self, **variables):
-        words = [binary(), "serve"]
+        words = [self.program, "serve"]
         own = {
             "listeners": f"PLAINTEXT://{self.address}",
             "klamm.admin.listener": self.admin_address,
             "log.dirs": self.directory / "data",
         }
+        if has_setting(self.program, "klamm.registry.listeners"):
+            own["klamm.registry.listeners"] = ""
         for name, value in (own | self.settings).items():
-            words += ["--set", f"{name}={value}"]
+            if value is not None:
+                words += ["--set", f"{name}={value}"]
         if self.disk_mebibytes:
             # A tmpfs that only the broker sees, and that is removed when the broker ends.
             data = own["log.dirs"]

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -9,7 +10,7 @@ use rustix::process::Signal;
 use crate::client::Client;
 use crate::process::{Process, binary, command};
 use crate::support::TempDir;
-use crate::support::settings::Settings;
+use crate::support::settings::{Settings, has_registry};
 
 /// Time limit for an orderly stop.
 pub(crate) const STOP_LIMIT: Duration = Duration::from_secs(5);
@@ -39,12 +40,16 @@ pub(crate) fn serve(dir: &TempDir, settings: &[(&str, &str)]) -> Command {
     serve_with(dir, &usual_settings(dir, settings))
 }
 
-/// `klamm serve` in the directory, without a console unless the settings name its listener.
+/// `klamm serve` in the directory, without the ports of console and registry unless the settings name them.
 pub(crate) fn serve_with(dir: &TempDir, settings: &Settings) -> Command {
+    static HAS_REGISTRY: LazyLock<bool> = LazyLock::new(|| has_registry(&binary()));
     let mut command = command(binary());
     command.current_dir(dir.path()).arg("serve");
     // Not among the usual settings, which are also used for releases without a console.
     command.args(["--set", "klamm.http.listeners="]);
+    if *HAS_REGISTRY {
+        command.args(["--set", "klamm.registry.listeners="]);
+    }
     settings.add_to(&mut command);
     command
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use crate::ports::Ports;
 use crate::process::{POLL, Process, run, supervised, tail};
-use crate::settings::Settings;
+use crate::settings::{Settings, has_registry};
 
 /// Time limit for a broker to start or to stop.
 pub const START_LIMIT: Duration = Duration::from_secs(180);
@@ -115,8 +115,11 @@ impl Node {
         }
         let mut settings = Settings::new(&format!("PLAINTEXT://127.0.0.1:{port}"), &data);
         match program {
-            Program::Klamm(_) => {
+            Program::Klamm(binary) => {
                 settings.extend(&[("klamm.admin.listener", ""), ("klamm.http.listeners", "")]);
+                if has_registry(binary) {
+                    settings.set("klamm.registry.listeners", "");
+                }
                 if !is_alone {
                     settings.join(&peers[index], &founders.join(","));
                 }

@@ -170,6 +170,15 @@ impl Process {
         self.line_with(text).unwrap_or_else(|all| panic!("{all}"))
     }
 
+    /// Waits until a broker with the setting [`REGISTRY`](crate::settings::REGISTRY) has logged the URL of its schema
+    /// registry, such as `http://127.0.0.1:41234`.
+    pub fn registry_url(&self) -> String {
+        let line = self.says("schema registry: http");
+        let (_, rest) = line.split_once("schema registry: ").expect("it was found");
+        let url = rest.split([' ', ',']).next().unwrap_or(rest);
+        url.trim_end_matches('/').to_owned()
+    }
+
     pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).expect("the process exists");
     }

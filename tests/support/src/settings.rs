@@ -4,6 +4,19 @@ use std::fmt::Display;
 use std::path::Path;
 use std::process::Command;
 
+use crate::process::supervised;
+
+/// Opens the schema registry on a free port. The brokers of tests have no such port otherwise.
+pub const REGISTRY: (&str, &str) = ("klamm.registry.listeners", "127.0.0.1:0");
+
+/// Whether a binary has the setting in [`REGISTRY`]. Earlier releases refuse to start with it.
+pub fn has_registry(binary: &Path) -> bool {
+    let page = supervised(binary).arg("settings").output();
+    page.is_ok_and(|page| {
+        String::from_utf8_lossy(&page.stdout).contains("`klamm.registry.listeners`")
+    })
+}
+
 /// Names and values. A later value overrides an earlier one of the same name.
 #[derive(Clone, Debug, Default)]
 pub struct Settings(Vec<(String, String)>);

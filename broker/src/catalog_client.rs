@@ -1,15 +1,17 @@
-//! Sends requests to the catalogues of tables. Part of the binary, because the library links neither an
-//! HTTP client nor AWS's credentials.
+//! Sends requests to the catalogues of tables and to Glue's schema registry. Part of the binary, because the
+//! library links neither an HTTP client nor AWS's credentials.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Method, Request};
+use klamm_archive::GlueSchemas;
 use klamm_data_plane::clock::Clock;
 use klamm_lake::{CatalogClient, CatalogReply, CatalogRequest, ClientFuture};
 use klamm_s3::Signer;
-use klamm_settings::{ArchiveConfig, ArchivePlace, ClientTls};
+use klamm_settings::{ArchiveConfig, ArchivePlace, ClientTls, process_environment};
+use klamm_table::{RegisteredSchema, SchemaId};
 use tokio::sync::OnceCell;
 
 use crate::https::{self, HttpClient, with_causes};
@@ -38,6 +40,33 @@ pub(crate) fn connect(config: &ArchiveConfig, clock: Clock) -> Arc<dyn CatalogCl
         signer: Signer::new(config.catalogs.region.clone().or(region), keys, move || {
             clock.wall()
         }),
+    })
+}
+
+/// Asks Glue for a schema on behalf of a command, which has the environment of the AWS CLI instead of settings.
+pub(crate) fn glue_schema(id: SchemaId) -> Result<Option<RegisteredSchema>, String> {
+    let environment = process_environment();
+    let variable = |wanted: &str| {
+        let (_, value) = environment
+            .iter()
+            .find(|(name, value)| name == wanted && !value.is_empty())?;
+        Some(value.clone())
+    };
+    let endpoint = variable("AWS_ENDPOINT_URL_GLUE").or_else(|| variable("AWS_ENDPOINT_URL"));
+    let clock = Clock::start();
+    let client = Client {
+        tls: ClientTls::default(),
+        clients: Default::default(),
+        signer: Signer::new(None, None, move || clock.wall()),
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime.map_err(|error| error.to_string())?.block_on(async {
+        let region = client.signer.region().await;
+        region.map_err(|_| "--glue needs a region: set AWS_REGION or AWS_PROFILE")?;
+        let glue = GlueSchemas::new(Arc::new(client), endpoint);
+        glue.schema(id).await.map_err(|error| error.to_string())
     })
 }
 

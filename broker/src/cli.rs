@@ -146,6 +146,7 @@ impl Cli {
                 return command.run(klamm_cli::BinaryHooks {
                     command_line: Self::command(),
                     import_firehose,
+                    glue_schema: catalog_client::glue_schema,
                     connect_broker: |access, secrets, address| {
                         klamm_mirror_client::connect_blocking(
                             access,

@@ -1,5 +1,6 @@
 //! `klamm consume`: prints the records of a topic as text or JSON.
 
+mod decoding;
 mod template;
 
 use std::collections::BTreeSet;
@@ -13,6 +14,8 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::BorrowedMessage;
 use rdkafka::{Message as _, Offset, TopicPartitionList};
 
+pub(crate) use self::decoding::GlueLookup;
+use self::decoding::{DecodeOptions, DecodingPrinter};
 pub(crate) use self::template::Template;
 use crate::cluster::{self, Cluster, ErrorRecorder, Partition};
 use crate::connection::Connection;
@@ -70,6 +73,8 @@ pub struct Consume {
     /// %T timestamp in ms, %D date, %% a percent sign; \n \t \0
     #[arg(short, long, default_value = r"%s\n")]
     format: Template,
+    #[command(flatten)]
+    decode: DecodeOptions,
     // Must come last: its help heading applies to all arguments after it.
     #[command(flatten)]
     connection: Connection,
@@ -79,6 +84,7 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm consume orders\n  \
     klamm consume orders --from end --format '%D %p:%o %k %s\\n'\n  \
     klamm consume orders --from 2026-11-25T10:00:00Z --count 10 --output json\n  \
+    klamm consume orders --decode --format '%k %s\\n'\n  \
     klamm consume orders --group billing --exit-at-end\n\n\
     Without --exit-at-end or --count it runs until Ctrl-C. With --group, --from must be beginning\n\
     or end, and applies only to partitions without a committed offset.";
@@ -87,7 +93,7 @@ const EXAMPLES: &str = "Examples:\n  \
 const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Consume {
-    pub(crate) fn run(mut self) -> Result<(), CliError> {
+    pub(crate) fn run(mut self, glue: GlueLookup) -> Result<(), CliError> {
         self.topic = self.named_topic.take().unwrap_or(self.topic);
         if let Some(isolation) = self.isolation {
             self.connection = isolation.apply(&self.connection);
@@ -106,8 +112,12 @@ impl Consume {
             group: self.group.is_some(),
             at_end: BTreeSet::new(),
             printed: 0,
+            decoding: self.decode.start(&self.topic, &self.connection, glue),
         };
         let read = self.read(&mut reading, &interrupt);
+        if let Some(decoding) = reading.decoding.take() {
+            decoding.finish();
+        }
         if self.exit_at_end && read.is_ok() {
             self.note_open_transactions(&reading);
         }
@@ -215,7 +225,9 @@ impl Consume {
         reading: &mut ReadProgress<'_>,
         message: &BorrowedMessage<'_>,
     ) -> Result<(), CliError> {
-        if printer.is_json() {
+        if let Some(decoding) = &mut reading.decoding {
+            decoding.print(printer, &self.format, message)?;
+        } else if printer.is_json() {
             printer.raw(&record::json_line(message))?;
         } else {
             printer.raw(&self.format.fill(message))?;
@@ -281,6 +293,8 @@ struct ReadProgress<'a> {
     /// Partitions whose end was reached. Records written to them after that are not waited for.
     at_end: BTreeSet<i32>,
     printed: u64,
+    /// `None` if records are printed as they are.
+    decoding: Option<DecodingPrinter>,
 }
 
 impl<'a> ReadProgress<'a> {

@@ -75,12 +75,22 @@ fn escaped(letter: Option<char>) -> Result<u8, String> {
 impl Template {
     /// The record in this format. Keys and values are copied byte for byte.
     pub(crate) fn fill(&self, message: &impl Message) -> Vec<u8> {
+        self.fill_with(message, message.key(), message.payload())
+    }
+
+    /// Like [`fill`](Self::fill), but with another key and value.
+    pub(super) fn fill_with(
+        &self,
+        message: &impl Message,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> Vec<u8> {
         let mut out = Vec::new();
         for piece in &self.0 {
             match piece {
                 Piece::Text(text) => out.extend(text),
-                Piece::Value => out.extend(message.payload().unwrap_or_default()),
-                Piece::Key => out.extend(message.key().unwrap_or_default()),
+                Piece::Value => out.extend(value.unwrap_or_default()),
+                Piece::Key => out.extend(key.unwrap_or_default()),
                 Piece::Headers => headers(message, &mut out),
                 Piece::Topic => out.extend(message.topic().as_bytes()),
                 Piece::Partition => out.extend(message.partition().to_string().as_bytes()),

@@ -135,7 +135,7 @@ impl Signer {
     }
 
     async fn credentials(&self) -> Result<Credentials, String> {
-        const NONE: &str = "the broker has no credentials for AWS";
+        const NONE: &str = "there are no credentials for AWS";
         if let Some(keys) = &self.keys {
             return Ok(crate::client::credentials(keys));
         }

@@ -7,6 +7,7 @@ from decimal import Decimal
 
 from harness import records
 from harness.process import free_port
+from runner.programs import attempt, binary, eventually
 
 
 class Decoding:
@@ -18,6 +19,16 @@ class Decoding:
         self._http = f"127.0.0.1:{free_port()}"
         self.cluster = world.cluster(self._store, klamm_http_listeners=self._http, **settings)
         self._counts = {}
+
+    def restart_with_glue(self, glue, is_enabled=True):
+        (broker,) = self.cluster.brokers
+        broker.process.stop()
+        broker.settings |= {
+            "klamm.schema.glue.enable": json.dumps(is_enabled),
+            "klamm.catalog.glue.endpoint": glue.url,
+        }
+        broker.start(**glue.variables())
+        eventually("the broker is ready", lambda: self.cluster.try_klamm("cluster", "health").returncode == 0)
 
     def create(self, topic, value_format, **settings):
         table = {"klamm_table_enable": "true", "klamm_table_flush_ms": 1000, "klamm_table_value_format": value_format}
@@ -38,6 +49,10 @@ class Decoding:
         words = ["search", topic, "--http", self._http, "--decode", "--output", "json", *conditions]
         found = [json.loads(line) for line in self.cluster.klamm(*words).split("\n") if line]
         return [exact(one["decoded"]) if one["decoded"] else one["problem"] for one in found]
+
+    def consume(self, topic, *options, **variables):
+        """Runs `klamm consume`, which may fail."""
+        return attempt(binary(), "consume", topic, "-b", self.cluster.addresses, "--exit-at-end", *options, **variables)
 
     def export(self, topic, condition):
         """Returns the body of an export over HTTP."""

@@ -1,5 +1,6 @@
 """Glue as AWS documents it. moto keeps the tables; a server in front of it adds what moto leaves out."""
 
+import collections
 import http.server
 import json
 import random
@@ -25,6 +26,8 @@ class Glue:
         # The operations that callers may not use, and the share of changes whose response is lost.
         self.denied, self.lost_share = set(), 0
         self.conflicts = self.losses = 0
+        # The number of requests for each operation.
+        self.calls = collections.Counter()
         self._server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Answer)
         self._server.glue = self
         threading.Thread(target=self._server.serve_forever, daemon=True).start()
@@ -38,6 +41,16 @@ class Glue:
     def settings(self):
         return {"klamm_catalog_glue_endpoint": self.url, "klamm_catalog_region": "us-east-1"}
 
+    def variables(self):
+        """The environment in which brokers, commands and AWS's SDKs use only this server."""
+        return {
+            "AWS_ACCESS_KEY_ID": ACCESS_KEY,
+            "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
+            "AWS_REGION": "us-east-1",
+            "AWS_ENDPOINT_URL_GLUE": self.url,
+            "AWS_EC2_METADATA_DISABLED": "true",
+        }
+
     def table(self, database, name):
         """Returns a table, or `None`."""
         try:
@@ -47,6 +60,7 @@ class Glue:
 
     def call(self, operation, request):
         """Returns the status and the body of the response, or `None` if it is lost."""
+        self.calls[operation] += 1
         if operation in self.denied:
             return refusal("AccessDeniedException", f"User is not authorized to perform: glue:{operation}")
         with self._lock:

@@ -17,7 +17,7 @@ def go_reader():
 
 
 def jars(program):
-    """Returns the class path of `spark` or of Iceberg's `sink`."""
+    """Returns the class path of `spark`, of Iceberg's `sink`, or of the serializers for `glue`."""
     pom = JAVA / program / "pom.xml"
     copy = ["mvn", "-q", "-B", "dependency:copy-dependencies", "-f", pom]
     name = f"{program}-{digest(pom.read_text())}"

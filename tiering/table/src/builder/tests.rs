@@ -6,6 +6,7 @@ use klamm_model::{LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId};
 use klamm_model::{Timestamp, TopicId, TopicName};
 use klamm_schema::{Edition, RowRules};
 use klamm_tiering::ObjectName;
+use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use proptest::prelude::*;
 
 use super::*;
@@ -59,6 +60,42 @@ fn batch(base: i64, values: &[&[u8]]) -> RecordBatch {
     let mut batch = builder.build();
     batch.stamp(Offset::new(base), LeaderEpoch(4));
     batch
+}
+
+#[test]
+fn compressed_values_end_row_groups_within_their_batch() {
+    // 10,000 zeros in Glue's format with zlib.
+    let value: &[u8] = b"\x03\x050123456789abcdef\
+        \x78\x9c\xed\xc1\x01\x0d\x00\x00\x00\xc2\xa0\xf7\x4f\x6d\x0e\x37\xa0\
+        \x00\x00\x00\x00\x00\x00\x00\x00\x00\xe0\xdf\x00\x27\x10\x00\x01";
+    let schema = RegisteredSchema {
+        schema: r#"{"type": "fixed", "name": "Zeros", "size": 10000}"#.to_owned(),
+        references: Vec::new(),
+    };
+    let config = TableConfig {
+        value: ValueFormat::Avro,
+        row_group_bytes: 20_000,
+        ..raw()
+    };
+    let records = batch(0, &[value; 6]);
+    let attempt = |columns| {
+        let mut builder = TableBuilder::new(
+            TablePlan {
+                schema: columns,
+                ..plan(0, 6)
+            },
+            config.clone(),
+        );
+        while let Err(SchemaWanted(id)) = builder.add(&records) {
+            builder.learn(id, Some(&schema));
+        }
+        builder.finish()
+    };
+    let empty = TableSchema::default().with_rules(RowRules::Lenient(Edition::Level19));
+    let SchemaChanged(columns) = attempt(empty).unwrap_err();
+    let files = attempt(columns).unwrap();
+    let reader = SerializedFileReader::new(files.rows[0].content.clone()).unwrap();
+    assert_eq!(reader.num_row_groups(), 3);
 }
 
 #[test]

@@ -1,12 +1,14 @@
 //! A client for schema registries with Confluent's API: the one in Klamm's brokers, or any other.
 //!
-//! [`RegistryOptions`] finds the registry, [`server`] has its addresses and logins, and [`schemas`] reads from it.
+//! [`RegistryOptions`] finds the registry, [`server`] has its addresses and logins, and [`schemas`] and [`subjects`]
+//! read from it.
 //!
 //! Invariant: no message contains a password, even one that is part of a URL.
 
 mod options;
 mod schemas;
 mod server;
+mod subjects;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -18,7 +20,11 @@ use ureq::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use ureq::http::{Method, Request, StatusCode};
 
 pub(crate) use self::options::RegistryOptions;
+pub(crate) use self::schemas::{SchemaBody, subject_path, version_path};
 use self::server::Server;
+pub(crate) use self::subjects::{
+    StoredVersion, Visibility, parse_subject, parse_subject_version, parse_version, setting_path,
+};
 use crate::admin::{Client, describe_http_error};
 use crate::clock::{self, Deadline};
 use crate::error::{CliError, FAILED, UNREACHABLE};
@@ -112,6 +118,23 @@ impl RegistryClient {
             Err(error) if error.is_not_found() => Ok(None),
             response => response.map(Some),
         }
+    }
+
+    pub(crate) fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &Value,
+    ) -> Result<T, RegistryError> {
+        self.request(&Method::POST, path, Some(body))
+    }
+
+    pub(crate) fn put(&self, path: &str, body: &Value) -> Result<(), RegistryError> {
+        self.request::<Value>(&Method::PUT, path, Some(body))
+            .map(drop)
+    }
+
+    pub(crate) fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T, RegistryError> {
+        self.request(&Method::DELETE, path, None)
     }
 
     /// Tries the servers in turn, and again until the timeout while one of them is busy. So a request must do no harm

@@ -10,6 +10,7 @@
 //! If discovery fails, the default port is not tried. It may belong to another cluster, whose ids mean other schemas.
 
 use std::cell::Cell;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
@@ -65,6 +66,22 @@ impl RegistryOptions {
 }
 
 impl RegistryClient {
+    /// A client for the source of a copy. None of the target's properties apply to it.
+    pub(crate) fn of_source(
+        urls: Option<&str>,
+        file: Option<&Path>,
+        timeout: Duration,
+    ) -> Result<Self, CliError> {
+        let file = ClientFile::read_for_registry(file, &[])?;
+        let urls = urls.or(file.get(URL_PROPERTY));
+        let urls =
+            urls.ok_or_else(|| CliError::Usage("name the other registry with --from".to_owned()))?;
+        Ok(Self {
+            login_hint: "set basic.auth.user.info=USER:PASSWORD in the file of --from-config",
+            ..Self::new(urls, UrlSource::Property, &file, timeout)?
+        })
+    }
+
     fn new(
         urls: &str,
         source: UrlSource,

@@ -21,6 +21,7 @@ const GROUPS: &[CommandGroup] = &[
             "produce",
             "consume",
             "search",
+            "schema",
             "group",
             "transaction",
             "config",

@@ -235,6 +235,7 @@ fn nodes(folder: &Path) -> Result<Vec<Node>, CliError> {
             ("listeners", format!("PLAINTEXT://{HOST}:{port}")),
             ("klamm.admin.listener", String::new()),
             ("klamm.http.listeners", String::new()),
+            ("klamm.registry.listeners", String::new()),
             ("klamm.peer.listener", peer.clone()),
             ("klamm.seed.brokers", seeds.clone()),
         ];

@@ -1,12 +1,13 @@
 //! All commands of the `klamm` binary except those that run a broker.
 //!
-//! Start with [`Command::run`]. Each command has a module, and reaches a cluster in one of three ways:
+//! Start with [`Command::run`]. Each command has a module, and reaches a cluster in one of four ways:
 //!
 //! | module | talks to | used for |
 //! |---|---|---|
 //! | `cluster`, `native` | any Kafka-compatible cluster, through librdkafka | topics, records, groups, ACLs, users, replays, load |
 //! | `wire` | the same, with requests that librdkafka lacks | quotas, transactions, elections, some settings |
 //! | `admin` | the admin and HTTP ports of Klamm | operations, archive, tables, mirrors, push, devices, search |
+//! | `registry` | any schema registry with Confluent's API | schemas, and records that have one |
 //!
 //! `dump` and `secure` work on a broker's files, and `demo` starts brokers. This crate uses none of the server's
 //! crates: the binary passes in the few functions that commands need from them ([`BinaryHooks`]).
@@ -52,6 +53,8 @@ mod quota;
 mod reassign;
 mod record;
 mod recover;
+mod registry;
+mod schema;
 mod search;
 mod secure;
 mod table;
@@ -79,11 +82,13 @@ pub enum Command {
     /// Lists, describes, creates and deletes topics, and adds partitions to them.
     Topic(topic::Topic),
     /// Writes lines of text or JSON to a topic, from standard input or a file.
-    Produce(produce::Produce),
+    Produce(Box<produce::Produce>),
     /// Reads records from a topic and prints them as text or JSON.
     Consume(consume::Consume),
     /// Finds records by key, text or a filter on their fields (Klamm only).
     Search(Box<search::Search>),
+    /// Lists, registers, compares and checks schemas, and copies a registry.
+    Schema(schema::Schema),
     /// Lists and describes consumer groups, resets their offsets, deletes them.
     Group(group::Group),
     /// Finds and aborts open transactions.
@@ -165,6 +170,8 @@ pub struct BinaryHooks {
     pub unfence_source: mirror::SourceUnfence,
     /// Opens a connection for the requests that librdkafka lacks.
     pub connect_broker: wire::ConnectBroker,
+    /// Asks AWS Glue for a schema, for `klamm consume --glue`.
+    pub glue_schema: consume::GlueLookup,
 }
 
 impl Command {
@@ -173,8 +180,9 @@ impl Command {
         let done = match self {
             Self::Topic(topic) => topic.run(hooks.connect_broker),
             Self::Produce(produce) => produce.run(),
-            Self::Consume(consume) => consume.run(),
+            Self::Consume(consume) => consume.run(hooks.glue_schema),
             Self::Search(search) => search.run(),
+            Self::Schema(schema) => schema.run(),
             Self::Group(group) => group.run(),
             Self::Transaction(transaction) => transaction.run(hooks.connect_broker),
             Self::Config(config) => config.run(hooks.connect_broker),

@@ -1,5 +1,7 @@
 //! `klamm produce`: writes lines or JSON objects to a topic as records.
 
+mod encoding;
+
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,6 +18,7 @@ use rdkafka::metadata::Metadata;
 use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
 use serde_json::json;
 
+use self::encoding::{EncodeOptions, Encoders};
 use crate::clock::Deadline;
 use crate::cluster::{self, Cluster};
 use crate::connection::{Connection, pair};
@@ -76,6 +79,8 @@ pub struct Produce {
     /// Whether an unknown field has been reported.
     #[arg(skip)]
     has_warned: Cell<bool>,
+    #[command(flatten)]
+    encoding: EncodeOptions,
     // Must come last: its help heading applies to all arguments after it.
     #[command(flatten)]
     connection: Connection,
@@ -85,6 +90,7 @@ const EXAMPLES: &str = "Examples:\n  \
     echo hello | klamm produce greetings\n  \
     klamm produce orders --key-separator : < orders.txt\n  \
     klamm produce orders --format json --file orders.jsonl --compression zstd\n  \
+    echo '{\"id\": 1}' | klamm produce orders --encode\n  \
     klamm topic create copy --partitions 6\n  \
     klamm consume orders --exit-at-end --output json | klamm produce copy --format json\n\n\
     JSON fields: key, value, headers [{key, value}], partition, timestamp (ms). Records keep their\n\
@@ -156,7 +162,17 @@ impl Produce {
                     .to_owned(),
             ));
         }
+        if self.format == Format::Line
+            && self.key_separator.is_none()
+            && self.encoding.encodes_keys()
+        {
+            return Err(CliError::Usage(
+                "there are no keys to encode: add --key-separator or --format json".to_owned(),
+            ));
+        }
         let cluster = Cluster::connect(&self.connection)?;
+        // Before the topic is looked up, which may create it.
+        let encoders = self.encoding.fetch(&self.topic, &self.connection)?;
         let producer = self.producer(&cluster)?;
         self.check_topic_exists(&cluster, &producer)?;
         // Without a second answer, librdkafka waits for half a second before it requests the id of
@@ -166,7 +182,7 @@ impl Produce {
             .fetch_metadata(Some(&self.topic), cluster.timeout());
         let interrupt = Interrupt::catch()?;
         let lines = Lines::of(self.file.as_deref())?;
-        let sent = self.send(&producer, &lines, &interrupt);
+        let sent = self.send(&producer, &lines, &encoders, &interrupt);
         let deliveries = producer.context();
         // Records already sent still count, whatever ended the input.
         let flushed = producer.flush(self.connection.timeout);
@@ -290,6 +306,7 @@ impl Produce {
         &self,
         producer: &BaseProducer<Deliveries>,
         lines: &Lines,
+        encoders: &Encoders,
         interrupt: &Interrupt,
     ) -> Result<(), CliError> {
         let mut number = 0_u64;
@@ -301,10 +318,12 @@ impl Produce {
                 LineEvent::End => break,
             };
             number += 1;
-            let record = self.record(&line).map_err(|problem| CliError::Refused {
-                what: format!("line {number}"),
-                why: problem,
-            })?;
+            let record = self
+                .record(&line, encoders)
+                .map_err(|problem| CliError::Refused {
+                    what: format!("line {number}"),
+                    why: problem,
+                })?;
             if let Some(record) = record {
                 self.enqueue(producer, &record, interrupt)?;
             }
@@ -313,12 +332,17 @@ impl Produce {
     }
 
     /// The record in a line; `None` for an empty line between JSON objects.
-    fn record(&self, line: &[u8]) -> Result<Option<Input>, String> {
+    fn record(&self, line: &[u8], encoders: &Encoders) -> Result<Option<Input>, String> {
+        let is_json = self.format == Format::Json || self.encoding.encodes_values();
+        if is_json && line.trim_ascii().is_empty() {
+            return Ok(None);
+        }
         let mut record = match self.format {
             Format::Line => record::of_line(line, self.key_separator.as_deref())?,
-            Format::Json if line.trim_ascii().is_empty() => return Ok(None),
             Format::Json => {
-                let (record, unknown) = Input::parse_with_unknown(line)?;
+                let fields = klamm_view::json::fields(line)?;
+                let (mut record, unknown) = Input::of_fields(&fields)?;
+                encoders.take_decoded(&fields, &mut record)?;
                 if let Some(name) = unknown.filter(|_| !self.has_warned.replace(true)) {
                     note(&format!(
                         "the unknown field {name:?} is not sent, nor are any others"
@@ -327,6 +351,7 @@ impl Produce {
                 record
             }
         };
+        encoders.encode(&mut record)?;
         record.partition = self.partition.or(record.partition);
         let ours = self.headers.iter();
         record

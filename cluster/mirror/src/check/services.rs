@@ -10,8 +10,9 @@ use super::{Content, Findings, GroupSurvey, Survey};
 const MSK_CONNECT: &str = "__amazon_msk_connect_";
 
 pub(super) fn schema_registries(survey: &Survey, findings: &mut Findings) {
-    let remedy = "mirror the registry's topics in full, without --since, so that schemas keep their \
-        ids; then stop all its instances, promote those topics, and start it on Klamm";
+    let remedy = "Klamm's own registry serves the same ids: mirror _schemas without --since, stop all \
+        instances of the old registry, and promote that topic; if the registry uses another topic, \
+        run `klamm schema copy --from URL` instead; see docs/migration.md";
     findings.add_for_names(
         Differs,
         "schemas",
@@ -32,23 +33,24 @@ pub(super) fn schema_registries(survey: &Survey, findings: &mut Findings) {
         "schemas",
         unselected_topics(survey, is_registry_topic),
         "topics look like a schema registry's storage, but are not selected",
-        "add them to --topics, or the schemas are lost when the source is shut down",
+        "add them to --topics or run `klamm schema copy --from URL`; otherwise the schemas are lost \
+         when the source is shut down",
     );
     findings.add_for_names(
         Differs,
         "schemas",
         topics_with(survey, Content::ConfluentFormat),
         "the first records look like Confluent's wire format",
-        "keep the registry and its schema ids, since Klamm has no registry of its own; set \
-         klamm.schema.registry.url for tables and searches",
+        "consumers need the same schema ids: mirror _schemas or run `klamm schema copy --from URL`; \
+         or keep the registry, and set klamm.schema.registry.url for tables and searches",
     );
     findings.add_for_names(
         Differs,
         "schemas",
         topics_with(survey, Content::GlueFormat),
         "the first records look like the wire format of AWS Glue Schema Registry",
-        "keep the registry and the clients' IAM permissions for it; Klamm's tables and searches \
-         do not decode this format",
+        "keep the registry and the clients' IAM permissions for it; set \
+         klamm.schema.glue.enable=true for tables and searches",
     );
 }
 

@@ -55,6 +55,9 @@ pub(super) struct Queue<T> {
     stamp: Option<Stamp>,
     /// Limits the records per batch while a refused batch is bisected. The limit ends when the queue is empty.
     records_max: usize,
+    /// How many records remain of a batch whose invalid ones were removed. No newer record joins them, or a sender
+    /// that keeps sending invalid records would spoil every batch.
+    remainder: Option<usize>,
     retry_at: Instant,
 }
 
@@ -107,6 +110,7 @@ impl<T> Default for Queue<T> {
             batch: None,
             stamp: None,
             records_max: usize::MAX,
+            remainder: None,
             retry_at: Instant::START,
         }
     }
@@ -147,7 +151,7 @@ impl<T> Queue<T> {
         let fitting = self
             .waiting
             .iter()
-            .take(self.records_max)
+            .take(self.remainder.take().unwrap_or(self.records_max))
             .take_while(|entry| {
                 bytes += entry.record.size_bytes();
                 bytes <= BATCH_BYTES_MAX
@@ -201,7 +205,13 @@ impl<T> Queue<T> {
             mut invalid_records,
         } = rejection;
         let mut batch = self.batch.take().expect("a batch in flight is kept");
-        if error.code.is_retriable() {
+        let count = batch.entries.len();
+        invalid_records.retain(|index, _| *index < count);
+        // A leader that names records has not written the batch. If it cannot check their schema ids, they fail with
+        // its retriable error, so that the others need not wait.
+        if error.code.is_retriable()
+            && (invalid_records.is_empty() || batch.ambiguous_error.is_some())
+        {
             // Retry with the same stamp. The batch may be in the log: even a broker that has lost its leadership
             // may have replicated it first.
             batch.is_in_flight = false;
@@ -212,13 +222,15 @@ impl<T> Queue<T> {
             self.retry_at = now + RETRY_PAUSE;
             return;
         }
-        let count = batch.entries.len();
-        invalid_records.retain(|index, _| *index < count);
         match error.code {
             // An earlier attempt may have succeeded. With another stamp, the records could be written twice.
-            _ if batch.ambiguous_error.is_some() => return batch.fail(&error, outcomes),
+            _ if batch.ambiguous_error.is_some() => {
+                return batch.fail_after_retry(&error, &invalid_records, outcomes);
+            }
             // The leader has named the invalid records. The others get a new batch.
-            _ if !invalid_records.is_empty() => {}
+            _ if !invalid_records.is_empty() => {
+                self.remainder = Some(count - invalid_records.len()).filter(|count| *count > 0);
+            }
             // The log has lost earlier batches. A new epoch starts again at sequence 0.
             E::OutOfOrderSequenceNumber | E::UnknownProducerId | E::InvalidProducerEpoch => {}
             // The leader has not said which record is at fault. Halve the batches until that record is alone.
@@ -271,6 +283,26 @@ impl<T> Queue<T> {
 }
 
 impl<T> Batch<T> {
+    /// Fails a batch that may be in the log. If the leader has named the invalid records, the others get the earlier,
+    /// retriable error: their senders would drop them after a permanent one.
+    fn fail_after_retry(
+        self,
+        error: &ProduceError,
+        invalid_records: &BTreeMap<usize, String>,
+        outcomes: &mut Outcomes<T>,
+    ) {
+        let earlier_error = self.ambiguous_error.expect("the batch was retried");
+        for (index, entry) in self.entries.into_iter().enumerate() {
+            let mut error = match invalid_records.get(&index) {
+                Some(reason) => ProduceError::new(error.code, Some(reason)),
+                None if invalid_records.is_empty() => error.clone(),
+                None => earlier_error.clone(),
+            };
+            error.may_be_written = true;
+            outcomes.push((entry.token, Err(error)));
+        }
+    }
+
     fn fail(self, error: &ProduceError, outcomes: &mut Outcomes<T>) {
         let error = ProduceError {
             may_be_written: self.ambiguous_error.is_some(),

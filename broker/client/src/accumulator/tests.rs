@@ -246,6 +246,70 @@ fn a_bad_record_fails_alone() {
     }
 }
 
+/// Writes record 0 to one partition, and a new invalid record before each attempt. The first attempts get no
+/// response, and the leader refuses invalid records with `code`. Returns the errors of records 0 and 7.
+fn errors_beside_invalid_records(lost_attempts: u32, code: ErrorCode) -> [Option<ErrorCode>; 2] {
+    let mut world = World::new(4);
+    let leaders = || Ok(vec![Some(BrokerId(0)), None, None]);
+    world
+        .accumulator
+        .on_producer_id(world.now, Some(ProducerId(1)));
+    world
+        .accumulator
+        .on_leaders(world.now, &world.topic, leaders());
+    world.push(0);
+    for attempt in 0..3 {
+        world
+            .accumulator
+            .on_leaders(world.now, &world.topic, leaders());
+        world.push(attempt * 50 + 7);
+        world.now = world.now + RETRY_PAUSE;
+        let Some(Request::Produce(destination, mut batches)) =
+            world.accumulator.poll(world.now).pop()
+        else {
+            panic!("a batch is due");
+        };
+        let PartitionBatch {
+            topic,
+            partition,
+            bytes,
+        } = batches.remove(0);
+        let result = match attempt < lost_attempts {
+            true => Err(rejection(ErrorCode::NetworkException)),
+            false => world.logs[0].append(bytes).map_err(|refusal| Rejection {
+                error: ProduceError::new(code, None),
+                ..refusal
+            }),
+        };
+        let result = BatchResult {
+            topic,
+            partition,
+            result,
+        };
+        world
+            .accumulator
+            .on_produce_response(world.now, destination, [result]);
+    }
+    let outcomes = BTreeMap::from_iter(world.accumulator.outcomes);
+    [0, 7].map(|number| outcomes[&number].as_ref().err().map(|error| error.code))
+}
+
+#[test]
+fn a_stream_of_invalid_or_unchecked_records_does_not_starve_the_others() {
+    for code in [ErrorCode::InvalidRecord, ErrorCode::NotEnoughReplicas] {
+        assert_eq!(errors_beside_invalid_records(0, code), [None, Some(code)]);
+    }
+}
+
+#[test]
+fn after_a_lost_response_only_the_invalid_record_gets_a_permanent_error() {
+    let errors = errors_beside_invalid_records(1, ErrorCode::InvalidRecord);
+    assert_eq!(
+        errors,
+        [ErrorCode::NetworkException, ErrorCode::InvalidRecord].map(Some)
+    );
+}
+
 #[test]
 fn a_producer_id_is_replaced_when_its_epochs_are_used_up() {
     let mut world = World::new(2);

@@ -38,6 +38,7 @@ mod tables;
 mod topics;
 mod unclean;
 mod users;
+mod validation;
 
 #[cfg(test)]
 mod tests;

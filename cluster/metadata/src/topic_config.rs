@@ -16,6 +16,7 @@ mod remote;
 mod table;
 mod tables;
 mod throttled;
+mod validation;
 
 pub use obsolete::{OBSOLETE_SETTINGS, obsolete};
 pub use relay::{RELAY_SETTING, RelayMode, RelayRefusal};
@@ -23,6 +24,7 @@ pub use remote::{RemoteConfig, RemoteRefusal};
 pub use table::TOPIC_SETTINGS;
 pub use tables::TableSettings;
 pub use throttled::ThrottledReplicas;
+pub use validation::{NameStrategy, PartValidation, ValidationRefusal, ValidationSettings};
 
 /// Names and values as text, sorted by name.
 pub type Configs = BTreeMap<String, String>;
@@ -96,6 +98,8 @@ pub struct TopicConfig {
     pub remote: RemoteConfig,
     /// The settings of the topic's table.
     pub table: TableSettings,
+    /// The settings for the validation of schema ids.
+    pub validation: ValidationSettings,
     /// `leader.replication.throttled.replicas`.
     pub leader_throttled: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`.
@@ -163,6 +167,7 @@ impl TopicConfig {
                 most: config.max_compaction_lag_ms,
             });
         }
+        config.validation.check_strategies(overrides)?;
         Ok(config.check_remote()?)
     }
 
@@ -215,6 +220,7 @@ impl TopicConfig {
         has_relay_store: false,
         remote: RemoteConfig::NONE,
         table: TableSettings::NONE,
+        validation: ValidationSettings::NONE,
         leader_throttled: ThrottledReplicas::NONE,
         follower_throttled: ThrottledReplicas::NONE,
     };
@@ -289,6 +295,14 @@ impl TopicConfig {
             "klamm.table.error.prefix" => self.table.error_prefix = text(value).to_owned(),
             "klamm.table.flush.bytes" => self.table.flush_bytes = unsigned(value),
             "klamm.table.flush.ms" => self.table.flush_ms = unsigned(value),
+            validation::KEY_VALIDATION => {
+                self.validation.key.is_enabled = *value == Value::Boolean(true)
+            }
+            validation::VALUE_VALIDATION => {
+                self.validation.value.is_enabled = *value == Value::Boolean(true)
+            }
+            validation::KEY_STRATEGY => self.validation.key.strategy = name_strategy(value),
+            validation::VALUE_STRATEGY => self.validation.value.strategy = name_strategy(value),
             // Settings without effect. The table explains why.
             _ => {}
         }
@@ -356,6 +370,10 @@ fn compression(value: &Value) -> Option<Compression> {
     }
 }
 
+fn name_strategy(value: &Value) -> NameStrategy {
+    NameStrategy::of(text(value)).unwrap_or_default()
+}
+
 fn timestamp_type(value: &Value) -> TimestampType {
     match text(value) {
         "LogAppendTime" => TimestampType::LogAppendTime,
@@ -383,8 +401,8 @@ mod tests {
     #[test]
     fn the_table_has_every_topic_setting_of_kafka_4_4_with_a_valid_default() {
         let mut names: Vec<_> = TOPIC_SETTINGS.rows().map(|row| row.name).collect();
-        // Kafka 4.4 has 37 visible topic settings, and one for tests. The others are Klamm's.
-        names.retain(|name| !name.starts_with("klamm."));
+        // Kafka 4.4 has 37 visible topic settings, and one for tests. The others are Klamm's and Confluent's.
+        names.retain(|name| !name.starts_with("klamm.") && !name.starts_with("confluent."));
         assert_eq!(names.len(), 38);
         names.sort_unstable();
         names.dedup();

@@ -101,6 +101,7 @@ impl Controller<'_> {
                     let mut wanted = configs(&resource, changes)?;
                     if resource.kind == ResourceKind::Topic {
                         wanted.retain(|key, _| obsolete(key).is_none());
+                        self.discard_unused_validation(&mut wanted);
                     }
                     self.check(&resource, &wanted, &records)?;
                     self.check_exists(&resource)?;
@@ -286,6 +287,7 @@ impl Controller<'_> {
                     .check_remote_after(&self.topic_defaults.with(before))
                     .map_err(ConfigError::from)?;
                 self.check_table(&resource.name, (configs, before), records)?;
+                self.check_validation(&resource.name, configs)?;
                 self.check_relay(resource, configs)?;
             }
             ResourceKind::Group => GroupDefaults::of(&self.layers).check(configs)?,

@@ -257,6 +257,7 @@ impl Controller<'_> {
         let name = self.check_name(&topic.name)?;
         let mut configs = non_null(&topic.configs)?;
         configs.retain(|key, _| obsolete(key).is_none());
+        self.discard_unused_validation(&mut configs);
         let config = self.topic_defaults.with(&configs);
         let resource = ConfigResource::new(ResourceKind::Topic, topic.name.as_str());
         // A topic with an id is being restored, and had these settings before. They may contradict
@@ -266,6 +267,7 @@ impl Controller<'_> {
             let nothing = Configs::new();
             self.check_table(&topic.name, (&configs, &nothing), records)?;
             self.check_relay(&resource, &configs)?;
+            self.check_validation(&topic.name, &configs)?;
         }
         let partitions = self.assign(topic, turn, room)?;
         match name.as_str() {

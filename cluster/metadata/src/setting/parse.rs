@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use super::{Kind, NetworkRacks, Setting, SupportLevel, ValidValues};
-use crate::topic_config::{RelayRefusal, RemoteRefusal};
+use crate::topic_config::{RelayRefusal, RemoteRefusal, ValidationRefusal};
 
 /// A parsed value. It is printed in the same format as in Kafka (`ConfigDef.convertToString`).
 #[derive(Clone, Debug, PartialEq)]
@@ -69,6 +69,9 @@ pub enum ConfigError {
     /// The relay cannot be turned on.
     #[error(transparent)]
     Relay(#[from] RelayRefusal),
+    /// The validation of schema ids cannot be turned on.
+    #[error(transparent)]
+    Validation(#[from] ValidationRefusal),
     /// These settings do not allow a table.
     #[error("{0}")]
     Table(String),

@@ -1,6 +1,7 @@
 //! The table of topic settings: all settings of Kafka 4.4 (`LogConfig`, `TopicConfig`) with their
 //! defaults and ranges, the broker settings that provide their defaults, and Klamm's own.
 
+use super::validation::VALIDATION;
 use super::{RELAY_SETTING, RelayMode};
 use crate::setting::{Kind, Setting, Synonym, Table, Unit, ValidValues, setting};
 
@@ -13,6 +14,7 @@ pub static TOPIC_SETTINGS: Table = Table::new(&[
     REPLICATION,
     REMOTE,
     TABLES,
+    VALIDATION,
 ]);
 
 /// Kafka's value for "never": the largest 64-bit number.

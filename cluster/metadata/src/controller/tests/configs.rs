@@ -658,3 +658,60 @@ fn the_relay_needs_two_racks_and_its_level_but_only_when_it_is_turned_on() {
     );
     assert_eq!(alter(&mut world, TOPIC, "t1", &relay("all")).0, 40);
 }
+
+const VALIDATION: &str = "confluent.value.schema.validation";
+const STRATEGY: &str = "confluent.value.subject.name.strategy";
+
+#[test]
+fn schema_validation_needs_its_level_but_only_when_it_is_turned_on() {
+    let mut world = with_topic();
+    world.set_level(crate::SCHEMAS_LEVEL - 1);
+    let unused = [
+        change(VALIDATION, SET, Some("false")),
+        change(STRATEGY, SET, Some("RecordNameStrategy")),
+    ];
+    assert_eq!(alter(&mut world, TOPIC, "t1", &unused).0, 0);
+    assert!(world.image.configs(ResourceKind::Topic, "t1").is_empty());
+
+    world.check_needs_level(crate::SCHEMAS_LEVEL, |world| {
+        alter(world, TOPIC, "t1", &[change(VALIDATION, SET, Some("true"))]).0
+    });
+    world.check_needs_level(crate::SCHEMAS_LEVEL, |world| {
+        told(world.create(validated("t2"))).0
+    });
+    for topic in ["t1", "t2"] {
+        let stored = world.image.configs(ResourceKind::Topic, topic);
+        assert_eq!(*stored, configs(&[(VALIDATION, "true")]));
+    }
+}
+
+#[test]
+fn schema_validation_needs_a_known_strategy_and_an_ordinary_topic() {
+    let mut world = with_topic();
+    let mut set = |key, value| alter(&mut world, TOPIC, "t1", &[change(key, SET, Some(value))]);
+    assert_eq!(set(STRATEGY, "com.shop.RecordNameStrategy").0, 0);
+    let (code, text) = set(VALIDATION, "true");
+    assert!(code == 40 && text.contains("but is com.shop."), "{text}");
+    assert_eq!(
+        set(
+            STRATEGY,
+            "io.confluent.kafka.serializers.subject.RecordNameStrategy"
+        )
+        .0,
+        0
+    );
+    assert_eq!(set(VALIDATION, "true").0, 0);
+    assert_eq!(set(STRATEGY, "").0, 40);
+
+    for topic in ["_schemas", "__consumer_offsets"] {
+        let (_, text) = told(world.create(validated(topic)));
+        assert!(text.contains("internal topics"), "{text}");
+    }
+}
+
+fn validated(name: &str) -> NewTopic {
+    NewTopic {
+        configs: vec![(VALIDATION.to_owned(), Some("true".to_owned()))],
+        ..NewTopic::with_defaults(name)
+    }
+}

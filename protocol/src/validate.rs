@@ -6,10 +6,12 @@
 
 mod error;
 
-pub use error::{ProduceError, RecordFault, RecordFaultKind};
+pub use error::{ProduceError, RecordFault, RecordFaultKind, SchemaFault};
 
 use bytes::Bytes;
-use klamm_model::record_batch::{BatchHeader, Compression, RecordBatch, TimestampType};
+use klamm_model::record_batch::{
+    BatchHeader, Compression, RecordBatch, RecordFactsIter, TimestampType,
+};
 use klamm_model::{Offset, Timestamp};
 
 /// How thoroughly a batch is checked (`klamm.produce.validate`).
@@ -62,11 +64,26 @@ const ZSTD_FROM: i16 = 7;
 
 /// Validates the records of one partition of a Produce request. Adds the number of decompressed
 /// bytes to `inflated_bytes`, even if the batch is refused.
+#[inline]
 pub fn validate(
     records: Option<Bytes>,
     rules: &ProduceRules,
     now: Timestamp,
     inflated_bytes: &mut usize,
+) -> Result<ValidBatch, ProduceError> {
+    validate_and_inspect(records, rules, now, inflated_bytes, None)
+}
+
+/// Gets the well-formed records of a batch, so that a further check need not decompress them again.
+pub type Inspector<'a> = &'a mut dyn FnMut(RecordFactsIter<'_>);
+
+/// Like [`validate`]. If the batch is valid, the inspector has seen its records, at any [`Depth`].
+pub fn validate_and_inspect(
+    records: Option<Bytes>,
+    rules: &ProduceRules,
+    now: Timestamp,
+    inflated_bytes: &mut usize,
+    inspector: Option<Inspector<'_>>,
 ) -> Result<ValidBatch, ProduceError> {
     let mut batch = only_batch(records.unwrap_or_default(), rules)?;
     check_header(batch.header(), rules)?;
@@ -78,7 +95,7 @@ pub fn validate(
         .check_frame(batch.record_bytes())
         .map_err(ProduceError::Frame)?;
     let mut target = rules.compression.filter(|(target, _)| *target != codec);
-    if target.is_some() || needs_records(batch.header(), rules, now) {
+    if target.is_some() || needs_records(batch.header(), rules, now) || inspector.is_some() {
         let inflated = batch.inflated_record_bytes(rules.inflated_bytes_max);
         if codec != Compression::None {
             // If decompression failed, it is unknown how far it got.
@@ -89,6 +106,9 @@ pub fn validate(
         }
         let mut inflated = inflated.map_err(ProduceError::Records)?;
         let mut summary = check_records(&batch, &inflated, rules, now)?;
+        if let Some(inspect) = inspector {
+            inspect(batch.facts(&inflated));
+        }
         if !summary.has_consecutive_offsets {
             // Kafka stores such records unchanged if they are not compressed. Its consumers then
             // skip some of them, or later ones.

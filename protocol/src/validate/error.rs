@@ -117,6 +117,21 @@ pub enum ProduceError {
     /// Some records are invalid, so the whole batch is refused.
     #[error("{}", summary(.0))]
     Faulty(Vec<RecordFault>),
+    /// Some records lack a schema id that the topic accepts.
+    #[error("{}", schema_summary(.0))]
+    WrongSchemas(Vec<SchemaFault>),
+    /// The schema ids of some records cannot be checked at the moment.
+    #[error("{}", schema_summary(.0))]
+    UncheckedSchemas(Vec<SchemaFault>),
+}
+
+/// A record whose schema id is not accepted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SchemaFault {
+    /// Position of the record in the batch, from 0.
+    pub index: i32,
+    /// The text for the client.
+    pub reason: String,
 }
 
 /// An invalid record.
@@ -184,7 +199,9 @@ impl ProduceError {
             Self::Faulty(faults) if faults.iter().any(RecordFault::is_of_time) => {
                 ErrorCode::InvalidTimestamp
             }
-            Self::Faulty(_) => ErrorCode::InvalidRecord,
+            Self::Faulty(_) | Self::WrongSchemas(_) => ErrorCode::InvalidRecord,
+            // All clients retry after this error, and know that nothing was written.
+            Self::UncheckedSchemas(_) => ErrorCode::NotEnoughReplicas,
         }
     }
 
@@ -192,6 +209,8 @@ impl ProduceError {
     pub fn message(&self, partition: &TopicPartition) -> String {
         match self {
             Self::Faulty(_)
+            | Self::WrongSchemas(_)
+            | Self::UncheckedSchemas(_)
             | Self::NoBatch { .. }
             | Self::SeveralBatches { .. }
             | Self::Frame(_)
@@ -200,7 +219,21 @@ impl ProduceError {
         }
     }
 
-    /// The invalid records, sent from version 8 on (KIP-467).
+    /// The position and the reason of each refused record, sent from version 8 on (KIP-467).
+    pub fn record_errors(&self) -> Vec<(i32, String)> {
+        if let Self::WrongSchemas(faults) | Self::UncheckedSchemas(faults) = self {
+            return faults
+                .iter()
+                .map(|fault| (fault.index, fault.reason.clone()))
+                .collect();
+        }
+        let faults = self.record_faults().iter();
+        faults
+            .map(|fault| (fault.index, fault.kind.to_string()))
+            .collect()
+    }
+
+    /// The records that break Kafka's own rules.
     pub fn record_faults(&self) -> &[RecordFault] {
         match self {
             Self::Faulty(faults) => faults,
@@ -234,4 +267,15 @@ fn summary(faults: &[RecordFault]) -> String {
         "One or more records have been rejected due to {} record errors in total",
         faults.len()
     )
+}
+
+/// Quotes the first reason, since many clients do not show those of single records.
+fn schema_summary(faults: &[SchemaFault]) -> String {
+    let summary = |fault: &SchemaFault| {
+        format!(
+            "Record {} of the batch is refused: {}",
+            fault.index, fault.reason
+        )
+    };
+    faults.first().map(summary).unwrap_or_default()
 }

@@ -34,6 +34,14 @@ impl PartitionDriver {
         Ok(self.staging.push(batch, self.epoch, self.log.producers()))
     }
 
+    /// Whether a client's batch repeats one that is staged or in the log.
+    pub fn is_duplicate(&self, batch: &RecordBatch) -> bool {
+        let checked = self
+            .staging
+            .check(batch, AppendOrigin::Client, self.log.producers());
+        matches!(checked, Ok(Some(_)))
+    }
+
     /// The batches that are accepted while this replica leads.
     pub fn intake(&self) -> Intake {
         self.intake

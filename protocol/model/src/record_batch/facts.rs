@@ -24,6 +24,36 @@ pub struct RecordFacts<'a> {
     pub(super) after_timestamp: &'a [u8],
 }
 
+/// Few callers need these parts, so they are parsed again instead of being kept for each record.
+impl<'a> RecordFacts<'a> {
+    /// The record's value.
+    pub fn value(&self) -> Option<&'a [u8]> {
+        take_nullable(&mut self.after_key()?)?
+    }
+
+    /// The value of the last header with this name; `None` if it is missing or null.
+    pub fn last_header(&self, name: &str) -> Option<&'a [u8]> {
+        let mut rest = self.after_key()?;
+        take_nullable(&mut rest)?; // value
+        let mut last = None;
+        for _ in 0..take_length(&mut rest)? {
+            let header_name = take_nullable(&mut rest)??;
+            let header_value = take_nullable(&mut rest)?;
+            if header_name == name.as_bytes() {
+                last = header_value;
+            }
+        }
+        last
+    }
+
+    fn after_key(&self) -> Option<&'a [u8]> {
+        let mut rest = self.after_timestamp;
+        varint::take(&mut rest)?; // offset delta
+        take_nullable(&mut rest)?;
+        Some(rest)
+    }
+}
+
 /// Iterates over the metadata of a batch's records, in order. Returns an error and ends if a record
 /// is malformed, records are missing, or bytes are left over.
 #[derive(Debug)]

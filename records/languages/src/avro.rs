@@ -26,6 +26,17 @@ pub(crate) struct AvroSchema {
     referenced: BTreeSet<TypeId>,
 }
 
+impl AvroSchema {
+    /// The full name of the top type. Python's serializer also names subjects after primitive types.
+    pub(crate) fn record_name(&self) -> Option<&str> {
+        let top = &self.types[self.top];
+        match top.kind {
+            Kind::Primitive(keyword) => Some(keyword),
+            _ => top.name().map(Name::full),
+        }
+    }
+}
+
 /// A position in [`AvroSchema::types`].
 type TypeId = usize;
 

@@ -25,6 +25,10 @@ pub(crate) struct JsonSchema {
 }
 
 impl JsonSchema {
+    pub(crate) fn title(&self) -> Option<&str> {
+        self.json.get_text("title")
+    }
+
     pub(crate) fn canonical_text(&self) -> String {
         self.json.to_string()
     }

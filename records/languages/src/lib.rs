@@ -15,13 +15,15 @@ mod protobuf;
 mod comparison;
 mod json;
 mod problem;
+mod record_type;
 mod source;
 
 #[cfg(test)]
 mod testing;
 
 pub use comparison::{Policy, Verdict};
-pub use klamm_schema::SchemaKind;
+pub use klamm_schema::{SchemaId, SchemaKind};
 pub use problem::Problem;
+pub use record_type::RecordType;
 pub use schema::{Format, Schema};
 pub use source::{REFERENCES_MAX, ReferencedText, Source, Strictness};

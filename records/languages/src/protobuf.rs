@@ -12,6 +12,7 @@ mod names;
 mod normalize;
 mod options;
 mod print;
+mod record_types;
 mod text;
 mod visit;
 

@@ -7,6 +7,7 @@ use crate::comparison::{Policy, Verdict};
 use crate::json_schema::JsonSchema;
 use crate::problem::{Path, Problem};
 use crate::protobuf::ProtobufSchema;
+use crate::record_type::RecordType;
 use crate::source::{Source, Strictness};
 
 /// A valid schema with all that it references.
@@ -72,6 +73,19 @@ impl Schema {
             (Language::Protobuf(own), Language::Protobuf(other)) => own.is_equivalent_to(other),
             _ => false,
         }
+    }
+
+    /// The types of records that have a name. A type appears once for each way to select it.
+    pub fn record_types(&self) -> Vec<RecordType> {
+        let name = match &self.0 {
+            Language::Avro(schema) => schema.record_name(),
+            Language::Json(schema) => schema.title(),
+            Language::Protobuf(schema) => return schema.record_types(),
+        };
+        Vec::from_iter(name.map(|name| RecordType {
+            name: name.to_owned(),
+            selector: Vec::new(),
+        }))
     }
 
     /// Checks whether a consumer with this schema can read the records that were written with `writer`.

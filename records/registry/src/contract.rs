@@ -61,6 +61,15 @@ enum RuleMember {
 }
 
 impl Contract {
+    /// Whether a rule has this type, such as `ENCRYPT`.
+    pub fn has_rule_of_type(&self, name: &str) -> bool {
+        let phases = self
+            .rule_set
+            .iter()
+            .flat_map(|set| [&set.migration_rules, &set.domain_rules, &set.encoding_rules]);
+        phases.flatten().any(|rule| rule.text("type") == Some(name))
+    }
+
     pub(crate) fn property(&self, key: &str) -> Option<&str> {
         self.metadata
             .as_ref()?

@@ -55,7 +55,8 @@ impl Definition {
 }
 
 impl Reference {
-    pub(crate) fn target(&self, referrer: &Subject) -> SubjectVersion {
+    /// The version that this reference names in a schema of `referrer`.
+    pub fn target(&self, referrer: &Subject) -> SubjectVersion {
         referrer.resolve(&self.subject).at(self.version)
     }
 }

@@ -30,8 +30,8 @@ pub enum Refusal {
     Incompatible(Vec<Problem>),
     #[error("the schema is invalid: {0}")]
     InvalidSchema(String),
-    #[error("a version is `latest`, -1, or a number from 1 version={0}")]
-    InvalidVersion(i32),
+    #[error("a version is `latest`, -1, or a number from 1 version={0:.100}")]
+    InvalidVersion(String),
     #[error("the configuration is invalid: {0}")]
     InvalidConfig(String),
     #[error("the modes are READWRITE, READONLY, READONLY_OVERRIDE and IMPORT")]

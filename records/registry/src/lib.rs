@@ -19,8 +19,10 @@ pub use config::{Config, Level, Mode};
 pub use contract::{Contract, Metadata, Rule, RuleSet};
 pub use definition::{Definition, Guid, Reference};
 pub use error::Refusal;
+pub use klamm_languages::SchemaId;
 pub use names::{ContextId, Id, Subject, SubjectVersion, Version};
 pub use record::{Record, SkippedRecord};
 pub use registry::{
-    Decision, Deletion, Filter, Force, Proposal, Registration, Registry, VersionEntry,
+    Acceptance, Decision, Deletion, Filter, Force, Proposal, ReferencedSchema, Registration,
+    Registry, SubjectRule, VersionEntry,
 };

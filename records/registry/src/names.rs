@@ -161,7 +161,7 @@ impl Version {
     pub(crate) fn check(self) -> Result<(), Refusal> {
         match self == Self::LATEST || self.0 > 0 {
             true => Ok(()),
-            false => Err(Refusal::InvalidVersion(self.0)),
+            false => Err(Refusal::InvalidVersion(self.0.to_string())),
         }
     }
 }

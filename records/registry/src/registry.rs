@@ -4,6 +4,7 @@
 //! - Each version names an id that has a schema, and each schema has at least one version.
 //! - The highest id of a context never falls, even after compaction.
 
+mod accepting;
 mod apply;
 mod reading;
 
@@ -23,8 +24,10 @@ use crate::config::{Config, Mode};
 use crate::definition::{Definition, Guid};
 use crate::names::{ContextId, Id, Subject, SubjectVersion};
 use crate::record::{Key, Record};
+pub use accepting::{Acceptance, SubjectRule};
 pub use deleting::Deletion;
 pub use lookup::Proposal;
+pub use parsing::ReferencedSchema;
 pub use reading::{Filter, VersionEntry};
 pub use registering::Registration;
 

@@ -1,6 +1,7 @@
 //! Assigns ids. An id that meant two schemas would make consumers decode wrong values, without an error.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use super::{Decision, Registry, VersionEntry};
 use crate::definition::Definition;
@@ -20,9 +21,13 @@ impl Registry {
 
     /// Skips ids after the end of the log may have been lost. Records of other topics can still have the ids from there.
     pub fn skip_ids(&self) -> Decision<()> {
-        // The global context stands for those contexts that were lost entirely.
-        let mut contexts: BTreeSet<_> = self.highest_ids.keys().cloned().collect();
-        contexts.insert(Subject::global_context());
+        // The global context stands for those contexts that were lost entirely. Its record comes last, and so shows that
+        // the others were written.
+        let global = Subject::global_context();
+        let contexts = self
+            .highest_ids
+            .keys()
+            .filter(|context| **context != global);
         let skip = |context| {
             Record::highest_id(
                 context,
@@ -30,9 +35,16 @@ impl Registry {
             )
         };
         Decision {
-            records: contexts.iter().map(skip).collect(),
+            records: contexts.chain([&global]).map(skip).collect(),
             response: (),
         }
+    }
+
+    /// Whether this is the key of the last record of [`skip_ids`](Self::skip_ids). No other decision writes it.
+    pub fn ends_skipping_ids(key: &[u8]) -> bool {
+        static KEY: LazyLock<Vec<u8>> =
+            LazyLock::new(|| Key::KlammHighestId((&Subject::global_context()).into()).encode());
+        key == *KEY
     }
 
     /// The id that the definition has in the subject's context, or else the next one.

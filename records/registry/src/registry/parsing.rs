@@ -1,7 +1,6 @@
 //! Parses a definition together with the schemas that it references.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use klamm_languages::{Format, REFERENCES_MAX, ReferencedText, Schema, Source, Strictness};
 
@@ -19,15 +18,31 @@ struct ReferencedSchemas {
     names: BTreeSet<String>,
 }
 
-struct ReferencedSchema {
-    name: String,
-    definition: Arc<Definition>,
+/// A schema that another one references.
+#[derive(Debug)]
+pub struct ReferencedSchema {
+    /// The name under which it is used.
+    pub name: String,
+    /// Its version.
+    pub entry: VersionEntry,
 }
 
 impl Registry {
     /// Prints a stored schema in another format.
     pub fn print(&self, entry: &VersionEntry, format: Format) -> Result<String, Refusal> {
         Ok(self.parse_stored(entry)?.print(format)?)
+    }
+
+    /// The schemas that a version references, directly or through others. Each comes after those that it references.
+    pub fn references_of(&self, entry: &VersionEntry) -> Result<Vec<ReferencedSchema>, Refusal> {
+        let mut referenced = ReferencedSchemas::default();
+        self.collect_references(
+            &entry.key.subject,
+            &entry.definition,
+            Filter::All,
+            &mut referenced,
+        )?;
+        Ok(referenced.list)
     }
 
     pub(super) fn parse_stored(&self, entry: &VersionEntry) -> Result<Schema, Refusal> {
@@ -51,7 +66,7 @@ impl Registry {
         let references: Vec<_> = references
             .map(|schema| ReferencedText {
                 name: &schema.name,
-                text: &schema.definition.text,
+                text: &schema.entry.definition.text,
             })
             .collect();
         let source = Source {
@@ -91,7 +106,7 @@ impl Registry {
             self.collect_references(&target.subject, &entry.definition, filter, referenced)?;
             referenced.list.push(ReferencedSchema {
                 name: reference.name.clone(),
-                definition: entry.definition,
+                entry,
             });
         }
         Ok(())

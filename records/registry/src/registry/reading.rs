@@ -44,7 +44,19 @@ pub struct VersionEntry {
     pub definition: Arc<Definition>,
 }
 
+impl VersionEntry {
+    /// The id with its context.
+    pub fn context_id(&self) -> ContextId {
+        self.key.subject.id(self.id)
+    }
+}
+
 impl Registry {
+    /// The number of ids that have a schema, in all contexts.
+    pub fn schema_count(&self) -> usize {
+        self.schemas.len()
+    }
+
     /// All contexts, beginning with the default one.
     pub fn contexts(&self) -> impl Iterator<Item = Subject> {
         [Subject::default()]
@@ -148,6 +160,13 @@ impl Registry {
         keys.filter_map(move |key| self.entry(key, filter))
     }
 
+    /// All versions with this GUID, even soft-deleted ones.
+    pub fn by_guid(&self, guid: Guid) -> impl Iterator<Item = VersionEntry> + use<'_> {
+        self.ids_with(guid)
+            .iter()
+            .flat_map(|id| self.versions_with(id, Filter::All))
+    }
+
     /// The ids that have this GUID, beginning with the default context.
     pub fn ids_with(&self, guid: Guid) -> &[ContextId] {
         self.ids_by_guid.get(&guid).map_or(&[], Vec::as_slice)
@@ -179,12 +198,8 @@ impl Registry {
         self.versions(subject, Filter::Live).next_back()
     }
 
-    /// Like [`entry`](Self::entry), but the version may be [`Version::LATEST`].
-    pub(super) fn requested_entry(
-        &self,
-        key: &SubjectVersion,
-        filter: Filter,
-    ) -> Option<VersionEntry> {
+    /// A version of exactly this subject, which may be [`Version::LATEST`].
+    pub fn requested_entry(&self, key: &SubjectVersion, filter: Filter) -> Option<VersionEntry> {
         match key.version {
             Version::LATEST => self.latest(&key.subject),
             _ => self.entry(key, filter),

@@ -1,5 +1,6 @@
 //! A registry with its log, and short ways to write requests.
 
+mod accepting;
 mod formats;
 mod histories;
 mod requests;

@@ -40,4 +40,4 @@ pub use self::plans::{Plans, plans};
 pub(super) use self::records::batches;
 pub(super) use self::scheduling::start_when_due;
 pub use self::settings::TABLE_CHECKS;
-pub use crate::clients::registry::Registry;
+pub use crate::clients::registry::{BuiltInRegistry, Registry};

@@ -6,6 +6,7 @@ use std::time::Duration;
 use klamm_data_plane::partition::Partition;
 use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
+use klamm_settings::SCHEMAS_TOPIC;
 
 use crate::objects::agreement::{agree, agree_on_start, wait_until_settled};
 use crate::objects::copying::{self, CopyError};
@@ -112,7 +113,11 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
     let committed = driver.decided_offset();
     let end = state.map_or(log_start, |state| state.end());
     let waits_for = log_task(partition).waits_for(archiver.shard.clock.now());
-    let interval = archiver.shard.config().archive.interval;
+    let interval = match partition.id().topic.as_str() {
+        // A recovery must not restore records without their schemas.
+        SCHEMAS_TOPIC => Duration::ZERO,
+        _ => archiver.shard.config().archive.interval,
+    };
     let situation = Situation {
         is_settled: driver.can_change_archive(),
         state,

@@ -124,6 +124,11 @@ pub enum SettingsConflict {
         "klamm.http.listeners must look like 127.0.0.1:8080, or be empty for none klamm.http.listeners={0}"
     )]
     HttpListener(String),
+    /// An address of the schema registry is malformed.
+    #[error(
+        "klamm.registry.listeners must look like 127.0.0.1:8081, without a scheme, or be empty for none value={0}"
+    )]
+    RegistryListener(String),
     /// An address for devices is malformed.
     #[error(
         "{setting} must look like 0.0.0.0:8082, without a scheme, or be empty for none value={text}"

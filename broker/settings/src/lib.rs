@@ -52,7 +52,9 @@ pub use memory::MemoryBudget;
 pub use page::settings_page;
 pub use push::PushConfig;
 pub use quorum::QuorumError;
-pub use registry::{RegistryConfig, RegistryServer};
+pub use registry::{
+    REGISTRY_LISTENER, RegistryConfig, RegistryListeners, RegistryServer, SCHEMAS_TOPIC,
+};
 pub use relay::RelayConfig;
 use resolve::checked_log_level;
 pub use security::{

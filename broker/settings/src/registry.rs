@@ -1,11 +1,30 @@
-//! The settings of the schema registry.
+//! The settings of the built-in schema registry, and of an external one.
 
 use std::fmt;
 
 use klamm_identity::tls::ClientTls;
 use percent_encoding::percent_decode_str;
 
-/// The schema registry for values that refer to a schema.
+use crate::TlsConfig;
+
+/// The topic of the built-in registry.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
+
+/// The name of the registry's ports in `listener.name.registry.ssl.*`, metrics and the audit log.
+pub const REGISTRY_LISTENER: &str = "REGISTRY";
+
+/// The ports of the built-in registry.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RegistryListeners {
+    /// The hosts and ports to bind.
+    pub addresses: Vec<(String, u16)>,
+    /// Whether the addresses were configured. The default port is left to another registry.
+    pub is_given: bool,
+    /// Encryption, and client certificates; `None` for plaintext.
+    pub tls: Option<TlsConfig>,
+}
+
+/// An external registry, with which tables and searches decode values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegistryConfig {
     /// Its servers, at least one. They all have the same schemas.

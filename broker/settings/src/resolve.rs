@@ -20,6 +20,7 @@ use klamm_model::BrokerId;
 
 use super::ZoneConfig;
 use super::listeners::{ListenerSettings, host_and_port};
+use super::registry::{REGISTRY_LISTENER, RegistryListeners};
 use super::typed::{
     ADMIN_LISTENER, AdminListener, BalanceConfig, BrokerConfig, CleanerConfig, ClusterConfig,
     DiagnosticsConfig, FetchConfig, HTTP_LISTENER, HttpListeners, IdentityConfig, Listener,
@@ -74,7 +75,7 @@ pub(super) fn resolve_with(
     let topic_defaults = TopicConfig::defaults(&layers)
         .with_remote_storage(archive.place.is_some())
         .with_relay_store(relay.place.is_some())
-        .with_schema_registry(archive.registry.is_some())
+        .with_external_registry(archive.registry.is_some())
         .with_rest_catalog(archive.catalogs.rest.is_some());
     Ok(BrokerConfig {
         settings: settings.clone(),
@@ -409,6 +410,27 @@ impl Resolver<'_> {
             host_names: self.list("klamm.http.host.names"),
             is_given: self.layers.fixed.contains_key(NAME),
             tls: self.http_tls(HTTP_LISTENER, of_clients)?,
+            registry: self.registry_listeners(of_clients)?,
+        })
+    }
+
+    fn registry_listeners(
+        &self,
+        of_clients: &[Listener],
+    ) -> Result<RegistryListeners, SettingsConflict> {
+        const NAME: &str = "klamm.registry.listeners";
+        let address = |text: String| match host_and_port(&text) {
+            Some((host, port)) => Ok((host.to_owned(), port)),
+            None => Err(SettingsConflict::RegistryListener(text)),
+        };
+        Ok(RegistryListeners {
+            addresses: self
+                .list(NAME)
+                .into_iter()
+                .map(address)
+                .collect::<Result<_, _>>()?,
+            is_given: self.layers.fixed.contains_key(NAME),
+            tls: self.http_tls(REGISTRY_LISTENER, of_clients)?,
         })
     }
 

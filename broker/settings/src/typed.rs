@@ -17,7 +17,10 @@ use klamm_tiering::{CatalogSettings, S3Settings};
 
 use super::registry::RegistryConfig;
 use super::{AuthorizerConfig, InitialUsers, SecurityConfig, Settings, TlsConfig, TokenConfig};
-use crate::{INGEST_LISTENER, IngestConfig, MQTT_LISTENER, MemoryBudget, PushConfig};
+use crate::{
+    INGEST_LISTENER, IngestConfig, MQTT_LISTENER, MemoryBudget, PushConfig, REGISTRY_LISTENER,
+    RegistryListeners,
+};
 
 /// All settings of a broker.
 #[derive(Clone, Debug, PartialEq)]
@@ -204,11 +207,12 @@ pub struct AdminListener {
 pub const HTTP_LISTENER: &str = "HTTP";
 
 /// The ports that are not for Kafka clients, and have TLS settings with their name.
-pub const OWN_PORTS: [&str; 4] = [
+pub const OWN_PORTS: [&str; 5] = [
     ADMIN_LISTENER,
     HTTP_LISTENER,
     INGEST_LISTENER,
     MQTT_LISTENER,
+    REGISTRY_LISTENER,
 ];
 
 impl BrokerConfig {
@@ -226,6 +230,7 @@ impl BrokerConfig {
             HTTP_LISTENER => self.http.tls.as_ref(),
             INGEST_LISTENER => self.ingest.http.tls.as_ref(),
             MQTT_LISTENER => self.ingest.mqtt.tls.as_ref(),
+            REGISTRY_LISTENER => self.http.registry.tls.as_ref(),
             _ => None,
         }
     }
@@ -245,6 +250,8 @@ pub struct HttpListeners {
     pub is_given: bool,
     /// Encryption, and client certificates; `None` for plaintext.
     pub tls: Option<TlsConfig>,
+    /// `klamm.registry.listeners`. They share the host names and the proxies.
+    pub registry: RegistryListeners,
 }
 
 /// Creation of topics.

@@ -10,8 +10,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::sync::Arc;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use klamm_model::Instant;
@@ -36,7 +37,9 @@ const DEPTH_MAX: usize = 32;
 /// Why a schema could not be fetched.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
-    #[error("values refer to schemas, but klamm.schema.registry.url is not set")]
+    #[error(
+        "values refer to schemas, but none are registered here, and klamm.schema.registry.url is not set"
+    )]
     None,
     #[error("the schema registry does not answer: {0}")]
     Unavailable(String),
@@ -48,9 +51,22 @@ pub enum RegistryError {
     Glue(#[from] GlueError),
 }
 
+/// The broker's own registry, which is used unless `klamm.schema.registry.url` is set.
+pub trait BuiltInRegistry: Send + Sync {
+    /// Whether it has its topic. Until then tables wait, since the URL of another registry may have been forgotten.
+    fn is_in_use(&self) -> bool;
+
+    /// Like [`Registry::schema`]. The error says why the registry is unavailable.
+    fn schema(&self, subject: &str, id: SchemaId) -> SchemaFuture<'_>;
+}
+
+type SchemaFuture<'a> =
+    Pin<Box<dyn Future<Output = Result<Option<RegisteredSchema>, String>> + Send + 'a>>;
+
 /// The client, with its cached answers.
 pub struct Registry {
     config: Option<RegistryConfig>,
+    built_in: OnceLock<Box<dyn BuiltInRegistry>>,
     /// `None` unless `klamm.schema.glue.enable` is set.
     glue: Option<GlueSchemas>,
     /// The index of the server that answered last.
@@ -103,6 +119,7 @@ impl Registry {
     pub(crate) fn new(config: Option<RegistryConfig>, client: WebClient, runtime: Handle) -> Self {
         Self {
             config,
+            built_in: OnceLock::new(),
             glue: None,
             current: AtomicUsize::new(0),
             client,
@@ -113,6 +130,16 @@ impl Registry {
 
     pub(crate) fn with_glue(self, glue: Option<GlueSchemas>) -> Self {
         Self { glue, ..self }
+    }
+
+    /// Sets the broker's own registry, once that runs.
+    pub fn set_built_in(&self, registry: Box<dyn BuiltInRegistry>) {
+        self.built_in.get_or_init(|| registry);
+    }
+
+    fn built_in(&self) -> Option<&dyn BuiltInRegistry> {
+        let registry = self.built_in.get()?.as_ref();
+        (self.config.is_none() && registry.is_in_use()).then_some(registry)
     }
 
     /// Whether `klamm.schema.glue.enable` is set.
@@ -128,6 +155,11 @@ impl Registry {
         id: SchemaId,
         now: Instant,
     ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
+        // It has all schemas in memory, so a cache could only be out of date.
+        if let Some(built_in) = self.built_in().filter(|_| !id.is_in_glue()) {
+            let schema = self.runtime.block_on(built_in.schema(subject, id));
+            return Ok(schema.map_err(RegistryError::Unavailable)?.map(Arc::new));
+        }
         let known = || self.known.lock();
         // The ids of Glue mean the same in all topics.
         let subject = if id.is_in_glue() { "" } else { subject };
@@ -160,6 +192,10 @@ impl Registry {
         id: SchemaId,
     ) -> Result<Option<RegisteredSchema>, RegistryError> {
         let paths = match id {
+            // If Glue is the only registry, one stray value must not make the table wait for another.
+            SchemaId::Number(_) | SchemaId::Guid(_) if self.config.is_none() && self.has_glue() => {
+                return Ok(None);
+            }
             // Some registries find only the ids of the subject itself, but producers may name their
             // subjects after the type.
             SchemaId::Number(_) => vec![path_of_id(&id, subject), format!("schemas/ids/{id}")],
@@ -257,9 +293,9 @@ impl Registry {
         }
     }
 
-    /// Whether `klamm.schema.registry.url` is set.
+    /// Whether `klamm.schema.registry.url` is set, or the built-in registry is in use.
     pub fn is_configured(&self) -> bool {
-        self.config.is_some()
+        self.config.is_some() || self.built_in().is_some()
     }
 
     /// Sends a request to the servers in turn, until one of them answers without a failure of its own.

@@ -65,23 +65,7 @@ fn check(settings: &TableSettings, before: &TableSettings) -> Result<(), String>
             .check_partitioning(None)
             .map_err(|error| error.to_string())?;
     }
-    check_catalog(settings, before)?;
-    let format = &settings.value_format[..];
-    let needs_registry = match format {
-        "avro" | "protobuf" => true,
-        "json-schema" => settings.value_schema.is_empty(),
-        _ => false,
-    };
-    match settings.is_enabled && needs_registry && !settings.has_registry {
-        false => Ok(()),
-        true => Err(format!(
-            "klamm.table.value.format={format} needs a schema registry: set klamm.schema.registry.url on the brokers{}",
-            match format {
-                "json-schema" => ", or the schema of all values as klamm.table.value.schema",
-                _ => "",
-            }
-        )),
-    }
+    Ok(check_catalog(settings, before)?)
 }
 
 fn check_catalog(settings: &TableSettings, before: &TableSettings) -> Result<(), &'static str> {

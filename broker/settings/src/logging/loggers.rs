@@ -40,6 +40,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::peer_port",
     "klamm_broker::pushes",
     "klamm_broker::recovery",
+    "klamm_broker::registry",
     "klamm_broker::relay_store",
     "klamm_broker::repairs",
     "klamm_broker::replays",
@@ -66,6 +67,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("klamm_gateway", "klamm_broker::gateway"),
     ("klamm_ingest", "klamm_broker::ingest"),
     ("klamm_partition", "klamm_broker::partition"),
+    ("klamm_registry_service", "klamm_broker::registry"),
     ("klamm_settings", "klamm_broker"),
 ];
 

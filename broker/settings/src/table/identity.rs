@@ -83,7 +83,9 @@ pub(super) const ROWS: &[Setting] = &[
     setting("klamm.http.host.names", Kind::List, Some(""))
         .says("Additional host names that browsers may use to open the console without TLS, for example a proxy's name. IP addresses, `localhost`, the machine's name and the listeners' host names always work. Other names are rejected, because a malicious web site could point its own DNS name at the console."),
     setting("klamm.http.trusted.proxies", Kind::List, Some(""))
-        .says("Addresses of the [proxies](console.md#behind-a-proxy) in front of the console or `klamm.ingest.listeners`. You can use ranges such as `10.0.1.0/28`. The broker trusts these proxies to report the client's address in `X-Forwarded-For`, and the client's use of TLS in `X-Forwarded-Proto`."),
+        .says("Addresses of the [proxies](console.md#behind-a-proxy) in front of the console, the schema registry or `klamm.ingest.listeners`. You can use ranges such as `10.0.1.0/28`. The broker trusts these proxies to report the client's address in `X-Forwarded-For`, and the client's use of TLS in `X-Forwarded-Proto`."),
+    setting("klamm.registry.listeners", Kind::List, Some("127.0.0.1:8081"))
+        .says("Addresses of the [schema registry](schemas.md), as a comma-separated list of `host:port`. An empty host means all addresses, and port 0 means any free port. An empty value closes the port. To enable TLS, set `listener.name.registry.ssl.keystore.location`. If you set a port that is in use, the broker does not start. The default port stays closed if it is in use, or if the cluster has [another registry](schemas.md#keep-another-registry)."),
     string("klamm.log.level", "info")
         .valid(ValidValues::NonEmpty)
         .says("Log level: `off`, `error`, `warn`, `info`, `debug` or `trace`, or levels by module such as `info,klamm_storage=debug`."),

@@ -5,9 +5,7 @@ use super::TopicConfig;
 /// The settings of a topic's table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableSettings {
-    /// Whether the brokers have a schema registry. This is not a topic setting.
-    pub has_registry: bool,
-    /// Whether the brokers have a REST catalogue. This is not a topic setting either.
+    /// Whether the brokers have a REST catalogue. This is not a topic setting.
     pub has_rest_catalog: bool,
     /// `klamm.table.enable`.
     pub is_enabled: bool,
@@ -47,7 +45,6 @@ pub struct TableSettings {
 
 impl TableSettings {
     pub(super) const NONE: Self = Self {
-        has_registry: false,
         has_rest_catalog: false,
         is_enabled: false,
         is_iceberg: false,
@@ -73,13 +70,6 @@ impl TableSettings {
 }
 
 impl TopicConfig {
-    /// Sets whether the brokers have a schema registry.
-    #[must_use]
-    pub fn with_schema_registry(mut self, has_registry: bool) -> Self {
-        self.table.has_registry = has_registry;
-        self
-    }
-
     /// Sets whether the brokers have a REST catalogue.
     #[must_use]
     pub fn with_rest_catalog(mut self, has_rest_catalog: bool) -> Self {

@@ -10,7 +10,7 @@
 
 pub(crate) mod catching_up;
 mod completions;
-mod confirming;
+pub(crate) mod confirming;
 mod duties;
 pub(crate) mod forced;
 pub(crate) mod internal_topics;
@@ -223,7 +223,8 @@ pub(crate) async fn change<T>(
     if records.is_empty() {
         drop(changing);
         // The image may be outdated: another broker may be the controller by now.
-        return match confirming::still_leads(controller, epoch).await {
+        return match confirming::still_leads(&controller.shard, &controller.partition, epoch).await
+        {
             true => Ok(reply),
             false => Err(ErrorCode::NotController),
         };

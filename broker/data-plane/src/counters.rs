@@ -6,6 +6,7 @@ pub mod history;
 pub mod ingest;
 pub mod logins;
 pub mod meter;
+pub mod registry;
 pub mod relay;
 pub mod store_requests;
 pub mod traffic;
@@ -20,6 +21,7 @@ use klamm_protocol::{APIS, ApiKey, ErrorCode, Response};
 use self::count::{Count, Histogram};
 use self::ingest::IngestCounters;
 use self::logins::Logins;
+use self::registry::RegistryCounters;
 use self::relay::RelayCounters;
 use self::store_requests::Requests;
 use self::traffic::{Flow, Traffic};
@@ -37,6 +39,8 @@ pub struct Counters {
     pub denied_by_admin_port: Count,
     /// Records of devices that the authorizer did not allow.
     pub denied_to_devices: Count,
+    /// The schema registry.
+    pub registry: RegistryCounters,
     /// Set if there is a port for devices.
     pub ingest: OnceLock<Arc<IngestCounters>>,
     request_times: [Histogram; RequestKind::ALL.len()],
@@ -321,6 +325,7 @@ impl Default for Counters {
             denials: counts(APIS.len()),
             denied_by_admin_port: Count::default(),
             denied_to_devices: Count::default(),
+            registry: RegistryCounters::default(),
             ingest: OnceLock::new(),
             request_times: RequestKind::ALL.map(|_| Histogram::of_times()),
             turn_times: Stage::ALL.map(|_| Histogram::of_times()),

@@ -46,7 +46,8 @@ pub(crate) use self::fitness::{UnfitReplicas, Unfitness};
 pub use self::leaders::Leader;
 pub use self::link::LinkState;
 pub use self::request::{
-    AdminRequest, AdminResponse, Answer, Enlist, Mark, Request, SettleRequest, ShareState,
+    AdminRequest, AdminResponse, Answer, Enlist, Mark, Request, SchemasChunk, SchemasRequest,
+    SettleRequest, ShareState,
 };
 pub use self::unregistered::already_running;
 pub use self::wire::{Address, Group, LeaderAnnouncement};

@@ -1,43 +1,39 @@
-//! Asks the other voters whether this broker is still the controller.
+//! Asks the other voters whether this broker still leads the metadata, or the topic of the schema registry.
 //!
-//! A controller that was paused or cut off may have a successor without knowing it. Its writes are then never
+//! A leader that was paused or cut off may have a successor without knowing it. Its writes are then never
 //! committed. But some decisions write no records, such as the reply that an ACL does not exist. This check keeps
-//! such replies from being based on an outdated image.
+//! such replies from being based on an outdated state.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_data_plane::partition::holders::{
-    METADATA_GROUP, broker_of_metadata_replica, metadata_replica,
-};
+use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Request};
+use klamm_data_plane::shard::Shard;
 use klamm_model::LeaderEpoch;
 use tokio::task::JoinSet;
-
-use super::Controller;
 
 /// How long the other voters may take. Clients then retry.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns whether this broker, elected in `epoch`, was still the controller when this was called.
+/// Returns whether this broker, elected in `epoch`, was still the leader when this was called.
 /// A successor needs the votes of a majority, and these voters know its epoch.
-pub(super) async fn still_leads(controller: &Rc<Controller>, epoch: LeaderEpoch) -> bool {
-    let (members, own_epoch) = {
-        let driver = controller.partition.driver();
-        (driver.members().clone(), driver.leader_epoch())
-    };
-    if own_epoch != epoch {
+pub(crate) async fn still_leads(
+    shard: &Rc<Shard>,
+    partition: &Partition,
+    epoch: LeaderEpoch,
+) -> bool {
+    if partition.driver().leader_epoch() != epoch {
         return false;
     }
-    let own = metadata_replica(controller.shard.node_id);
+    let members = partition.driver().members().clone();
+    let own = partition.driver().replica_id();
     let mut asking = JoinSet::new();
     let others = members.all_voters().filter(|voter| *voter != own);
-    for broker in others.filter_map(broker_of_metadata_replica) {
-        let controller = controller.clone();
-        asking.spawn_local(async move {
-            let request = Request::ReportLog(METADATA_GROUP);
-            controller.shard.peers.ask(broker, &request).await
-        });
+    for broker in others.filter_map(|voter| partition.broker_of(voter)) {
+        let shard = shard.clone();
+        let request = Request::ReportLog(partition.group());
+        asking.spawn_local(async move { shard.peers.ask(broker, &request).await });
     }
     let mut agreeing = vec![own];
     let confirmed = async {

@@ -147,6 +147,7 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
         | Request::Append(..)
         | Request::Mirror(_)
         | Request::MqttSessions(_)
+        | Request::Schemas(_)
         | Request::RebuildTable(..)
         | Request::CommitTable(..)
         | Request::Report

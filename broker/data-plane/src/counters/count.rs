@@ -15,6 +15,11 @@ impl Count {
         self.0.store(sum, Ordering::Relaxed);
     }
 
+    /// Replaces the value, for a gauge.
+    pub fn set(&self, number: u64) {
+        self.0.store(number, Ordering::Relaxed);
+    }
+
     /// The current value, from any thread.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)

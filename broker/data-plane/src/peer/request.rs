@@ -9,11 +9,13 @@ use klamm_model::{BrokerId, ByteReader, Offset, TopicId};
 mod admin;
 mod answer;
 mod groups;
+mod schemas;
 mod transactions;
 
 pub use self::admin::{AdminRequest, AdminResponse};
 pub use self::answer::Answer;
 pub use self::groups::ShareState;
+pub use self::schemas::{SchemasChunk, SchemasRequest};
 pub use self::transactions::{Enlist, Mark, SettleRequest};
 use super::wire::{
     Group, Levels, WireError, end, put_broker, put_group, put_text, take_broker, take_group,
@@ -135,6 +137,8 @@ pub enum Request {
     RebuildTable(Group, Bytes),
     /// Asks about MQTT clients, or takes over their sessions. `klamm-ingest` has the format.
     MqttSessions(Bytes),
+    /// A request of the schema registry.
+    Schemas(SchemasRequest),
 }
 
 mod kind {
@@ -173,6 +177,7 @@ mod kind {
     pub(super) const COMMIT_TABLE: u8 = 33;
     pub(super) const REBUILD_TABLE: u8 = 34;
     pub(super) const MQTT_SESSIONS: u8 = 35;
+    pub(super) const SCHEMAS: u8 = 36;
 }
 
 impl Request {
@@ -197,6 +202,7 @@ impl Request {
             | Self::ListStarts { .. } => Levels::HALF_FAILURES,
             Self::CommitTable(..) | Self::RebuildTable(..) => Levels::TABLE_COMMITS,
             Self::MqttSessions(_) => Levels::MQTT_SESSIONS,
+            Self::Schemas(_) => Levels::SCHEMAS,
             _ => Levels::FIRST,
         }
     }
@@ -296,6 +302,10 @@ impl Request {
                 out.put_u8(kind::MQTT_SESSIONS);
                 put_document(&mut out, queries);
             }
+            Self::Schemas(request) => {
+                out.put_u8(kind::SCHEMAS);
+                request.put(&mut out);
+            }
             Self::Report => out.put_u8(kind::REPORT),
             Self::Operate(command) => {
                 out.put_u8(kind::OPERATE);
@@ -394,6 +404,7 @@ impl Request {
             kind::COMMIT_TABLE => Self::CommitTable(take_group(bytes)?, bytes.try_split_u32()?),
             kind::REBUILD_TABLE => Self::RebuildTable(take_group(bytes)?, bytes.try_split_u32()?),
             kind::MQTT_SESSIONS => Self::MqttSessions(bytes.try_split_u32()?),
+            kind::SCHEMAS => Self::Schemas(SchemasRequest::take(bytes)?),
             kind::REPORT => Self::Report,
             kind::OPERATE => Self::Operate(bytes.try_split_u32()?),
             kind::ADMIN_REQUEST => Self::Admin(Box::new(AdminRequest::take(bytes)?)),
@@ -518,6 +529,12 @@ mod tests {
             Request::CommitTable(group, Bytes::from_static(b"{}")),
             Request::RebuildTable(group, Bytes::from_static(b"{}")),
             Request::MqttSessions(Bytes::from_static(b"[]")),
+            Request::Schemas(SchemasRequest::Read {
+                from: Offset::new(7),
+                confirms: true,
+            }),
+            Request::Schemas(SchemasRequest::FindOtherRegistry),
+            Request::Schemas(SchemasRequest::PrepareTopic),
             Request::Mirror(Bytes::from_static(b"{}")),
             Request::CreateTopic(NewTopic {
                 num_partitions: 3,

@@ -37,6 +37,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("cluster/partition", "metadata model replication storage"),
     ("cluster/relay", "metadata model replication"),
     ("cluster/replication", "model"),
+    ("records/encoding", "languages schema"),
     ("records/languages", "schema"),
     ("records/registry", "languages"),
     ("records/schema", "model"),
@@ -48,7 +49,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tiering/s3", "identity model tiering"),
     ("tiering/table", "model schema tiering"),
     // A Kafka client. Only `dump` and `secure` use the formats of a broker's files.
-    ("cli", "admin-api coordinator identity model properties protocol storage view"),
+    ("cli", "admin-api coordinator encoding identity languages model properties protocol registry schema search storage view"),
     ("cli/push-worker", "admin-api push identity model s3 view"),
     // A setting may name an object store; the rules for topic settings are metadata.
     ("broker/settings", "push identity metadata model mqtt properties tiering"),
@@ -58,10 +59,11 @@ const MAY_USE: &[(&str, &str)] = &[
     ("broker/client", "data-plane model protocol"),
     ("broker/http", "data-plane metadata model"),
     ("broker/mirror-client", "admin-api data-plane identity metadata mirror model protocol"),
-    ("broker/gateway", "client data-plane http identity metadata model protocol search settings view"),
+    ("broker/registry", "data-plane http languages metadata model registry schema settings"),
+    ("broker/gateway", "client data-plane http identity metadata model protocol registry-service search settings view"),
     ("broker/ingest", "client data-plane http identity metadata model mqtt protocol settings view"),
     ("broker", "admin-api archive cli client coordinator data-plane push gateway http identity ingest lake metadata \
-                mirror model operations partition protocol push-worker relay replication s3 settings mirror-client storage table tiering"),
+                mirror model operations partition protocol push-worker registry registry-service relay replication s3 settings mirror-client storage table tiering"),
 ];
 
 /// External crates, each with the only folders whose crates may use it directly.
@@ -71,7 +73,7 @@ const HOMES: &[(&str, &str)] = &[
     ("raft slog", "cluster/replication"),
     ("memmap2", "storage"),
     // The interface of object storage is async, and its SDK runs on tokio.
-    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest broker/mirror-client cli/push-worker tiering tiering/lake tiering/s3"),
+    ("tokio", "broker broker/archive broker/client broker/data-plane broker/gateway broker/http broker/ingest broker/mirror-client broker/registry cli/push-worker tiering tiering/lake tiering/s3"),
     ("socket2", "broker broker/data-plane broker/gateway broker/ingest cli/push-worker"),
     ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest cli/push-worker"),
     ("matchit", "broker/http"),
@@ -80,9 +82,9 @@ const HOMES: &[(&str, &str)] = &[
     ("rdkafka hdrhistogram", "cli cli/push-worker"),
     ("openssl-src", ""),
     ("parquet", "tiering/lake tiering/table"),
-    ("prost", "broker/ingest records/languages records/schema"),
-    ("prost-types protox-parse", "records/languages records/schema"),
-    ("prost-reflect", "records/languages"),
+    ("prost", "broker/ingest records/encoding records/languages records/schema"),
+    ("prost-types protox-parse", "records/encoding records/languages records/schema"),
+    ("prost-reflect", "records/encoding records/languages"),
     ("aws-config aws-credential-types aws-sdk-s3 aws-smithy-http-client aws-smithy-types", "tiering/s3"),
 ];
 

@@ -1,0 +1,243 @@
+//! Keeps this broker's copy of the registry up to date.
+//!
+//! One task reads the leader's log: every second, and whenever a request needs the newest state. Requests that arrive
+//! during a read share the next one.
+//!
+//! Invariant: requests never see a partly loaded log. A new copy is built beside the old one, and then replaces it.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use klamm_data_plane::background::Background;
+use klamm_data_plane::counters::Counters;
+use klamm_data_plane::peer::SchemasChunk;
+use klamm_model::Offset;
+use parking_lot::RwLock;
+use tokio::sync::{Mutex, Notify, Semaphore, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::error::Unavailable;
+use crate::host::{Host, ReadSource};
+use crate::log_state::LogState;
+
+/// How often the log is read if no request asks for that. A deleted schema is served by its id for this long.
+pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+/// The pause before another attempt, for example during an election.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// A copy that was cut off for this long is loaded again, since compaction may have removed tombstones that it lacks.
+const OUTDATED_AFTER: Duration = Duration::from_secs(10 * 60);
+/// The requests that run at the same time.
+const READERS_MAX: usize = 2;
+/// One more than for requests, so that records can always be applied.
+pub(crate) const THREADS_MAX: usize = READERS_MAX + 1;
+
+type SharedState = Arc<RwLock<LogState>>;
+
+/// This broker's copy of the registry.
+pub(crate) struct Follower {
+    host: Rc<dyn Host>,
+    background: Background,
+    counters: Arc<Counters>,
+    /// Rises with each change of the copy.
+    generation: Arc<AtomicU64>,
+    /// `None` until the first load.
+    state: RefCell<Option<SharedState>>,
+    /// When the copy last had all of the leader's records.
+    caught_up_at: Cell<Option<Instant>>,
+    /// The requests that wait for the next read.
+    waiting: RefCell<Vec<oneshot::Sender<Result<(), Unavailable>>>>,
+    wanted: Notify,
+    readers: Arc<Semaphore>,
+    /// Held while the own replica is loaded.
+    loading: Mutex<()>,
+}
+
+impl Follower {
+    pub(crate) fn new(
+        host: Rc<dyn Host>,
+        background: Background,
+        counters: Arc<Counters>,
+        generation: Arc<AtomicU64>,
+    ) -> Self {
+        Self {
+            host,
+            background,
+            counters,
+            generation,
+            state: RefCell::default(),
+            caught_up_at: Cell::default(),
+            waiting: RefCell::default(),
+            wanted: Notify::new(),
+            readers: Arc::new(Semaphore::new(READERS_MAX)),
+            loading: Mutex::default(),
+        }
+    }
+
+    /// Follows the log until the process ends.
+    pub(crate) async fn run(&self) {
+        loop {
+            // Take the requests first. A later one may know of a write that this read misses.
+            let waiting = self.waiting.take();
+            let source = if waiting.is_empty() {
+                ReadSource::Leader
+            } else {
+                ReadSource::ConfirmedLeader
+            };
+            let result = self.update(source).await;
+            for request in waiting {
+                request.send(result.clone()).ok();
+            }
+            timeout(INTERVAL, self.wanted.notified()).await.ok();
+        }
+    }
+
+    /// Waits until the copy has every change that was acknowledged before this call.
+    pub(crate) async fn catch_up(&self, limit: Duration) -> Result<(), Unavailable> {
+        let mut last_error = Unavailable::from("this broker is still reading _schemas");
+        let retrying = async {
+            while let Err(error) = self.catch_up_once().await {
+                last_error = error;
+                sleep(RETRY_PAUSE).await;
+            }
+        };
+        timeout(limit, retrying).await.map_err(|_| last_error)
+    }
+
+    /// Like [`catch_up`](Self::catch_up), but gives up after the first failure.
+    pub(crate) async fn catch_up_once(&self) -> Result<(), Unavailable> {
+        let (sender, result) = oneshot::channel();
+        self.waiting.borrow_mut().push(sender);
+        self.wanted.notify_one();
+        result.await.expect("the task answers all requests")
+    }
+
+    /// Makes sure that there is a copy. Without a leader, it is loaded from this broker's replica.
+    pub(crate) async fn await_copy(&self) -> Result<(), Unavailable> {
+        let has_copy = || self.state.borrow().is_some();
+        if has_copy() || self.catch_up_once().await.is_ok() {
+            return Ok(());
+        }
+        let _loading = self.loading.lock().await;
+        if !has_copy() {
+            let state = self.load(ReadSource::OwnReplica).await?;
+            // The replica may differ from the next leader's. `caught_up_at` stays unset, so this copy is then replaced.
+            if !has_copy() {
+                self.publish(state);
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs quick work on the copy; `None` if there is none yet.
+    pub(crate) fn peek<T>(&self, work: impl FnOnce(&LogState) -> T) -> Option<T> {
+        // A plain `read` would queue behind new records, which may themselves wait for a slow comparison.
+        Some(work(&self.state.borrow().as_ref()?.read_recursive()))
+    }
+
+    /// Runs work that can take long on another thread. The caller has waited for a copy.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&LogState) -> T + Send + 'static,
+    ) -> T {
+        let permit = self.readers.clone().acquire_owned().await;
+        let state = self
+            .state
+            .borrow()
+            .clone()
+            .expect("a copy is never removed");
+        let work = move || {
+            // The thread keeps the permit, because it goes on when a client gives up.
+            let _permit = permit;
+            work(&state.read())
+        };
+        self.background.run(work).await
+    }
+
+    async fn update(&self, source: ReadSource) -> Result<(), Unavailable> {
+        let is_recent = self
+            .caught_up_at
+            .get()
+            .is_some_and(|time| time.elapsed() < OUTDATED_AFTER);
+        let state = self.state.borrow().clone().filter(|_| is_recent);
+        let is_continued = match state {
+            Some(state) => self.read_to_end(&state, source).await?,
+            None => false,
+        };
+        if !is_continued {
+            // A leader that was replaced without knowing it must not set the copy back.
+            self.publish(self.load(ReadSource::ConfirmedLeader).await?);
+        }
+        self.caught_up_at.set(Some(Instant::now()));
+        Ok(())
+    }
+
+    async fn load(&self, source: ReadSource) -> Result<SharedState, Unavailable> {
+        let state = SharedState::default();
+        if let Some(first) = self.host.read(source, Offset::ZERO).await? {
+            self.apply(&state, first).await?;
+            if !self.read_to_end(&state, source).await? {
+                return Err("_schemas was replaced while it was read".into());
+            }
+        }
+        Ok(state)
+    }
+
+    /// Applies new records. Returns `false` if the log is no longer the one that `state` was read from.
+    async fn read_to_end(
+        &self,
+        state: &SharedState,
+        source: ReadSource,
+    ) -> Result<bool, Unavailable> {
+        loop {
+            let end = state.read().end;
+            let from = state.read().next_offset();
+            let Some(chunk) = self.host.read(source, from).await? else {
+                return Ok(end.is_none());
+            };
+            if !state.read().is_continued_by(&chunk) {
+                return Ok(false);
+            }
+            let is_last = chunk.next >= chunk.end;
+            if chunk.next > from || end.is_some_and(|end| end.epoch != chunk.epoch) {
+                self.apply(state, chunk).await?;
+                self.note_change();
+            }
+            if is_last {
+                return Ok(true);
+            }
+        }
+    }
+
+    async fn apply(&self, state: &SharedState, chunk: SchemasChunk) -> Result<(), Unavailable> {
+        let state = state.clone();
+        let applied = self
+            .background
+            .run(move || state.write().apply(chunk))
+            .await;
+        applied.map_err(|error| Unavailable(format!("a batch of _schemas is damaged: {error}")))
+    }
+
+    fn publish(&self, state: SharedState) {
+        self.state.replace(Some(state));
+        self.note_change();
+    }
+
+    fn note_change(&self) {
+        self.generation.fetch_add(1, Ordering::Release);
+        self.peek(|state| {
+            let counters = &self.counters.registry;
+            if state.skipped_records > counters.skipped_records.get() {
+                tracing::warn!(
+                    count = state.skipped_records,
+                    last = state.last_problem,
+                    "the schema registry skips records of _schemas"
+                );
+            }
+            counters.skipped_records.set(state.skipped_records);
+            counters.schemas.set(state.registry.schema_count() as u64);
+        });
+    }
+}

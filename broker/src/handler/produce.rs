@@ -7,10 +7,12 @@
 mod admit;
 mod mirrored;
 mod pending;
+mod schemas;
 mod transaction;
 mod validation;
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_data_plane::counters::zones::Transfer;
@@ -24,6 +26,7 @@ use klamm_protocol::messages::{ProduceRequest, ProduceTopic};
 
 use self::admit::Admission;
 use self::pending::{PartitionReply, PendingProduce};
+use self::schemas::CheckedRequest;
 use self::transaction::Transaction;
 use self::validation::{Validator, Verdict};
 use crate::handler::call::Call;
@@ -63,7 +66,7 @@ impl Acks {
 struct IncomingBatch {
     partition: Result<Rc<Partition>, ErrorCode>,
     records: Option<Bytes>,
-    /// `None` unless a worker has validated the records.
+    /// `None` unless a worker, or the check of schema ids, has validated the records.
     verdict: Option<Verdict>,
 }
 
@@ -81,6 +84,26 @@ pub(crate) fn handle(call: Call, request: ProduceRequest) {
     let pending = PendingProduce::new(&request);
     let is_bulk = validation::is_bulk(&request) && call.broker.shard.net.workers.exist();
     let mut batches = look_up(&call, request.topics);
+    if schemas::are_checked(&batches) {
+        let request = CheckedRequest {
+            call,
+            batches,
+            is_bulk,
+            extra_time: Duration::ZERO,
+        };
+        return request.validate(move |request| {
+            if acks != Some(Acks::Zero) {
+                request.call.add_time(request.extra_time);
+            }
+            stage(
+                request.call,
+                request.batches,
+                (acks, transaction),
+                pending,
+                timeout_ms,
+            );
+        });
+    }
     if !is_bulk {
         return stage(call, batches, (acks, transaction), pending, timeout_ms);
     }

@@ -373,7 +373,7 @@ impl Admission {
     ) -> Verdict {
         let Some(verdict) = verdict else {
             let mut validator = self.validator.get();
-            let verdict = validator.validate(records, validator.rules(config), self.now);
+            let verdict = validator.validate(records, validator.rules(config), self.now, None);
             self.validator.set(validator);
             return verdict;
         };
@@ -389,11 +389,7 @@ impl Admission {
     fn refusal(&self, partition: &Partition, error: &ProduceError) -> PartitionReply {
         tracing::debug!(partition = %partition.id(), %error, "batch refused");
         PartitionReply {
-            record_errors: error
-                .record_faults()
-                .iter()
-                .map(|fault| (fault.index, fault.kind.to_string()))
-                .collect(),
+            record_errors: error.record_errors(),
             ..refused_by_log(partition, error.code(), error.message(partition.id()))
         }
     }

@@ -9,7 +9,9 @@ use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
 use klamm_model::record_batch::{BatchHeader, Compression};
 use klamm_protocol::messages::ProduceRequest;
-use klamm_protocol::validate::{Depth, ProduceError, ProduceRules, ValidBatch, validate};
+use klamm_protocol::validate::{
+    Depth, Inspector, ProduceError, ProduceRules, ValidBatch, validate_and_inspect,
+};
 use klamm_settings::ProduceValidation;
 
 use crate::handler::call::Call;
@@ -81,12 +83,13 @@ impl Validator {
         records: Option<Bytes>,
         mut rules: ProduceRules,
         now: Timestamp,
+        inspector: Option<Inspector<'_>>,
     ) -> Verdict {
         let size_bytes = records.as_ref().map_or(0, Bytes::len);
         let left = self.inflated_bytes_left + INFLATED_TIMES * size_bytes;
         rules.inflated_bytes_max = rules.inflated_bytes_max.min(left);
         let mut inflated_bytes = 0;
-        let validated = validate(records, &rules, now, &mut inflated_bytes);
+        let validated = validate_and_inspect(records, &rules, now, &mut inflated_bytes, inspector);
         self.inflated_bytes_left = left - inflated_bytes.min(left);
         validated
     }
@@ -106,7 +109,7 @@ impl Validator {
         let clock = shard.clock;
         let now = shard.clock.wall();
         shard.net.workers.start(move || {
-            let mut verdict = |(records, rules)| self.validate(records, rules, now);
+            let mut verdict = |(records, rules)| self.validate(records, rules, now, None);
             clock.timed(|| {
                 tasks
                     .into_iter()

@@ -9,7 +9,7 @@ pub(crate) mod events;
 pub(crate) mod follow;
 mod http_login;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
 use klamm_archive::Archiver;
@@ -22,6 +22,7 @@ use klamm_data_plane::telemetry::Subscriptions;
 use klamm_metadata::{ResourceKind, Subscription};
 use klamm_mirror_client::TokenIssuer;
 use klamm_protocol::fetch_session::FetchSessions;
+use klamm_registry_service::{Inbox, RegistryHandle};
 use klamm_settings::logging::LogControl;
 
 use crate::access::AuditLog;
@@ -39,6 +40,7 @@ use crate::push::PushSupervisor;
 use crate::recovery::Recovery;
 use crate::repairs::Repairs;
 use crate::replays::Replays;
+use crate::schema_validation::SchemaValidation;
 use crate::sharing::ShareQueues;
 use crate::zone_traffic::ZoneTraffic;
 
@@ -61,6 +63,10 @@ pub(crate) struct Broker {
     pub(crate) replays: Rc<Replays>,
     pub(crate) pushes: Rc<PushSupervisor>,
     pub(crate) mirrors: Rc<Mirrors>,
+    pub(crate) registry: RegistryHandle,
+    /// Taken when the schema registry starts.
+    pub(crate) registry_inbox: Cell<Option<Inbox>>,
+    pub(crate) schema_validation: SchemaValidation,
     pub(crate) quotas: QuotaManager,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
     /// The metrics that clients are asked to send.
@@ -72,7 +78,7 @@ pub(crate) struct Broker {
     pub(crate) zone_traffic: ZoneTraffic,
     /// Passes requests of other brokers to the admin port, once this broker serves.
     pub(crate) admin: OnceCell<AdminChannel>,
-    /// The URLs of the open ports, with their kinds: `admin` or `http`.
+    /// The URLs of the open ports, with their kinds: `admin`, `http` or `registry`.
     pub(crate) web_ports: RefCell<Vec<(&'static str, String)>>,
     /// The URLs of the ports for devices.
     pub(crate) device_ports: RefCell<Vec<String>>,
@@ -111,12 +117,14 @@ impl Broker {
         );
         let copies = Rc::new(Copies::new(shard.clone()));
         let repairs = Rc::new(Repairs::new(archiver.clone(), copies.clone()));
+        let (registry, registry_inbox) = RegistryHandle::new(shard.clock, shard.counters().clone());
         Self {
             older_copy: Rc::new(OlderCopy::new(shard.clone())),
             quotas: QuotaManager::new(window, shard.image().client_quotas()),
             fetch_sessions: RefCell::new(fetch_sessions),
             subscriptions: RefCell::default(),
             latencies: RefCell::default(),
+            schema_validation: SchemaValidation::default(),
             zone_traffic: ZoneTraffic::new(shard.clone()),
             admin: OnceCell::new(),
             web_ports: RefCell::default(),
@@ -153,6 +161,8 @@ impl Broker {
             cleaner,
             replays,
             pushes,
+            registry,
+            registry_inbox: Cell::new(Some(registry_inbox)),
             log,
         }
     }

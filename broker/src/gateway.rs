@@ -17,7 +17,6 @@ use klamm_gateway::{
 use klamm_http::login::{Login, LoginError};
 use klamm_identity::http::HttpLogin;
 use klamm_model::BrokerId;
-use klamm_settings::HTTP_LISTENER;
 
 use crate::admin_channel::AdminChannel;
 use crate::broker::Broker;
@@ -77,10 +76,11 @@ impl Host for BrokerHost {
 
     fn log_in(
         &self,
+        port: &'static str,
         login: HttpLogin,
         address: IpAddr,
     ) -> HostFuture<'_, Result<Login, LoginError>> {
-        Box::pin(self.log_in_at(HTTP_LISTENER, login, address))
+        Box::pin(self.log_in_at(port, login, address))
     }
 
     fn ask_admin(

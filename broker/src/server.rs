@@ -43,7 +43,7 @@ use klamm_data_plane::stalls;
 use klamm_data_plane::tasks;
 pub use klamm_mirror_client::{TokenIssuer, TokenRequest};
 use klamm_settings::logging::LogControl;
-use klamm_settings::{ADMIN_LISTENER, BrokerConfig, HTTP_LISTENER, InitialUsersError};
+use klamm_settings::{ADMIN_LISTENER, BrokerConfig, InitialUsersError};
 use klamm_storage::{JournalError, LogDirError};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -52,6 +52,7 @@ use tokio::task::{JoinHandle, LocalSet};
 pub use self::certificates::CertificateError;
 use self::certificates::{Certificates, TlsListeners};
 use self::device_ports::DevicePorts;
+use self::http_ports::HttpPorts;
 pub use self::joining::NotAdmitted;
 pub use self::lost_metadata::LostMetadata;
 pub use self::rejoining::run_or_rejoin;
@@ -67,6 +68,7 @@ use crate::controller;
 pub use crate::controller::LoadError;
 use crate::gateway::BrokerHost;
 use crate::recovery::{lost_cluster, old_disks};
+use crate::registry_host::{self, RegistryHost};
 pub use crate::replays::ReplayProgram;
 use crate::upkeep;
 
@@ -141,6 +143,17 @@ pub enum ServeError {
         listeners::http_advice(error, "klamm.http.listeners", 18080)
     )]
     HttpPort {
+        /// The address in the settings.
+        address: String,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// A port of the schema registry is set explicitly but cannot be opened.
+    #[error(
+        "cannot listen on {address} (setting klamm.registry.listeners): {error}{}",
+        listeners::http_advice(error, "klamm.registry.listeners", 18081)
+    )]
+    RegistryPort {
         /// The address in the settings.
         address: String,
         /// The system's error.
@@ -431,7 +444,7 @@ async fn serve(
     let bound = listeners::bind_all(&config)?;
     let peers = listeners::bind_peer_port(&config, &bound)?;
     let device_ports = DevicePorts::bind(&config.ingest, &tls_listeners)?;
-    let http_ports = http_ports::bind(&config.http)?;
+    let http_ports = HttpPorts::bind(&config.http)?;
     let shared = AdminShare {
         counters,
         health: health.clone(),
@@ -474,6 +487,8 @@ async fn serve(
     let tls = tls_listeners.of_clients.iter().cloned();
     let tls = tls.map(|tls| tls.map(|tls| (tls, handshakes.clone())));
     tasks::spawn(data_plane_handle::answer(broker.clone(), asked));
+    let registry = registry_host::connect(&broker).start(RegistryHost(data_plane.clone()));
+    registry.map_err(ServeError::Process)?;
     let mut accepting = Vec::new();
     let serving = async {
         await_current_disks(&broker, &health).await;
@@ -491,12 +506,7 @@ async fn serve(
             let served = ports.serve(&broker, host.clone(), handshake_thread);
             served.map_err(ServeError::Process)?;
         }
-        let served = http_ports::serve(
-            &broker,
-            http_ports,
-            tls_listeners.of_port(HTTP_LISTENER),
-            host,
-        );
+        let served = http_ports.serve(&broker, &tls_listeners, host);
         served.map_err(ServeError::Process)?;
         tasks::spawn(broker.pushes.clone().supervise(broker.own_ports()));
         become_ready(&broker, &health).await

@@ -22,6 +22,7 @@ use crate::controller::{Controller, change, snapshots};
 use crate::coordinator::transactions::settling;
 use crate::operations::{outages, rounds};
 use crate::recovery::snapshot;
+use crate::registry;
 use crate::repairs::{self, Repairs, checking};
 use crate::replays;
 use crate::zone_traffic;
@@ -79,6 +80,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
     tasks::spawn(checking::in_background(shard.clone()));
     every(disks::TICK, shard, disks::tick_calls);
     tasks::spawn(withdrawal::watch(shard.clone()));
+    tasks::spawn(registry::topic::maintain(broker.controller.clone()));
     cleaner::start(&broker.cleaner);
     broker.mirrors.metadata_changed();
     let intervals = [

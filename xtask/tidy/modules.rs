@@ -24,6 +24,10 @@ const BROKER: &[Layer] = &[
     &[("ingest", "what the ports for devices need from the broker")],
     &[
         ("gateway", "what the console needs from the broker"),
+        (
+            "registry_host",
+            "what the schema registry needs from the broker",
+        ),
         ("connector", "connections of the broker's own Kafka client"),
     ],
     &[
@@ -50,7 +54,9 @@ const BROKER: &[Layer] = &[
         ("log_dir_moves", "moves replicas between log directories"),
         ("push", "the process that delivers push subscriptions"),
         ("recovery", "restores clusters and topics from the archive"),
+        ("registry", "the topic of the schema registry"),
         ("replays", "processes that replay old records"),
+        ("schema_validation", "the schema ids that topics accept"),
         ("sharing", "hands out records to share groups"),
         ("zone_traffic", "measures the traffic between zones"),
     ],

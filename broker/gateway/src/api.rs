@@ -21,6 +21,7 @@ use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use klamm_http::response::{self, Response};
 use klamm_http::{Parameters, Peer, proxy};
+use klamm_settings::HTTP_LISTENER;
 
 use self::route::Service;
 pub(crate) use self::route::no_such_path;
@@ -28,7 +29,7 @@ pub use self::route::patterns;
 use crate::caller::RequestContext;
 use crate::error::ApiError;
 use crate::gateway::Gateway;
-use crate::search;
+use crate::{registry, search};
 
 /// The beginning of all paths.
 pub(crate) const PREFIX: &str = "/v1/";
@@ -43,13 +44,16 @@ pub(crate) async fn respond(
     let (head, body) = request.into_parts();
     // 1. Refuse cross-site requests before any route runs, including signing in and out.
     check_site(&head)?;
+    let context = RequestContext::new(gateway, HTTP_LISTENER, peer);
+    // The schema registry has routes and rules for parameters of its own.
+    if registry::is_console_path(head.uri.path()) {
+        let caller = context.await?.identify(&head.headers).await?;
+        has_user.set(true);
+        return registry::respond_to_console(&caller, &head, body).await;
+    }
     let mut parameters = Parameters::decoded(head.uri.query().unwrap_or_default()).unique()?;
     let (service, target) = route::find(&head.method, head.uri.path(), &mut parameters)?;
-    let context = RequestContext {
-        gateway: gateway.clone(),
-        peer: peer.clone(),
-        cluster: gateway.cluster().await?,
-    };
+    let context = context.await?;
     // 2. The session's routes need no identity, because a user signs in through them.
     if let Service::Session(action) = service {
         parameters.end()?;

@@ -30,6 +30,8 @@ use crate::sessions::{self, Token};
 #[derive(Clone)]
 pub(crate) struct RequestContext {
     pub(crate) gateway: Rc<Gateway>,
+    /// The name of the port in settings and logs.
+    pub(crate) port: &'static str,
     pub(crate) peer: Peer,
     /// The state when the request arrived.
     pub(crate) cluster: ClusterState,
@@ -54,6 +56,19 @@ enum Authentication {
 const SESSION_ENDED: &str = "the session has ended: sign in again";
 
 impl RequestContext {
+    pub(crate) async fn new(
+        gateway: &Rc<Gateway>,
+        port: &'static str,
+        peer: &Peer,
+    ) -> Result<Self, ApiError> {
+        Ok(Self {
+            gateway: gateway.clone(),
+            port,
+            peer: peer.clone(),
+            cluster: gateway.cluster().await?,
+        })
+    }
+
     pub(crate) async fn identify(self, headers: &HeaderMap) -> Result<Caller, ApiError> {
         let token = Cookie::for_request(headers).token(headers);
         let is_browser = proxy::is_browser(headers);
@@ -109,7 +124,8 @@ impl RequestContext {
             Err(needs_login("sign in with name and password"))
         } else {
             Err(ApiError::Forbidden(format!(
-                "a login is needed. {NEEDS_TLS}"
+                "a login is needed. {}",
+                self.tls_advice()
             )))
         }
     }
@@ -118,7 +134,7 @@ impl RequestContext {
     pub(crate) async fn log_in(&self, login: HttpLogin) -> Result<Session, ApiError> {
         self.check_password_is_protected()?;
         let Gateway { host, clock, .. } = &*self.gateway;
-        match host.log_in(login, self.peer.address.ip()).await {
+        match host.log_in(self.port, login, self.peer.address.ip()).await {
             Ok(login) => Ok(sessions::begin(login, &self.cluster.image, clock.wall())),
             Err(LoginError::Refused) => Err(needs_login("wrong name, password or token")),
             Err(LoginError::Unavailable) => Err(not_serving()),
@@ -131,9 +147,18 @@ impl RequestContext {
             Ok(())
         } else {
             Err(ApiError::Forbidden(format!(
-                "the connection is not encrypted, so others may have read the password: change it. {NEEDS_TLS}"
+                "the connection is not encrypted, so others may have read the password: change it. {}",
+                self.tls_advice()
             )))
         }
+    }
+
+    fn tls_advice(&self) -> String {
+        format!(
+            "To log in from other machines, set listener.name.{}.ssl.keystore.location on the broker, or \
+             klamm.http.trusted.proxies if TLS ends at a proxy",
+            self.port.to_ascii_lowercase()
+        )
     }
 
     fn into_caller(self, principal: Principal, authentication: Authentication) -> Caller {
@@ -150,10 +175,6 @@ impl RequestContext {
         }
     }
 }
-
-const NEEDS_TLS: &str = "To log in from other machines, set \
-    listener.name.http.ssl.keystore.location on the broker, or klamm.http.trusted.proxies if TLS \
-    ends at a proxy";
 
 fn needs_login(text: &str) -> ApiError {
     ApiError::NeedsLogin(text.to_owned())
@@ -236,7 +257,7 @@ impl Caller {
                 if self.context.peer.can_log_in() {
                     ApiError::NeedsLogin(text)
                 } else {
-                    ApiError::Denied(format!("{text} {NEEDS_TLS}"))
+                    ApiError::Denied(format!("{text} {}", self.context.tls_advice()))
                 }
             }
             other => other,

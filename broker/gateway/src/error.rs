@@ -104,7 +104,7 @@ impl ApiError {
         }
     }
 
-    fn status(&self) -> StatusCode {
+    pub(crate) fn status(&self) -> StatusCode {
         match self {
             Self::Malformed(_) | Self::Parameter(_) | Self::Filter(_) => StatusCode::BAD_REQUEST,
             Self::NeedsLogin(_) => StatusCode::UNAUTHORIZED,

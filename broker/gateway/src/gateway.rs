@@ -9,6 +9,7 @@ use klamm_client::Pool;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::tasks::AbortOnDrop;
 use klamm_http::login::Anonymous;
+use klamm_registry_service::RegistryHandle;
 use klamm_search::Schemas;
 use tokio::sync::{Mutex, Semaphore};
 
@@ -24,6 +25,7 @@ pub(crate) struct Gateway {
     pub(crate) host: Rc<dyn Host>,
     pub(crate) clock: Clock,
     pub(crate) schemas: Arc<dyn Schemas>,
+    pub(crate) registry: RegistryHandle,
     pub(crate) anonymous: Anonymous,
     /// Whether a listener for Kafka clients has logins.
     pub(crate) has_sasl: bool,
@@ -33,6 +35,8 @@ pub(crate) struct Gateway {
     pub(crate) searches: Arc<Semaphore>,
     /// Lets large records be produced one at a time, which bounds their memory.
     pub(crate) large_record: Mutex<()>,
+    /// Bounds the memory of large requests to the schema registry.
+    pub(crate) large_schemas: Semaphore,
 }
 
 impl Gateway {

@@ -26,9 +26,10 @@ pub trait Host: Connector + Send {
     /// The number of records that this broker has appended as a leader. It does not wake the data plane.
     fn appended_records(&self) -> u64;
 
-    /// Checks a password or token. A refusal is logged, and delayed as on other listeners.
+    /// Checks a password or token for the port with this name. A refusal is logged, and delayed as on other listeners.
     fn log_in(
         &self,
+        port: &'static str,
         login: HttpLogin,
         address: IpAddr,
     ) -> HostFuture<'_, Result<Login, LoginError>>;

@@ -1,4 +1,5 @@
-//! The broker's HTTP server: the web console, and the API behind it (`docs/http-api.md`).
+//! The broker's HTTP server: the web console, the API behind it (`docs/http-api.md`), and the port of the schema
+//! registry.
 //!
 //! Start with [`start`], then `api`. The gateway has a thread of its own, with a lower priority than
 //! the data plane. It is a Kafka client of its cluster that acts for the user of each request
@@ -12,6 +13,7 @@ mod server;
 
 mod api;
 mod assets;
+mod registry;
 mod search;
 
 mod caller;
@@ -28,4 +30,4 @@ mod selection;
 pub use api::patterns;
 pub use host::{ClusterState, DISCONNECTED, Host, HostFuture};
 pub use klamm_search::{RegisteredSchema, SchemaId, Schemas};
-pub use server::{Config, start};
+pub use server::{Config, Port, start};

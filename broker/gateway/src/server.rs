@@ -29,6 +29,7 @@ use klamm_http::{
     AcceptedConnection, ConnectionError, NEEDS_HTTPS, Peer, Rejection, Socket, WebGuard, proxy,
 };
 use klamm_metadata::acl;
+use klamm_registry_service::RegistryHandle;
 use klamm_search::Schemas;
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -38,10 +39,12 @@ use tokio::task::LocalSet;
 use crate::error::ApiError;
 use crate::gateway::Gateway;
 use crate::host::Host;
-use crate::{api, assets, search};
+use crate::{api, assets, registry, search};
 
-/// The limit on concurrent connections. A browser opens up to six.
-const CONNECTIONS_MAX: usize = 128;
+/// The limit on concurrent connections to the console. A browser opens up to six.
+const CONSOLE_CONNECTIONS_MAX: usize = 128;
+/// The limit for the schema registry. Each producer and consumer that starts keeps one open for a while.
+const REGISTRY_CONNECTIONS_MAX: usize = 2048;
 /// How long the TLS handshake may take.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
 /// How long a connection may wait for the head of its next request. Proxies have to close theirs
@@ -74,22 +77,32 @@ const SECURITY_HEADERS: [(&str, &str); 5] = [
 
 /// The configuration of the gateway.
 pub struct Config {
-    /// The sockets, which must not block.
-    pub listeners: Vec<TcpListener>,
+    /// The port of the console.
+    pub console_port: Port,
+    /// The port of the schema registry.
+    pub registry_port: Port,
     /// The names under which browsers may open the console without TLS.
     pub hosts: Vec<String>,
-    /// `None` for plaintext.
-    pub tls: Option<Arc<TlsListener>>,
     /// Which clients are served without a login.
     pub anonymous: Anonymous,
     /// Whether a listener for Kafka clients has logins.
     pub has_sasl: bool,
     /// The proxies whose `X-Forwarded-` headers are trusted.
     pub trusted_proxies: Vec<acl::Host>,
-    /// The schema registry.
+    /// The schemas with which searches decode records.
     pub schemas: Arc<dyn Schemas>,
+    /// The built-in schema registry.
+    pub registry: RegistryHandle,
     /// The broker's clock.
     pub clock: Clock,
+}
+
+/// The sockets of a port, which has none if it is closed.
+pub struct Port {
+    /// The sockets, which must not block.
+    pub listeners: Vec<TcpListener>,
+    /// `None` for plaintext.
+    pub tls: Option<Arc<TlsListener>>,
 }
 
 /// Starts the thread, which runs until the process ends.
@@ -99,43 +112,61 @@ pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
         .thread_name("klamm-search")
         .max_blocking_threads(SEARCH_THREADS)
         .build()?;
-    let listeners = {
+    let register = |listeners: Vec<TcpListener>| {
         let _runtime = runtime.enter();
-        let listeners = config.listeners.into_iter();
-        let listeners = listeners.map(tokio::net::TcpListener::from_std);
-        listeners.collect::<io::Result<Vec<_>>>()?
+        let listeners = listeners.into_iter().map(tokio::net::TcpListener::from_std);
+        listeners.collect::<io::Result<Vec<_>>>()
     };
+    let console_listeners = register(config.console_port.listeners)?;
+    let registry_listeners = register(config.registry_port.listeners)?;
     let thread = std::thread::Builder::new().name("klamm-gateway".to_owned());
     thread.spawn(move || {
         // The threads that this one starts inherit its priority.
         background::lower_priority();
         let host: Rc<dyn Host> = host.into();
-        let server = Rc::new(Server {
-            gateway: Rc::new(Gateway {
-                pool: Rc::new(Pool::new(host.clone(), CLIENT_ID, IDLE_CONNECTIONS_MAX)),
-                host,
-                clock: config.clock,
-                schemas: config.schemas,
-                anonymous: config.anonymous,
-                has_sasl: config.has_sasl,
-                sessions: RefCell::default(),
-                large_record: Mutex::default(),
-                searches: Arc::new(Semaphore::new(search::RUNNING_MAX)),
-            }),
-            guard: WebGuard::new(config.hosts),
-            trusted_proxies: config.trusted_proxies,
-            tls: config.tls,
-            open: RefCell::default(),
+        let gateway = Rc::new(Gateway {
+            pool: Rc::new(Pool::new(host.clone(), CLIENT_ID, IDLE_CONNECTIONS_MAX)),
+            host,
+            clock: config.clock,
+            schemas: config.schemas,
+            registry: config.registry,
+            anonymous: config.anonymous,
+            has_sasl: config.has_sasl,
+            sessions: RefCell::default(),
+            large_record: Mutex::default(),
+            large_schemas: Semaphore::new(registry::LARGE_BODIES_MAX),
+            searches: Arc::new(Semaphore::new(search::RUNNING_MAX)),
         });
-        let accepting = join_all(listeners.iter().map(|listener| accept(&server, listener)));
-        let serving = async { tokio::join!(accepting, server.gateway.pool.close_idle()) };
-        LocalSet::new().block_on(&runtime, serving);
+        let serve = async |site, listeners: Vec<_>, tls| {
+            let server = Rc::new(Server {
+                site,
+                gateway: gateway.clone(),
+                guard: WebGuard::new(config.hosts.clone()),
+                trusted_proxies: config.trusted_proxies.clone(),
+                tls,
+                open: RefCell::default(),
+            });
+            join_all(listeners.iter().map(|listener| accept(&server, listener))).await
+        };
+        let console = serve(Site::Console, console_listeners, config.console_port.tls);
+        let registry = serve(Site::Registry, registry_listeners, config.registry_port.tls);
+        LocalSet::new().block_on(&runtime, async {
+            tokio::join!(console, registry, gateway.pool.close_idle())
+        });
     })?;
     Ok(())
 }
 
-/// State that all connections share.
+/// What a port serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Site {
+    Console,
+    Registry,
+}
+
+/// State that all connections of a port share.
 struct Server {
+    site: Site,
     gateway: Rc<Gateway>,
     guard: WebGuard,
     trusted_proxies: Vec<acl::Host>,
@@ -155,7 +186,7 @@ async fn accept(server: &Rc<Server>, listener: &tokio::net::TcpListener) {
         match listener.accept().await {
             Ok((stream, _)) => server.admit(stream),
             Err(error) => {
-                tracing::debug!(%error, "the console cannot accept connections");
+                tracing::debug!(%error, "an HTTP port cannot accept connections");
                 tokio::time::sleep(ACCEPT_ERROR_PAUSE).await;
             }
         }
@@ -166,7 +197,11 @@ impl Server {
     fn admit(self: &Rc<Self>, stream: TcpStream) {
         let mut open = self.open.borrow_mut();
         open.retain(|connection| !connection.task.0.is_finished());
-        if open.len() >= CONNECTIONS_MAX {
+        let connections_max = match self.site {
+            Site::Console => CONSOLE_CONNECTIONS_MAX,
+            Site::Registry => REGISTRY_CONNECTIONS_MAX,
+        };
+        if open.len() >= connections_max {
             let unidentified = open
                 .iter()
                 .position(|connection| !connection.has_user.get());
@@ -178,7 +213,7 @@ impl Server {
         // Not spawned with `tasks`: a panic here must not end the process.
         let task = AbortOnDrop(tokio::task::spawn_local(async move {
             if let Err(error) = server.serve(stream, &task_has_user).await {
-                tracing::debug!(%error, "a connection to the console has ended");
+                tracing::debug!(%error, "an HTTP connection has ended");
             }
         }));
         open.push(Connection { task, has_user });
@@ -218,31 +253,47 @@ impl Server {
         peer: &Peer,
         has_user: &Cell<bool>,
     ) -> Response {
-        let peer = &match proxy::client(peer, request.headers(), &self.trusted_proxies) {
-            Ok(client) => client,
-            Err(error) => return ApiError::Malformed(error.to_string()).response(),
+        let is_browser = proxy::is_browser(request.headers());
+        let mut response = match (self.route(request, peer, has_user).await, self.site) {
+            (Ok(response), _) => response,
+            (Err(error), Site::Console) => error.response(),
+            (Err(error), Site::Registry) => registry::refusal(&error),
         };
+        // Some programs send their password only when asked for it. A browser would open a
+        // dialog of its own, and then add the password to all requests for this port.
+        if response.status() == StatusCode::UNAUTHORIZED && !is_browser {
+            response::ask_for_login(&mut response);
+        }
+        response
+    }
+
+    async fn route(
+        &self,
+        request: Request<Incoming>,
+        peer: &Peer,
+        has_user: &Cell<bool>,
+    ) -> Result<Response, ApiError> {
+        let headers = request.headers();
+        let peer = proxy::client(peer, headers, &self.trusted_proxies);
+        let peer = &peer.map_err(|error| ApiError::Malformed(error.to_string()))?;
         // Without TLS, check `Host` on every interface: browsers also reach ports that are not on loopback, such as
-        // a container's. With TLS, the certificate decides which names are ours.
-        if let Err(rejection) = self.guard.check(request.headers(), !peer.has_tls) {
-            return ApiError::Forbidden(explain(rejection)).response();
+        // a container's. With TLS, the certificate decides which names are ours. Programs may call the registry by any name.
+        let checks_host =
+            !peer.has_tls && (self.site == Site::Console || registry::may_be_from_page(headers));
+        self.guard
+            .check(headers, checks_host)
+            .map_err(|rejection| ApiError::Forbidden(explain(rejection)))?;
+        if self.site == Site::Registry {
+            return registry::respond(&self.gateway, peer, request, has_user).await;
         }
         if request.uri().path().starts_with(api::PREFIX) {
-            let is_browser = proxy::is_browser(request.headers());
-            let response = api::respond(&self.gateway, peer, request, has_user).await;
-            let mut response = response.unwrap_or_else(|error| error.response());
-            // Some programs send their password only when asked for it. A browser would open a
-            // dialog of its own, and then add the password to all requests for this port.
-            if response.status() == StatusCode::UNAUTHORIZED && !is_browser {
-                response::ask_for_login(&mut response);
-            }
-            return response;
+            return api::respond(&self.gateway, peer, request, has_user).await;
         }
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-        match assets::serve(request.uri().path(), request.headers()) {
-            Some(file) if is_read => file,
-            Some(_) => ApiError::Method("GET, HEAD".to_owned()).response(),
-            None => api::no_such_path().response(),
+        match assets::serve(request.uri().path(), headers) {
+            Some(file) if is_read => Ok(file),
+            Some(_) => Err(ApiError::Method("GET, HEAD".to_owned())),
+            None => Err(api::no_such_path()),
         }
     }
 }

@@ -71,13 +71,15 @@ pub(crate) enum AuditedRequest {
     Admin(&'static str),
     /// Records of a device.
     Ingest(Protocol),
+    /// A request to the schema registry, such as `DELETE /subjects/{subject}`.
+    Registry(&'static str),
 }
 
 impl AuditedRequest {
     fn name(self) -> &'static str {
         match self {
             Self::Api(api) => api.name(),
-            Self::Admin(request) => request,
+            Self::Admin(request) | Self::Registry(request) => request,
             Self::Ingest(protocol) => protocol.label(),
         }
     }
@@ -188,6 +190,7 @@ impl Rights {
             AuditedRequest::Api(api) => counters.denied(api),
             AuditedRequest::Admin(_) => counters.denied_by_admin_port.add(1),
             AuditedRequest::Ingest(_) => counters.denied_to_devices.add(1),
+            AuditedRequest::Registry(_) => counters.registry.denied.add(1),
         }
         let access = self.access(operation, resource, rule.to_string());
         let restrictions = self.restrictions.as_ref();

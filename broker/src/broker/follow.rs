@@ -16,6 +16,7 @@ use crate::controller::LoadError;
 use crate::controller::load::Changes;
 use crate::coordinator::concerns_groups;
 use crate::recovery::{old_replicas, snapshot};
+use crate::registry;
 
 /// Applies committed changes without opening partitions. Used during the start, which opens all
 /// partitions at its end. `inspect` sees all changes. Returns only if a change cannot be read.
@@ -177,6 +178,9 @@ fn notify_features(
     broker.zone_traffic.settings_changed(settings);
     broker.pushes.metadata_changed();
     broker.mirrors.metadata_changed();
+    broker
+        .registry
+        .set_has_topic(registry::group(shard).is_some());
     if quotas_changed {
         broker.resolve_quotas();
     }

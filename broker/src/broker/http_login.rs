@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use klamm_data_plane::counters::Refusal;
 use klamm_http::login::Login;
 use klamm_identity::http::HttpLogin;
-use klamm_settings::{ADMIN_LISTENER, HTTP_LISTENER};
+use klamm_settings::{ADMIN_LISTENER, HTTP_LISTENER, REGISTRY_LISTENER};
 
 use super::Broker;
 
@@ -37,6 +37,7 @@ impl Broker {
             let place = match port {
                 ADMIN_LISTENER => "the admin port",
                 HTTP_LISTENER => "the console",
+                REGISTRY_LISTENER => "the schema registry",
                 _ => "a port for devices",
             };
             tracing::warn!(%client, reason, times, "login at {place} refused");

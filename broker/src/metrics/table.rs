@@ -9,6 +9,7 @@ mod coordinators;
 mod ingest;
 mod mirrors;
 mod push;
+mod registry;
 mod relay;
 mod stalls;
 mod zones;
@@ -112,6 +113,7 @@ pub fn metrics() -> impl Iterator<Item = &'static Metric> {
         stalls::ROWS,
         cluster::ROWS,
         relay::ROWS,
+        registry::ROWS,
         zones::ROWS,
         coordinators::ROWS,
         ingest::ROWS,
@@ -143,12 +145,13 @@ const BROKER: &[Metric] = &[
             to.add(&[api.name()], count);
         }
         to.add(&["admin"], from.counters.denied_by_admin_port.get());
+        to.add(&["registry"], from.counters.registry.denied.get());
         if from.counters.ingest.get().is_some() {
             to.add(&["ingest"], from.counters.denied_to_devices.get());
         }
     })
     .labels(&["api"])
-    .says("Operations denied by ACLs, by API. The label value `admin` stands for the admin port, and `ingest` stands for the device ports. With `klamm.authorizer.mode=report`, violations are counted even though the operations are allowed."),
+    .says("Operations denied by ACLs, by API. The label value `admin` stands for the admin port, `registry` for the schema registry, and `ingest` for the device ports. With `klamm.authorizer.mode=report`, violations are counted even though the operations are allowed."),
     histogram("klamm_request_seconds", |from, to| {
         for kind in RequestKind::ALL {
             to.add_histogram(&[kind.label()], from.counters.request_time(kind));

@@ -4,7 +4,7 @@ use klamm_archive::location;
 use klamm_archive::table::iceberg::{committer, rebuilding};
 use klamm_data_plane::partition::WHOLE_LOG;
 use klamm_data_plane::peer::wire::WireError;
-use klamm_data_plane::peer::{Answer, Request};
+use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
 use klamm_data_plane::shard::{clocks, links, log_starts};
 use klamm_protocol::ErrorCode;
 
@@ -13,6 +13,7 @@ use crate::broker::Broker;
 use crate::controller;
 use crate::operations::{commands, reports};
 use crate::recovery::old_replicas;
+use crate::registry::{self, other_registries, reading, topic};
 use crate::repairs::sources;
 use crate::sharing;
 
@@ -112,6 +113,9 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
             None => refused("it is starting"),
         };
     }
+    if let Request::Schemas(request) = request {
+        return answer_registry(broker, request).await;
+    }
     let transactions = &broker.coordinators.transactions;
     if let Request::Enlist(enlist) = request {
         return of_code(
@@ -147,6 +151,27 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
         Request::Operate(command) => commands::answer(&broker.operations, &command).await,
         request => controller::requests::answer(controller, request).await,
     }
+}
+
+async fn answer_registry(broker: &Broker, request: SchemasRequest) -> Answer {
+    registry::answer_of(match request {
+        SchemasRequest::Read { from, confirms } => {
+            let chunk = reading::read_as_leader(&broker.archiver, from, confirms).await;
+            chunk.map(|chunk| Answer::Document(chunk.encode()))
+        }
+        SchemasRequest::Change(request) => broker
+            .registry
+            .serve_forwarded(*request)
+            .await
+            .map(Answer::Admin),
+        SchemasRequest::FindOtherRegistry => {
+            let group = other_registries::find_here(&broker.coordinators);
+            group.map(|group| group.map_or(Answer::Done, |group| Answer::Document(group.into())))
+        }
+        SchemasRequest::PrepareTopic => topic::prepare_as_controller(&broker.controller)
+            .await
+            .map(|()| Answer::Done),
+    })
 }
 
 /// The answer with the error code of a failed request, which the other broker handles.

@@ -12,7 +12,7 @@ use klamm_data_plane::background::Background;
 use klamm_data_plane::channel::Listener;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::health::{self, Health};
-use klamm_data_plane::peer::Address;
+use klamm_data_plane::peer::{Address, AdminRequest, AdminResponse};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_data_plane::writer::DiskThreads;
@@ -30,8 +30,10 @@ use super::threads::{BACKGROUND_THREADS_MAX, Threads};
 use super::{
     BinaryHooks, BucketOpener, ServeError, await_current_disks, become_ready, begin_serving,
 };
+use crate::broker::data_plane_handle::{self, DataPlaneHandle};
 use crate::broker::{Broker, follow};
 use crate::operations::{commands, forcing};
+use crate::registry_host::{self, RegistryHost};
 
 /// A running broker, as a simulation observes and operates it.
 #[derive(Clone)]
@@ -71,6 +73,9 @@ impl SimulatedBroker {
         let broker = starting.broker.clone();
         started(Self(broker.clone()));
         starting.join(&health).await?;
+        let (data_plane, questions) = DataPlaneHandle::new();
+        tasks::spawn(data_plane_handle::answer(broker.clone(), questions));
+        tasks::spawn(registry_host::connect(&broker).run(Rc::new(RegistryHost(data_plane))));
         let serving = async {
             await_current_disks(&broker, &health).await;
             begin_serving(starting, [None].into_iter());
@@ -125,6 +130,11 @@ impl SimulatedBroker {
     ) -> Option<Result<MirrorChange, String>> {
         let done = self.0.mirrors.command(name, action, command).await;
         done.map(|done| done.map_err(|error| error.to_string()))
+    }
+
+    /// Answers a request to the schema registry.
+    pub async fn ask_registry(&self, request: AdminRequest) -> AdminResponse {
+        self.0.registry.serve(request).await
     }
 
     /// The status of all mirrors.

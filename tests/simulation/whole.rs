@@ -43,6 +43,7 @@ mod relay_store;
 mod relaying;
 mod reopening;
 mod rules;
+mod schemas;
 mod settle;
 mod standing;
 mod targeted;
@@ -223,6 +224,18 @@ fn a_forced_election_survives_crashes_and_shuts_the_old_voters_out() {
         ordinary: 6,
     };
     SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_lost_voters));
+}
+
+#[test]
+fn an_acknowledged_schema_id_keeps_its_meaning_on_every_broker() {
+    const SEEDS: Seeds = Seeds {
+        one: "KLAMM_SCHEMAS_SEED",
+        many: "KLAMM_SCHEMAS_SEEDS",
+        ordinary: 4,
+    };
+    let counts =
+        SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_schemas));
+    println!("schemas: {} ids acknowledged", counts.iter().sum::<usize>());
 }
 
 const MIRROR_SEEDS: Seeds = Seeds {

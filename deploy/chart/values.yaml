@@ -92,6 +92,10 @@ external:
 console:
   enabled: true
 
+# Opens the brokers' schema registry to clients in Kubernetes, on port 8081 with TLS and logins.
+schemaRegistry:
+  enabled: false
+
 # For the Prometheus operator.
 monitoring:
   # Scrapes the brokers. Their metrics then need no login.

@@ -68,6 +68,9 @@ spec:
         {{- if .Values.console.enabled }}
         - {name: console, containerPort: 8080}
         {{- end }}
+        {{- if include "klamm.opensRegistry" . }}
+        - {name: registry, containerPort: 8081}
+        {{- end }}
       readinessProbe:
         httpGet: {path: /health/ready, port: admin, scheme: HTTPS}
         periodSeconds: 2

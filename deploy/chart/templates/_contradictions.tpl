@@ -27,6 +27,8 @@
 {{- range $name, $value := $values.settings }}
 {{- if or (hasKey $own $name) (hasKey $instead $name) (has $name (list "node.id" "broker.id" "log.dir" "klamm.cluster.size" "klamm.peer.listener")) }}
 - settings has {{ $name }}, which the chart decides: {{ get $instead $name | default "remove it" }}
+{{- else if and (eq $name "klamm.registry.listeners") $value }}
+- settings has an address in {{ $name }}, which would get neither TLS nor a service: set schemaRegistry.enabled
 {{- else if and (eq $name "min.insync.replicas") (gt (int $value) $factor) }}
 - {{ $name }} ({{ $value }}) is above replicationFactor ({{ $factor }}): lower it
 {{- else if and (hasSuffix ".replication.factor" $name) (gt (int $value) $replicas) }}
@@ -54,10 +56,11 @@
 {{- end }}
 
 {{- $relay := include "klamm.relay" . | fromJson }}
+{{- $readsGlue := get ($values.settings | default dict) "klamm.schema.glue.enable" | toString | lower | eq "true" }}
 {{- with $values.archive }}
 {{- if and .roleArn .credentialsSecret }}
 - archive.roleArn and archive.credentialsSecret are both set: keep one
-{{- else if and (or .roleArn .credentialsSecret) (not (hasPrefix "s3://" .url)) (not (hasPrefix "s3://" $relay.url)) }}
+{{- else if and (or .roleArn .credentialsSecret) (not $readsGlue) (not (hasPrefix "s3://" .url)) (not (hasPrefix "s3://" $relay.url)) }}
 - the archive has credentials, but no bucket: set archive.url to s3://BUCKET/PREFIX or relay.url to s3://BUCKET, or remove them
 {{- end }}
 {{- end }}

@@ -56,6 +56,11 @@ app.kubernetes.io/component: broker
 {{ if include "klamm.generatesTls" . }}{{ include "klamm.name" . }}-ca{{ else }}{{ include "klamm.tlsSecret" . }}{{ end }}
 {{- end }}
 
+{{/* `helm upgrade --reuse-values` from an earlier chart lacks the value `schemaRegistry`. */}}
+{{- define "klamm.opensRegistry" -}}
+{{ if (.Values.schemaRegistry).enabled }}true{{ end }}
+{{- end }}
+
 {{/* rack.source, without `auto`. The feature gate PodTopologyLabelsAdmission is on by default since 1.35. */}}
 {{- define "klamm.rackSource" -}}
 {{- if ne .Values.rack.source "auto" -}}

@@ -39,6 +39,11 @@ listener.name.http.ssl.keystore.location: /etc/klamm/tls/tls.crt
 {{- else }}
 klamm.http.listeners: ""
 {{- end }}
+{{- /* Otherwise the port stays on loopback. An image without the registry would not start with an empty value either. */}}
+{{- if include "klamm.opensRegistry" . }}
+klamm.registry.listeners: ":8081"
+listener.name.registry.ssl.keystore.location: /etc/klamm/tls/tls.crt
+{{- end }}
 
 {{- $rack := include "klamm.rackSource" . }}
 {{- if eq $rack "pod" }}

@@ -14,6 +14,9 @@ spec:
     {{- if .Values.console.enabled }}
     - {name: console, port: 8080, targetPort: console}
     {{- end }}
+    {{- if include "klamm.opensRegistry" . }}
+    - {name: registry, port: 8081, targetPort: registry}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

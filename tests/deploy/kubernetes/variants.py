@@ -38,6 +38,7 @@ VARIANTS: dict[str, Object] = {
         "affinity": {"podAntiAffinity": {REQUIRED: [{"topologyKey": "room", "labelSelector": {}}]}},
         "archive": {"url": "s3://bucket/klamm", "roleArn": ROLE},
         "relay": {"mode": "spare", "url": "s3://relay"},
+        "schemaRegistry": {"enabled": True},
         "external": {
             "enabled": True,
             "domain": "kafka.example.com",

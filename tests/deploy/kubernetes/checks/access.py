@@ -1,5 +1,6 @@
 """Who reaches the brokers, and with which certificate."""
 
+import base64
 import socket
 import ssl
 import urllib.error
@@ -26,7 +27,11 @@ def test_a_default_cluster_admits_only_its_users_also_from_outside(world: World)
         assert _status(f"https://{BOOTSTRAP}{url}", ca) == 401, url
 
     # The certificate gets another name, from the same CA.
-    world.apply(external=_EXTERNAL)
+    world.apply(external=_EXTERNAL, schemaRegistry={"enabled": True})
+    subjects = f"https://{BOOTSTRAP}:8081/subjects"
+    login = base64.b64encode(f"admin:{world.secret('klamm-auth')['admin-password']}".encode()).decode()
+    assert _status(subjects, ca) == 401
+    assert _status(urllib.request.Request(subjects, headers={"Authorization": f"Basic {login}"}), ca) == 200
     load = Load(world, bootstrap=f"klamm.{_DOMAIN}:9094", ca=ca)
     load.start()
     admin = AdminClient(load.config)
@@ -100,7 +105,7 @@ def _connect(address: tuple[str, int], name: str, ca: str) -> ssl.SSLSocket:
     return _trusting(ca).wrap_socket(socket.create_connection(address, timeout=60), server_hostname=name)
 
 
-def _status(url: str, ca: str) -> int:
+def _status(url: str | urllib.request.Request, ca: str) -> int:
     handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=_trusting(ca))
     try:
         with urllib.request.build_opener(*handlers).open(url, timeout=60) as response:

@@ -36,6 +36,7 @@ _REFUSED = [
     ({"tls": {"certManager": {"issuerRef": {"kind": "Issuer"}}}}, "issuerRef has no name"),
     ({"archive": {"url": "s3://bucket", "roleArn": ROLE, "credentialsSecret": "keys"}}, "both set: keep one"),
     ({"archive": {"roleArn": ROLE}}, "set archive.url to s3://"),
+    ({"archive": {"roleArn": ROLE}, "settings": {"klamm.schema.glue.enable": "false"}}, "set archive.url to s3://"),
     ({"archive": {"url": "dir:/data/archive"}}, "mount one with extraVolumes"),
     ({"relay": {"mode": "some", "url": "s3://relay"}}, "/relay/mode"),
     ({"relay": {"url": "none"}}, "/relay/url"),
@@ -46,6 +47,9 @@ _REFUSED = [
     ({"relay": {"url": "dir:/data/relay"}}, "relay.url names a directory that the brokers do not share"),
     ({"settings": {"klamm.relay": "all"}}, "set relay.mode"),
     ({"settings": {"klamm.relay.url": "s3://relay"}}, "set relay.url"),
+    ({"settings": {"klamm.registry.listeners": ":8081"}}, "set schemaRegistry.enabled"),
+    ({"settings": {"klamm.registry.listeners": ""}, "schemaRegistry": {"enabled": True}}, "chart decides: remove it"),
+    ({"schemaRegistry": {"enabled": "yes"}}, "/schemaRegistry/enabled"),
     ({"external": _EXTERNAL | {"domain": ""}}, "needs external.domain"),
     ({"external": _EXTERNAL | {"sourceRanges": []}}, "list the networks of your clients"),
     ({"external": _EXTERNAL | {"type": "ClusterIP"}}, "no effect on a ClusterIP"),
@@ -101,6 +105,25 @@ def test_a_relay_without_an_archive_gets_credentials():
     (container,) = _pod(values | {"archive": {"credentialsSecret": "keys"}})["spec"]["containers"]
     assert container["envFrom"] == [{"secretRef": {"name": "keys"}}]
     assert not any("klamm.archive.url" in argument for argument in container["args"])
+
+
+def test_the_port_of_the_schema_registry_is_opened_only_on_request():
+    def check(values, *expected):
+        done = _template(OFFLINE | {"external": _EXTERNAL} | values)
+        assert done.returncode == 0, done.stderr
+        found = re.findall(r"--set=[^=]*registry[^\"\n]*|\w+: 8081", done.stdout)
+        assert sorted(found) == list(expected), (values, found)
+
+    check({})
+    check({"schemaRegistry": None})
+    check({"settings": {"klamm.registry.listeners": ""}}, "--set=klamm.registry.listeners=")
+    check(
+        {"schemaRegistry": {"enabled": True}},
+        "--set=klamm.registry.listeners=:8081",
+        "--set=listener.name.registry.ssl.keystore.location=/etc/klamm/tls/tls.crt",
+        "containerPort: 8081",
+        "port: 8081",
+    )
 
 
 def test_an_affinity_is_added_to_the_rules_of_the_chart():

@@ -25,10 +25,16 @@ Parameters:
     Default: ""
     AllowedPattern: '[\w*-]*'
     Description: The functions of this account and region that push delivery may call, such as orders-*. Empty for none.
+  GlueSchemas:
+    Type: String
+    AllowedValues: ["true", "false"]
+    Default: "false"
+    Description: Whether brokers decode records in the format of Glue's schema registry. They may then read all its schemas.
 
 Conditions:
   IsEcs: !Equals [!Ref Runtime, ecs]
   HasFunctions: !Not [!Equals [!Ref LambdaFunctions, ""]]
+  ReadsGlueSchemas: !Equals [!Ref GlueSchemas, "true"]
   HasPipeline: !Not [!Equals [!Ref GitHubRepository, ""]]
   HasEcsPipeline: !And [!Condition IsEcs, !Condition HasPipeline]
 
@@ -273,6 +279,28 @@ Resources:
             Resource:
               - !Sub arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${LambdaFunctions}
               - !Sub arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${LambdaFunctions}:*
+
+  GlueSchemasPolicy:
+    Type: AWS::IAM::RolePolicy
+    Condition: ReadsGlueSchemas
+    Properties:
+      RoleName: !If [IsEcs, !Ref TaskRole, !Ref HostRole]
+      PolicyName: GlueSchemas
+      PolicyDocument:
+        Version: "2012-10-17"
+        Statement:
+          # A request names only the UUID of a version, so IAM cannot limit it to a registry.
+          - Effect: Allow
+            Action: glue:GetSchemaVersion
+            Resource: "*"
+
+  GlueSchemasSwitch:
+    Type: AWS::SSM::Parameter
+    Properties:
+      Name: !Sub /klamm/${ClusterName}/glue-schemas
+      Description: The value of klamm.schema.glue.enable, for releases that have this setting.
+      Type: String
+      Value: !Ref GlueSchemas
 
   ExecutionRole:
     Type: AWS::IAM::Role

@@ -104,7 +104,7 @@ Parameters:
     Type: String
     AllowedValues: ["true", "false"]
     Default: "false"
-    Description: Whether a new VPC gets an endpoint for Glue, without which brokers cannot register tables there.
+    Description: Whether a new VPC gets an endpoint for Glue, without which brokers cannot register tables or read schemas there.
   ZoneWithoutRoute53:
     Type: String
     AllowedValues: [none, a, b, c]

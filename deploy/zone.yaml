@@ -171,6 +171,7 @@ Resources:
             - ","
             - - Fn::ImportValue: !Sub ${ClusterName}-targets
               - Fn::ImportValue: !Sub ${ClusterName}-more-targets
+              - Fn::ImportValue: !Sub ${ClusterName}-registry-targets
         - [{Fn::ImportValue: !Sub "${ClusterName}-targets"}]
       # Not ELB: a broker that is not ready waits for others or for its disk, and a new instance would not help.
       HealthCheckType: EC2

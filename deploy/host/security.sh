@@ -16,7 +16,7 @@ curl_login=(--config "$STATE/curl.conf")
 
 # secure FOUNDERS: writes the files that the broker and this script need, and prints the broker's settings.
 secure() {
-    local password listener token_key
+    local password listener token_key registry_port
     # An unusable secret does not keep an instance with a certificate from restarting its broker.
     install_certificate || [[ -e $KEYSTORE ]] || fail "the broker has no certificate"
     password=$(secret "klamm/$CLUSTER/host")
@@ -39,6 +39,11 @@ klamm.http.listeners=:8443
 klamm.ingest.listeners=:8082
 klamm.mqtt.listeners=:8883
 END
+    # Only on request: another program may have this port, and the broker would then not start.
+    registry_port=$(parameter registry-port)
+    if [[ $registry_port == open ]]; then
+        print_if_known klamm.registry.listeners=:8081 "listener.name.registry.ssl.keystore.location=$KEYSTORE"
+    fi
 }
 
 # Turns the administrator's secret, which is JSON or only the password, into lines for klamm.initial.users.

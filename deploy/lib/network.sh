@@ -120,7 +120,7 @@ services() {
     [[ $runtime != ecs ]] || names+=" ecs ecs-agent ecs-telemetry ecr.api ecr.dkr"
     [[ -z $(value Domain) ]] || names+=" route53"
     [[ -z $(value LambdaFunctions) ]] || names+=" lambda"
-    [[ $(value GlueEndpoint) != true ]] || names+=" glue"
+    [[ $(value GlueEndpoint) != true && $(value GlueSchemas) != true ]] || names+=" glue"
     echo "$names"
 }
 

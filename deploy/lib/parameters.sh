@@ -129,12 +129,14 @@ check_combinations() {
     [[ -z $name ]] || fail "SecurityGroupIds has $name twice" 2
     [[ -z $(value VpcId) || $(value GlueEndpoint) != true ]] ||
         fail "GlueEndpoint is for a new VPC: leave it out, and give your own VPC an endpoint for Glue or a default route" 2
+    [[ -n $(value VpcId) || $(value GlueSchemas) != true || $(value GlueEndpoint) == true ]] ||
+        fail "GlueSchemas needs GlueEndpoint=true: brokers cannot reach Glue from the cluster's own VPC otherwise" 2
     if is_secure; then
         [[ -n $(value Domain) ]] || fail "Secure=true needs a Domain for its certificate: name one, or leave the parameter out" 2
         [[ $(value Listeners) =~ ^(PLAINTEXT://0.0.0.0:9092|SASL_SSL://.*)$ ]] ||
             fail "with Secure=true, Listeners begins with SASL_SSL://: change it, or leave it out" 2
     else
-        for name in ConsoleCidr DeviceCidr CertificateSecret; do
+        for name in ConsoleCidr DeviceCidr SchemaClientCidr CertificateSecret; do
             [[ -z $(value $name) ]] || fail "$name needs Secure=true" 2
         done
     fi

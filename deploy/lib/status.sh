@@ -46,6 +46,7 @@ print_volumes() {
 print_addresses() {
     echo "bootstrap address: $(output network Bootstrap)"
     [[ -z $(value ConsoleCidr) ]] || echo "console: https://$(value Domain):8443"
+    [[ -z $(value SchemaClientCidr) ]] || echo "schema registry: https://$(value Domain):8081"
     [[ -z $(value DeviceCidr) ]] || echo "devices: https://$(value Domain) and mqtts://$(value Domain):8883"
     if is_secure; then echo "TLS and logins: deploy/cluster credentials $cluster DIRECTORY"; fi
 }

@@ -3,7 +3,7 @@
 
 # Writes the broker's settings. Those of the operator come last, so they win.
 configure() {
-    local address host rack seeds secret founders relay extra protocol=PLAINTEXT security=''
+    local address host rack seeds secret founders relay glue extra protocol=PLAINTEXT security=''
     address=$(metadata local-ipv4)
     host=$(advertised_host)
     # Zone names differ between accounts, ids do not.
@@ -13,6 +13,7 @@ configure() {
     founders=$(volumes | jq --argjson founders "$FOUNDERS" 'if any(.broker != null and .mark == null) then 1000 else $founders end')
     secret=$(secret "$SECRET")
     relay=$(relay_setting)
+    glue=$(glue_setting)
     extra=$(parameter settings)
     if [[ -n $SETTINGS_SECRET ]]; then extra+=$'\n'$(secret "$SETTINGS_SECRET"); fi
     extra=${extra//\{address\}/$address}
@@ -39,6 +40,7 @@ klamm.cluster.secret=$secret
 klamm.archive.url=s3://$ARCHIVE/klamm
 klamm.archive.s3.region=$AWS_DEFAULT_REGION$security
 $relay
+$glue
 $extra
 END
     mv "$SETTINGS.new" "$SETTINGS"
@@ -47,21 +49,32 @@ END
 
 # Prints the line for the relay's bucket. Without it, the relay uses the archive's bucket.
 relay_setting() {
-    local url deployed
-    # A downgrade keeps this script, and a broker does not start with a setting that it does not know.
-    release_has_setting "$(<"$STATE/version")" klamm.relay.url || return 0
+    local url
     url=$(parameter relay-url)
     # Stacks from older templates have no such bucket.
-    [[ -n $url ]] || return 0
+    [[ -z $url ]] || print_if_known "klamm.relay.url=$url"
+}
+
+glue_setting() {
+    local is_enabled
+    is_enabled=$(parameter glue-schemas)
+    [[ $is_enabled != true ]] || print_if_known klamm.schema.glue.enable=true
+}
+
+# print_if_known NAME=VALUE…: prints the settings, unless a release that may read them lacks the first one.
+print_if_known() {
+    local name=${1%%=*} deployed
+    # A downgrade keeps this script, and a broker does not start with a setting that it does not know.
+    release_has_setting "$(<"$STATE/version")" "$name" || return 0
     if [[ $RUNTIME == ecs ]]; then
         # Until a roll has ended, ECS may start the previous image with this file: after a crash, or to roll back.
         deployed=$(parameter version)
-        if ! release_has_setting "$deployed" klamm.relay.url; then
-            log "$deployed does not know klamm.relay.url: roll once more afterwards, so that the relay gets its own bucket"
+        if ! release_has_setting "$deployed" "$name"; then
+            log "$deployed does not know $name: roll once more afterwards, so that the brokers get this setting"
             return
         fi
     fi
-    echo "klamm.relay.url=$url"
+    printf '%s\n' "$@"
 }
 
 advertised_host() {

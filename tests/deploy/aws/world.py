@@ -65,6 +65,7 @@ class World(contextlib.ExitStack):
         self.callback(self._server.shutdown)
         self.client_port, self.peer_port, self.admin_port = (self._reserve_port() for _ in range(3))
         self.console_port, self.ingest_port, self.mqtt_port = (self._reserve_port() for _ in range(3))
+        self.registry_port = self._reserve_port()
         self._network = f"127.{random.randrange(1, 255)}.{random.randrange(256)}"
         # For each broker that was stopped: its machine, and the other members that were not ready at that moment.
         self.stops = []
@@ -215,6 +216,7 @@ class World(contextlib.ExitStack):
             # A broker would look for credentials and S3 outside of this machine.
             "klamm.archive.url=none",
             "klamm.leader.restore.delay.ms=500",
+            f"klamm.registry.listeners={{address}}:{self.registry_port}",
         ]
         self.cloud.parameters[f"/klamm/{CLUSTER}/settings"] = "\n".join([*settings, *more])
 

@@ -37,9 +37,11 @@ def test_a_secured_cluster_starts_in_an_existing_network_and_leaves_nothing_behi
         assert not _may_send(world, BROKERS, "203.0.113.1", 80)
         assert not _may_receive(world, BROKERS, "100.64.1.5", 9092), "the operator's groups decide who is a client"
         assert _open_ports(world, "10.7.0.1") == {8443} and not _open_ports(world, "10.8.0.1")
-        world.operate("change", "DeviceCidr=10.8.0.0/16", "ClientCidr=10.8.0.0/16", "OutboundCidr=10.9.0.0/16")
+        clients = ["DeviceCidr=10.8.0.0/16", "ClientCidr=10.8.0.0/16", "SchemaClientCidr=10.6.0.0/16"]
+        world.operate("change", *clients, "OutboundCidr=10.9.0.0/16")
         assert _open_ports(world, "10.7.0.1") == {8443} and _open_ports(world, "10.8.0.1") == {9092, 443, 8883}
         assert _may_send(world, BROKERS, "10.9.0.1", 9098)
+        assert _open_ports(world, "10.6.0.1") == {8081}
         assert "SubnetIds cannot change" in world.operate("change", "SubnetIds=subnet-0a,subnet-0b,subnet-0c", code=1)
 
         machines = world.launch_all()

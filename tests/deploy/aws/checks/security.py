@@ -164,6 +164,8 @@ def test_unusable_certificates_and_contradictions_are_refused():
             (["Domain=Orders_1"], "Domain cannot be 'Orders_1'"),
             (["Secure=true", "Runtime=ecs", "Listeners=PLAINTEXT://:9093"], "begins with SASL_SSL"),
             (["ConsoleCidr=10.0.0.0/8"], "needs Secure=true"),
+            (["SchemaClientCidr=10.0.0.0/8"], "needs Secure=true"),
+            (["GlueSchemas=true"], "needs GlueEndpoint=true"),
             (["Secure=true", "DeviceCidr=0.0.0.0/0"], "DeviceCidr cannot be"),
             (["CertificateSecret=company/kafka"], "needs Secure=true"),
         ]:

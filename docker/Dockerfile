@@ -3,6 +3,7 @@
 #   docker build --file docker/Dockerfile --tag klamm .
 #   docker run --publish 9092:9092 --volume klamm-data:/data klamm
 #
+# For the schema registry, add: --publish 127.0.0.1:8081:8081 --env KLAMM_REGISTRY_LISTENERS=:8081
 # Podman needs `--format docker`, or it drops the health check.
 
 # This image has gcc, make and perl, which are needed to build librdkafka and OpenSSL from source.

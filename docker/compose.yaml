@@ -5,6 +5,7 @@
 # Clients on this machine: --bootstrap localhost:19092,localhost:19093,localhost:19094
 # Clients in the brokers' network: --bootstrap broker-1:9092,broker-2:9092,broker-3:9092
 # The console: http://localhost:8080
+# The schema registry: see compose.registry.yaml
 
 name: klamm
 

@@ -30,6 +30,7 @@ class Broker:
             "klamm.admin.listener": self.admin,
             "klamm.peer.listener": f"127.0.0.1:{free_port()}",
             "klamm.http.listeners": "",
+            "klamm.registry.listeners": "",
             "log.dirs": self.folder / "data",
             "offsets.topic.num.partitions": 1,
             "group.initial.rebalance.delay.ms": 0,

@@ -42,6 +42,7 @@ def check_life_cycle(machine, install, remove):
     assert machine.run("stat", "--format", "%U", f"/proc/{pid}").strip() == "klamm"
     machine.run("/usr/bin/klamm", "produce", "greetings", stdin="hello\n")
     assert consume(machine) == ["hello"]
+    assert machine.run("curl", "--silent", "--noproxy", "*", "http://127.0.0.1:8081/subjects").strip() == "[]"
 
     settings = machine.path(SETTINGS).read_text() + "num.partitions=3\n"
     machine.path(SETTINGS).write_text(settings)
@@ -131,6 +132,7 @@ def test_the_template_runs_further_brokers_until_the_package_is_removed():
                 f"klamm.peer.listener=127.0.0.1:919{number}",
                 f"klamm.admin.listener=127.0.0.1:964{number}",
                 "klamm.http.listeners=",
+                "klamm.registry.listeners=",
                 "klamm.seed.brokers=127.0.0.1:9191,127.0.0.1:9192",
             ]
             file = f"/etc/klamm/{name}.properties"

@@ -6,11 +6,12 @@ import shutil
 from pathlib import Path
 
 from containers.engine import empty_engine
-from runner.programs import ROOT
+from runner.programs import ROOT, attempt, run
 
 FILES = Path(__file__).parents[1] / "compose"
 UP = ["up", "--detach", "--no-build", "--pull", "never"]
 RECORDS = [str(number) for number in range(3_000)]
+CURL_CANNOT_CONNECT = 7
 
 
 def compose_with(engine, file):
@@ -34,6 +35,20 @@ def check_keeps_records(file, *ports):
 
 def test_the_cluster_of_the_manual():
     check_keeps_records(ROOT / "docker/compose.yaml", 19092, 19093, 19094)
+
+
+def test_the_schema_registry_takes_its_port_only_with_the_second_file():
+    with empty_engine() as engine:
+        curl = engine.host.in_network("curl", "--silent", "--fail-with-body", "--noproxy", "*")
+        versions = "http://127.0.0.1:8081/subjects/t-value/versions"
+        compose = compose_with(engine, ROOT / "docker/compose.yaml")
+        compose(*UP, "--wait")
+        assert attempt(*curl, versions).returncode == CURL_CANNOT_CONNECT
+        compose("--file", shutil.copy(ROOT / "docker/compose.registry.yaml", engine.folder()), *UP, "--wait")
+        registered = run(*curl, "--retry", 5, "--json", json.dumps({"schema": '"string"'}), versions)
+        assert '"id":1' in registered, registered
+        listing = ["schema", "list", "--registry", "http://broker-3:8081"]
+        assert "t-value" in engine.docker("run", "--network=test_default", "klamm", *listing)
 
 
 def test_one_broker_for_apache():

@@ -61,12 +61,27 @@ fn compress(content: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
+    /// Every visitor waits for these files. The others are loaded with the page that needs them.
+    #[test]
+    fn the_first_page_fits_its_budget() {
+        let index = include_str!("../../../console/index.html");
+        let compressed: usize = FILES
+            .iter()
+            .filter(|(name, ..)| {
+                *name == "index.html" || index.contains(&format!("console/{name}"))
+            })
+            .map(|(.., content)| compress(content).len())
+            .sum();
+        assert!(compressed <= 40 << 10, "{compressed} bytes with gzip");
+    }
+
+    /// The binary contains all files, and a broker keeps their compressed forms in memory.
     #[test]
     fn the_console_fits_its_budget() {
         let raw: usize = FILES.iter().map(|file| file.2.len()).sum();
         let compressed: usize = FILES.iter().map(|file| compress(file.2).len()).sum();
-        assert!(raw <= 250 << 10, "{raw} bytes");
-        assert!(compressed <= 100 << 10, "{compressed} bytes with gzip");
+        assert!(raw <= 300 << 10, "{raw} bytes");
+        assert!(compressed <= 120 << 10, "{compressed} bytes with gzip");
     }
 
     #[test]

@@ -79,11 +79,11 @@ def test_each_component_has_a_text():
 def test_bundled_code_and_the_c_library_have_their_own_texts():
     folders = {package["name"]: Path(package["manifest_path"]).parent for package in _metadata()["packages"]}
     files = [folders[name] / file for name, files in BUNDLED.items() for file in files]
-    files += [ROOT / "console/vendor/LICENSE-htm", ROOT / "console/vendor/LICENSE-preact"]
+    files += [ROOT / f"console/vendor/LICENSE-{name}" for name in ["diff", "htm", "preact"]]
     for file in files:
         assert file.read_text() in _packaged(), file
     scripts = {file.name for file in (ROOT / "console/vendor").glob("*.js")}
-    assert scripts == {"preact.js"}, f"does each of these have a file LICENSE-NAME beside it? {scripts}"
+    assert scripts == {"diff.js", "preact.js"}, f"does each of these have a file LICENSE-NAME beside it? {scripts}"
     version = run("getconf", "GNU_LIBC_VERSION").strip()
     assert any(name.startswith(f"{version}-") for name in components(_packaged())), version
     assert "GNU LESSER GENERAL PUBLIC LICENSE\n" in _packaged()

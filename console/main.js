@@ -18,6 +18,8 @@ import Overview from './pages/overview.js';
 const PAGES = new Map(Object.entries({
   'topics': () => import('./pages/topics.js'),
   'topics/*': () => import('./pages/topic.js'),
+  'schemas': () => import('./pages/schemas.js'),
+  'schemas/*': () => import('./pages/subject.js'),
   'groups': () => import('./pages/groups.js'),
   'groups/*': () => import('./pages/group.js'),
   'brokers': () => import('./pages/brokers.js'),

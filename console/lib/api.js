@@ -45,15 +45,17 @@ export function queryString(params = {}) {
   return given.length ? `?${new URLSearchParams(given.map(([name, value]) => [name, String(value)]))}` : '';
 }
 
+/** Browsers rewrite the segments `.` and `..`, and proxies decode slashes, so such names go into the query. */
+export const REWRITTEN_NAME = /^(|\.|\.\.|-)$|[/\\]/;
+
 /**
- * The path of a resource. Browsers rewrite the segments `.` and `..`, and proxies decode slashes, so such
- * names go into the query.
+ * The path of a resource.
  * @param {string} kind
  * @param {string} name
  * @param {string} [rest]
  */
 export function pathOf(kind, name, rest = '') {
-  const inQuery = ['groups', 'users'].includes(kind) && /^(|\.|\.\.|-)$|[/\\]/.test(name);
+  const inQuery = ['groups', 'users'].includes(kind) && REWRITTEN_NAME.test(name);
   const encoded = encodeURIComponent(name);
   return inQuery ? `/v1/${kind}/-${rest}?name=${encoded}` : `/v1/${kind}/${encoded}${rest}`;
 }

@@ -1,4 +1,4 @@
-// Keeps the response of a GET request up to date while the tab is visible.
+// Keeps the response of a request up to date while the tab is visible.
 
 import { useLayoutEffect, useMemo, useRef, useState } from '../vendor/preact.js';
 import { ApiError, request } from './api.js';
@@ -23,10 +23,12 @@ export function refresh() {
 
 /**
  * @param {string} path
- * @param {number} [seconds] The pause between requests; 0 for no polling.
+ * @param {number | ((data: any) => number)} [seconds] The pause between requests, which may depend on the last
+ *   response; 0 for no polling.
+ * @param {object} [body] Makes it a POST, for a question that changes nothing. Another object asks again.
  * @returns {Resource<any>}
  */
-export function useResource(path, seconds = 5) {
+export function useResource(path, seconds = 5, body = undefined) {
   const [state, setState] = useState(/** @type {Resource<any> & {path?: string}} */ ({}));
   useLayoutEffect(() => {
     let running = new AbortController();
@@ -42,7 +44,7 @@ export function useResource(path, seconds = 5) {
       cancel();
       if (!isVisible.value) return;
       const { signal } = (running = new AbortController());
-      const { data, error } = await request('GET', path, { signal, prompt }).then(
+      const { data, error } = await request(body ? 'POST' : 'GET', path, { body, signal, prompt }).then(
         (data) => ({ data, error: undefined }),
         (error) => ({ data: undefined, error }),
       );
@@ -51,13 +53,14 @@ export function useResource(path, seconds = 5) {
       prompt = error?.status !== 401;
       const keepsData = error && ![403, 404].includes(error.status);
       setState((last) => ({ path, error, data: keepsData && last.path === path ? last.data : data }));
-      if (seconds) timer = setTimeout(load, seconds * 1000);
+      const pause = typeof seconds === 'number' ? seconds : seconds(data);
+      if (pause) timer = setTimeout(load, pause * 1000);
     }
 
     load();
     const ends = [cancel, revision.watch(load), isVisible.watch(load)];
     return () => ends.forEach((end) => end());
-  }, [path, seconds]);
+  }, [path, seconds, body]);
   return state.path === path ? state : {};
 }
 

@@ -84,7 +84,7 @@ export interface KafkaRecord {
   value_bytes?: number | null;
   archived?: boolean;
   format?: string | null;
-  schema?: number | null;
+  schema?: number | string | null;
   decoded?: string | null;
   decoded_key?: string | null;
   problem?: string | null;
@@ -374,4 +374,34 @@ export interface Acl {
   name: string;
   pattern: string;
   host: string;
+}
+
+export interface SchemaReference {
+  name: string;
+  subject: string;
+  version: number;
+}
+
+export interface SchemaVersion {
+  subject: string;
+  version: number;
+  id: number;
+  /** Absent for Avro. */
+  schemaType?: string;
+  schema: string;
+  references?: SchemaReference[];
+  metadata?: { properties?: Record<string, string> };
+  ruleSet?: object;
+}
+
+export interface SubjectConfig {
+  compatibilityLevel: string;
+  /** A property of the metadata. Only versions that agree in it are compared. */
+  compatibilityGroup?: string;
+}
+
+export interface SchemaVerdict {
+  is_compatible: boolean;
+  messages?: string[];
+  warnings?: string[];
 }

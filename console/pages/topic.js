@@ -1,4 +1,4 @@
-// A topic: its figures, and the tabs for messages, partitions, settings, consumers and transactions.
+// A topic: its figures, and the tabs for messages, partitions, settings, schemas, consumers and transactions.
 
 import { html } from '../vendor/preact.js';
 import { pathOf, request } from '../lib/api.js';
@@ -18,6 +18,7 @@ import { Messages } from './messages/messages.js';
 import { Produce } from './messages/produce.js';
 import { health, rate } from './topic/health.js';
 import { Partitions } from './topic/partitions.js';
+import { Schemas } from './topic/schemas.js';
 import { Settings } from './topic/settings.js';
 
 /** @import { Topic } from '../lib/types.js' */
@@ -26,6 +27,7 @@ const TABS = [
   { path: '', label: 'Messages', content: Messages },
   { path: 'partitions', label: 'Partitions', content: Partitions },
   { path: 'settings', label: 'Settings', content: Settings },
+  { path: 'schemas', label: 'Schemas', content: Schemas },
   { path: 'consumers', label: 'Consumers', content: Consumers },
   { path: 'transactions', label: 'Transactions', content: Transactions },
 ];

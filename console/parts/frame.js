@@ -9,8 +9,8 @@ import { announce } from './notices.js';
 import { text } from './text.js';
 
 const SECTIONS = [
-  'Overview', 'Topics', 'Groups', 'Brokers', 'Latency', 'Cost', 'Devices', 'Push', 'Mirrors', 'Replays', 'Archive',
-  'Permissions',
+  'Overview', 'Topics', 'Schemas', 'Groups', 'Brokers', 'Latency', 'Cost', 'Devices', 'Push', 'Mirrors', 'Replays',
+  'Archive', 'Permissions',
 ];
 const THEME_KEY = 'klamm.theme';
 

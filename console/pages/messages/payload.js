@@ -6,14 +6,14 @@ import { text } from '../../parts/text.js';
 const SUMMARY_LENGTH = 240;
 
 /** Deeper levels are not indented further, or the output could grow with the square of the input. */
-const DEPTH_MAX = 16;
+export const DEPTH_MAX = 16;
 
 /** With more tokens, colours and then lines would make the page slow. */
 const COLOURED_TOKENS_MAX = 4000;
 const INDENTED_TOKENS_MAX = 25_000;
 
 /** A string (which may be cut), an empty object or list, punctuation, or any other word. */
-const JSON_TOKEN = /"(?:[^"\\]|\\.?)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/gs;
+export const JSON_TOKEN = /"(?:[^"\\]|\\.?)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/gs;
 
 /**
  * The beginning of a payload, in one line.

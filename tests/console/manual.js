@@ -10,7 +10,7 @@ import { showcase } from "./worlds/showcase.js";
 import { hidePort, holdStill } from "./worlds/steady.js";
 import { PAGES } from "./worlds/views.js";
 
-const PICTURED = ["overview", "record", "group", "brokers"];
+const PICTURED = ["overview", "record", "subject", "group", "brokers"];
 
 export async function writeManualPictures(browser) {
   const cluster = await showcase();

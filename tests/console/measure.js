@@ -69,7 +69,7 @@ function transferred(prefix) {
 
 async function visitAllPages() {
   await openConsole(page, cluster, "/");
-  for (const section of ["Groups", "Brokers", "Latency", "Devices", "Push", "Mirrors", "Replays", "Archive", "Permissions", "Topics"]) {
+  for (const section of ["Schemas", "Groups", "Brokers", "Latency", "Devices", "Push", "Mirrors", "Replays", "Archive", "Permissions", "Topics"]) {
     await goTo(page, section);
     await heading(page, section).waitFor();
     await page.getByText("Loading…").first().waitFor({ state: "detached" });

@@ -18,6 +18,7 @@ import "./checks/million.js";
 import "./checks/overview.js";
 import "./checks/messages.js";
 import "./checks/topics.js";
+import "./checks/schemas.js";
 import "./checks/groups.js";
 import "./checks/archive.js";
 import "./checks/push.js";

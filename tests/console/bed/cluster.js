@@ -62,6 +62,10 @@ export class Cluster {
     return this.brokers[0].url;
   }
 
+  get #registryUrl() {
+    return `http://${this.brokers[0].settings["klamm.registry.listeners"]}`;
+  }
+
   /** Runs a command as the administrator, and returns its output. */
   klamm(words, input) {
     const alive = this.brokers.filter((broker) => !broker.server.child.killed);
@@ -69,6 +73,7 @@ export class Cluster {
       KLAMM_BOOTSTRAP: alive.map((broker) => broker.kafka).join(","),
       KLAMM_ADMIN: alive.map((broker) => broker.admin).join(","),
       KLAMM_HTTP: new URL(this.url).host,
+      KLAMM_REGISTRY: this.#registryUrl,
     };
     const login = [
       "security.protocol=SASL_PLAINTEXT",
@@ -100,6 +105,21 @@ export class Cluster {
   /** Returns all records of a topic, by partition and offset. */
   async consume(topic, ...more) {
     return (await this.json("consume", topic, "--exit-at-end", ...more)).sort(byPosition);
+  }
+
+  /** Sends a request to the port of the schema registry as the administrator, and returns the response's JSON. */
+  async registry(method, path, body = undefined) {
+    const login = this.isSecured && { Authorization: `Basic ${btoa(`${ADMIN.user}:${ADMIN.password}`)}` };
+    const headers = { "Content-Type": "application/json", ...login };
+    const response = await fetch(this.#registryUrl + path, { method, headers, body: JSON.stringify(body) });
+    const text = await response.text();
+    assert(response.ok, `${method} ${path}: ${text}`);
+    return JSON.parse(text);
+  }
+
+  /** Registers a schema, and returns its id. `more` has further members of the request. */
+  async register(subject, schema, more = {}) {
+    return (await this.registry("POST", `/subjects/${encodeURIComponent(subject)}/versions`, { schema, ...more })).id;
   }
 
   /** Commits an offset for a group without members. `partitions` is `TOPIC` or `TOPIC:0,1`. */
@@ -179,6 +199,7 @@ async function startBroker(id, isSecured, settings) {
     listeners: `${isSecured ? "SASL_PLAINTEXT" : "PLAINTEXT"}://${kafka}`,
     "klamm.admin.listener": `127.0.0.1:${await freePort()}`,
     "klamm.http.listeners": `127.0.0.1:${await freePort()}`,
+    "klamm.registry.listeners": `127.0.0.1:${await freePort()}`,
   };
   const [admin, url] = [own["klamm.admin.listener"], `http://${own["klamm.http.listeners"]}`];
   const all = { ...own, ...settings };

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { Cluster } from "../bed/cluster.js";
 import { eventually } from "../bed/wait.js";
 import { HOUR, MINUTE, iso, orders } from "./orders.js";
+import { PAYMENTS, PROTOBUF, record } from "./schemas.js";
 
 /** The time in browsers that look at this cluster. Its newest records are a little older. */
 export const NOW = Date.parse("2025-03-12T09:30:00Z");
@@ -15,9 +16,10 @@ const DEVICES = { "klamm.mqtt.listeners": "127.0.0.1:0" };
 export async function showcase() {
   const settings = { "klamm.balance": "off", "offsets.topic.num.partitions": 3, ...DEVICES };
   const cluster = await Cluster.start({ size: 3, isSecured: true, hasStore: true, settings });
-  await Promise.all([addOrders(cluster), addOtherTopics(cluster), addUsers(cluster)]);
+  await Promise.all([addOrders(cluster), addOtherTopics(cluster), addUsers(cluster), addSchemas(cluster)]);
   await Promise.all([addGroups(cluster), addReplay(cluster), addSubscription(cluster)]);
   await cluster.archived("orders", ({ log, table, log_end }) => log?.end === log_end && table?.end === log_end);
+  await cluster.archived("_schemas", ({ log, log_end }) => log?.end === log_end);
   await eventually(() => cluster.klamm(["cluster", "health"]));
   return cluster;
 }
@@ -35,6 +37,14 @@ async function addOtherTopics(cluster) {
   await fill("payments", 840, { partitions: 6 });
   await fill("customers", 70, { partitions: 1, configs: { "cleanup.policy": "compact" } });
   await fill("shipments", 312, { partitions: 3 });
+}
+
+async function addSchemas(cluster) {
+  for (const schema of PAYMENTS) await cluster.register("payments-value", schema);
+  await cluster.register("payments-key", '"string"');
+  await cluster.register(":.staging:payments-value", PAYMENTS[1]);
+  await cluster.register("customers-value", record("Customer", [{ name: "country", type: "string" }]));
+  await cluster.register("shop/address.proto", 'syntax = "proto3"; message Address { string city = 1; }', PROTOBUF);
 }
 
 async function addUsers(cluster) {

@@ -35,6 +35,16 @@ export const PAGES = [
   { name: "partitions", address: "/topics/payments/partitions", reach: hasTables("Partitions") },
   { name: "settings", address: "/topics/orders/settings", reach: hasTables("Settings") },
   { name: "consumers", address: "/topics/orders/consumers", reach: hasTables("Consumer groups") },
+  { name: "schemas", address: "/schemas", reach: (page) => link(page, "customers").waitFor() },
+  {
+    name: "subject",
+    address: "/schemas/payments-value?version=2&from=1",
+    reach: async (page) => {
+      await table(page, "Versions").waitFor();
+      await page.getByText("READWRITE").waitFor();
+      await status(page, /is compatible/);
+    },
+  },
   { name: "groups", address: "/groups", reach: hasTables("Consumer groups", "Open transactions") },
   { name: "group", address: "/groups/billing", reach: hasTables("Partitions", "Members") },
   { name: "brokers", address: "/brokers", reach: hasTables("Brokers") },
@@ -79,6 +89,7 @@ export const DIALOGS = [
       await dialog(page, "Edit and resend").waitFor();
     },
   },
+  { name: "Version", address: "/schemas/payments-value", reach: (page) => block(page, "Schema").waitFor() },
   {
     name: "Filter help",
     address: "/topics/orders?filter=value.total+>+>&from=2025-03-12T02:00:00Z",

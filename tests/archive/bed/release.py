@@ -10,12 +10,14 @@ import base64
 import json
 import tarfile
 import urllib.request
+import uuid
 
 import fastavro
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, ShareConsumer, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, OffsetSpec
 
 from harness import records
+from harness.process import free_port
 from harness.store import Directory
 from runner.programs import ROOT, eventually
 
@@ -86,7 +88,9 @@ def open_all(world, name):
     if (folder / "lake").exists():
         aws = world.aws()
         aws.upload(folder / "bucket")
-        lake = world.cluster(aws, data=[folder / "lake"], **KEYS, **KEEP_ALL, **WITH_PERMISSIONS)
+        lake = world.cluster(
+            aws, data=[folder / "lake"], own_settings=registry_port, **KEYS, **KEEP_ALL, **WITH_PERMISSIONS
+        )
         found["lake"] = survey(world, lake, aws)
         records.produce(lake, "iceberg", range(10))
         lake.wait_until_caught_up("iceberg")
@@ -118,8 +122,16 @@ def write(world, name):
     three.klamm("cluster", "drain", 3, "--new", "--reason", "old disk")
     found = {"one": survey(world, one, store), "three": survey(world, three)}
     aws = world.aws()
-    lake = world.cluster(aws, offsets_topic_num_partitions=1, **KEYS, **WITH_PERMISSIONS)
+    glue = {
+        "klamm_schema_glue_enable": "true",
+        "klamm_catalog_glue_endpoint": aws.url,
+        "klamm_catalog_region": "us-east-1",
+    }
+    lake = world.cluster(
+        aws, offsets_topic_num_partitions=1, own_settings=registry_port, **glue, **KEYS, **WITH_PERMISSIONS
+    )
     fill_lake(lake)
+    fill_schemas(lake, aws.client("glue"))
     found["lake"] = survey(world, lake, aws)
     for cluster in [one, three, lake]:
         cluster.stop()
@@ -136,6 +148,18 @@ def write(world, name):
 
 def own_rack(broker):
     return {"broker.rack": broker.directory.name}
+
+
+def registry_port(_broker):
+    return {"klamm.registry.listeners": f"127.0.0.1:{free_port()}"}
+
+
+def ask_registry(cluster, path, body=None, method=None):
+    url = f"http://{cluster.brokers[0].settings['klamm.registry.listeners']}/{path}"
+    content = body and json.dumps(body).encode()
+    request = urllib.request.Request(url, content, {"Content-Type": "application/json"}, method=method)
+    with urllib.request.urlopen(request, timeout=30) as response:
+        return json.load(response)
 
 
 def fill(cluster):
@@ -225,6 +249,31 @@ def fill_lake(cluster):
     eventually("the archive is compacted", lambda: len(read(cluster, "iceberg", 0)) == 999)
 
 
+def fill_schemas(cluster, glue):
+    """Registers schemas in each language, and deletes one. Creates a table with schemas from the broker and from Glue,
+    whose topic validates further records."""
+
+    def register(subject, language, text):
+        return ask_registry(cluster, f"subjects/{subject}/versions", {"schemaType": language, "schema": text})["id"]
+
+    number = register("typed-value", "AVRO", json.dumps(ORDER))
+    register("readings-value", "JSON", json.dumps(READING))
+    register(":.eu:visits-value", "PROTOBUF", 'syntax = "proto3"; message Visit { int64 id = 1; }')
+    register("gone-value", "AVRO", '"string"')
+    ask_registry(cluster, "subjects/gone-value", method="DELETE")
+    ask_registry(cluster, "subjects/gone-value?permanent=true", method="DELETE")
+
+    glue.create_registry(RegistryName="shop")
+    definition = {"DataFormat": "AVRO", "Compatibility": "NONE", "SchemaDefinition": json.dumps(ORDER)}
+    version = glue.create_schema(RegistryId={"RegistryName": "shop"}, SchemaName="typed", **definition)
+    order = registry.avro(ORDER, {"id": 1, "Note": None, "at": 1, "tags": ["a"]})
+    values = [registry.frame(number, order), b"\x03\x00" + uuid.UUID(version["SchemaVersionId"]).bytes + order]
+    cluster.create("typed", klamm_table_value_format="avro", **ICEBERG)
+    records.produce(cluster, "typed", range(len(values)), value=values.__getitem__)
+    cluster.wait_until_caught_up("typed")
+    cluster.klamm("config", "set", "topic", "typed", "confluent.value.schema.validation=true")
+
+
 def fill_typed_tables(cluster, schemas):
     """Creates a table with an Avro schema from the registry, and one with a JSON schema in its settings."""
     table = {"klamm_table_enable": "true", "klamm_table_flush_ms": 1000}
@@ -251,6 +300,13 @@ def survey(world, cluster, store=None):
     topics = [name for name in admin.list_topics(timeout=30).topics if not name.startswith("__")]
     described = admin.describe_topics(TopicCollection(topics))
     found = {"topics": {}, "groups": {}, "rows": {}}
+    if "_schemas" in topics:
+        # A broker may add records of its own to this topic.
+        topics.remove("_schemas")
+        found["schemas"] = {
+            f"{schema['subject']} {schema['version']}": [schema["id"], schema["guid"], schema["schema"]]
+            for schema in ask_registry(cluster, "schemas?subjectPrefix=:*:")
+        }
     for name in sorted(topics):
         topic = described[name].result()
         settings = explicit_settings(admin, name)

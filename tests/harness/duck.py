@@ -13,7 +13,9 @@ class Duck:
     """Queries a topic's table, as defined by the statement from `klamm table ddl`."""
 
     def __init__(self, cluster, store, topic):
-        self._database = duckdb.connect(config={"allow_unsigned_extensions": "true"})
+        # Extensions come from pinned packages. DuckDB would download a missing one.
+        options = {"allow_unsigned_extensions": "true", "autoinstall_known_extensions": "false"}
+        self._database = duckdb.connect(config=options)
         self._database.execute("SET TimeZone = 'UTC'")
         packages = pathlib.Path(duckdb.__file__).parents[1]
         for name in ["httpfs", "avro", "iceberg"]:

@@ -133,6 +133,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(JAVA_AND_PYTHON)
         .download("python3 tests/schemas --list"),
+    step("registry-short", Short, Side, Tests(REGISTRY_WITHOUT_GO))
+        .what("serializers for Python and JavaScript read each other; ids survive the kill of a leader")
+        .after(BUILD)
+        .needs(&[PYTHON, NODE, UTIL_LINUX])
+        .download("python3 tests/registry --list"),
     step("tables-short", Short, Side, Target("process", ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
         .after(BUILD)
@@ -212,6 +217,11 @@ pub(crate) const STEPS: &[Step] = &[
         .after(BUILD)
         .needs(JAVA_AND_PYTHON)
         .download("python3 tests/schemas --list"),
+    step("registry", Full, Main, Tests("python3 tests/registry"))
+        .what("four clients share the schema registry through kills, ACLs, recoveries and mirrors")
+        .after(BUILD)
+        .needs(&[PYTHON, NODE, GO, UTIL_LINUX, OPENSSL])
+        .download("python3 tests/registry --list"),
     step("console", Full, Main, Tests("node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
         .after(BUILD_AND_S3)
@@ -306,12 +316,15 @@ const STORM: &str = "--exact cluster::storms::a_storm_of_faults_loses_nothing";
 const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broker_is_killed";
 
 const ARCHIVE_IN_PYTHON: &str = "python3 tests/archive directory. releases. openapi. \
-    finalizing. switching. iceberg. compacted.";
+    finalizing. switching. iceberg. compacted. glue_schemas.";
 
 const MIRRORS_OF_KLAMM: &str = "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands in_use lowered revoked tasks_at_klamm";
 
 const PIPELINE_IN_PYTHON: &str =
     "python3 tests/pipeline records. aws.boto3 security. functions. follows_its_device";
+
+const REGISTRY_WITHOUT_GO: &str = "python3 tests/registry python_and_javascript administration.python \
+    ids_survive tables_and_searches confluents_deserializers a_copy_is_repeated";
 
 /// Building packages needs nfpm, which takes two minutes to compile.
 const PACKAGES_WITHOUT_TOOLS: &str =
@@ -323,7 +336,7 @@ const ARCHIVE: &str = "python3 tests/archive --jobs 3 bucket. directory. consume
     lost_responses. outage. waiting_readers. replay. errors. schemas. value_types. damage. \
     recreated_topic. credentials. releases. folders. openapi. finalizing. switching. \
     generated_requests. decoding. registries. columns. iceberg. glue. recovered_table. erasure. \
-    compacted. applications. wide_table. rebuild. erasure_beside_engine.";
+    compacted. applications. wide_table. rebuild. erasure_beside_engine. glue_schemas. glue_serializers.";
 
 const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new confluent-kafka";
 
@@ -393,6 +406,7 @@ fn short_simulation(job: &Job) -> Outcome {
         ("KLAMM_SEEDS", "50"),
         ("KLAMM_CLUSTER_SEEDS", "50"),
         ("KLAMM_POWER_SEEDS", "5"),
+        ("KLAMM_SCHEMAS_SEEDS", "2"),
     ]);
     job.tests(command, "debug")
 }
@@ -400,7 +414,8 @@ fn short_simulation(job: &Job) -> Outcome {
 fn long_simulation(job: &Job) -> Outcome {
     // The other tests of whole clusters have fixed seeds, and run in `simulation`.
     let tests = "whole::clients_see whole::transactions_keep whole::a_broker_with whole::brokers_join \
-                 whole::no_record_is whole::a_forced whole::a_half_broken whole::appends_keep";
+                 whole::no_record_is whole::a_forced whole::a_half_broken whole::appends_keep \
+                 whole::an_acknowledged_schema";
     let mut command = executables::target("simulation", tests);
     command.envs([
         ("KLAMM_WHOLE_SEEDS", "200"),
@@ -411,6 +426,7 @@ fn long_simulation(job: &Job) -> Outcome {
         ("KLAMM_ARCHIVE_SEEDS", "30"),
         ("KLAMM_RELAY_SEEDS", "30"),
         ("KLAMM_FORCED_SEEDS", "60"),
+        ("KLAMM_SCHEMAS_SEEDS", "50"),
     ]);
     job.tests(command, "debug")
 }

@@ -9,7 +9,7 @@ use klamm_partition::AppendOrigin;
 use klamm_registry_service::{LogPosition, Unavailable, WriteError};
 use tokio::time::timeout;
 
-use super::{NO_LEADER, led_partition, remote_leader};
+use super::{NO_LEADER, led_partition, remote_leader, topic};
 
 /// How long a majority may take to sync a batch.
 const APPEND_TIME: Duration = Duration::from_secs(5);
@@ -30,6 +30,10 @@ pub(crate) async fn append(
         .driver()
         .check_leadership(origin)
         .map_err(|_| Unavailable::from(NO_LEADER))?;
+    // A fence may have come during the decision. A promotion reads the end of the log soon after this broker shows it.
+    if let Some(reason) = topic::read_only_reason(&shard.image()) {
+        return Err(Unavailable(reason).into());
+    }
     // A record that the decision has not seen may have assigned the same id. Staged records count, since an append that has
     // timed out can still be committed. Nothing awaits between this check and the staging.
     if partition.topic_id() != end.topic_id || partition.driver().staged_offset() != end.offset {

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use klamm_data_plane::log_limit::LogLimits;
-use klamm_metadata::Refusal;
+use klamm_data_plane::shard::Shard;
 use klamm_metadata::controller::CreateReply;
-use klamm_metadata::topic_config::obsolete;
+use klamm_metadata::topic_config::{ValidationSettings, obsolete};
+use klamm_metadata::{Refusal, ResourceKind, SCHEMAS_LEVEL};
 use klamm_model::Instant;
 
 /// The rate limits of warnings about requests for topics.
@@ -42,10 +43,11 @@ impl Warnings {
         }
     }
 
-    /// Warns if a setting that a topic was given is obsolete.
-    pub(crate) fn of_setting(&self, topic: &str, setting: &str, now: Instant) {
-        if let Some((pattern, reason)) = obsolete(setting)
-            && let Some(times) = self.settings.count(pattern, now)
+    /// Warns if a setting that a topic was given is discarded.
+    pub(crate) fn of_setting(&self, shard: &Shard, topic: &str, setting: &str) {
+        let validation = || Some((setting, why_validation_is_discarded(shard, topic, setting)?));
+        if let Some((pattern, reason)) = obsolete(setting).or_else(validation)
+            && let Some(times) = self.settings.count(pattern, shard.clock.now())
         {
             tracing::warn!(
                 topic,
@@ -55,6 +57,24 @@ impl Warnings {
             );
         }
     }
+}
+
+fn why_validation_is_discarded(shard: &Shard, topic: &str, setting: &str) -> Option<&'static str> {
+    let image = shard.image();
+    if !ValidationSettings::has_setting(setting)
+        || image
+            .configs(ResourceKind::Topic, topic)
+            .contains_key(setting)
+    {
+        return None;
+    }
+    if shard.config().archive.registry.is_some() {
+        return Some(
+            "schema validation works only with the built-in registry, but klamm.schema.registry.url is set",
+        );
+    }
+    (image.level() < SCHEMAS_LEVEL)
+        .then_some("schema validation needs a finalized upgrade; set it again after that")
 }
 
 /// Warns of new topics with two replicas, which need both of them.

@@ -75,7 +75,7 @@ fn warn(controller: &Controller, topics: &[NewTopic], outcomes: &CreateReply) {
     of_two_replicas(outcomes);
     for topic in topics {
         for (setting, _) in &topic.configs {
-            warnings.of_setting(&topic.name, setting, now);
+            warnings.of_setting(&controller.shard, &topic.name, setting);
         }
     }
 }

@@ -86,11 +86,12 @@ pub(crate) fn warn_without_effect<C>(
     set_by: impl Fn(&C) -> Option<&str>,
 ) {
     let config = controller.shard.config();
-    let now = controller.shard.clock.now();
     for resource in done(resources, altered) {
         for name in resource.changes.iter().filter_map(&set_by) {
             if resource.kind == ResourceKind::Topic as i8 {
-                controller.warnings.of_setting(&resource.name, name, now);
+                controller
+                    .warnings
+                    .of_setting(&controller.shard, &resource.name, name);
             } else if resource.kind == ResourceKind::Broker as i8
                 && let Some(warning) = config.why_without_effect(name)
             {

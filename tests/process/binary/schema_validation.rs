@@ -260,9 +260,9 @@ fn an_external_registry_prevents_only_turning_validation_on() {
     let url = format!("http://{}", registry.local_addr().unwrap());
     let broker = Broker::start(&dir, &[("klamm.schema.registry.url", &url)]);
     let mut client = broker.client();
-    let (code, text) = client.try_create_topic("new", 1, &[VALUES]);
-    assert!(code == 40 && text.contains("built-in registry"), "{text}");
-    client.create_topic("new", &[(VALUES.0, "false")]);
+    client.create_topic("new", &[VALUES]);
+    assert_eq!(client.produce("new", &batch(&[UNKNOWN])), Ok(0));
+    broker.says("works only with the built-in registry");
     assert_eq!(client.alter(TOPIC, "t", "retention.ms", Some("-1")), 0);
     assert_eq!(refusals(&mut client, &batch(&[UNKNOWN])).len(), 1);
 }

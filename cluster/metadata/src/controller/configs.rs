@@ -101,7 +101,7 @@ impl Controller<'_> {
                     let mut wanted = configs(&resource, changes)?;
                     if resource.kind == ResourceKind::Topic {
                         wanted.retain(|key, _| obsolete(key).is_none());
-                        self.discard_unused_validation(&mut wanted);
+                        self.discard_unavailable_validation(&resource.name, &mut wanted);
                     }
                     self.check(&resource, &wanted, &records)?;
                     self.check_exists(&resource)?;

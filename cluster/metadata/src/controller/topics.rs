@@ -257,7 +257,7 @@ impl Controller<'_> {
         let name = self.check_name(&topic.name)?;
         let mut configs = non_null(&topic.configs)?;
         configs.retain(|key, _| obsolete(key).is_none());
-        self.discard_unused_validation(&mut configs);
+        self.discard_unavailable_validation(&topic.name, &mut configs);
         let config = self.topic_defaults.with(&configs);
         let resource = ConfigResource::new(ResourceKind::Topic, topic.name.as_str());
         // A topic with an id is being restored, and had these settings before. They may contradict

@@ -72,11 +72,6 @@ pub enum ValidationRefusal {
         /// Its value.
         class: String,
     },
-    /// The ids in records are those of another registry.
-    #[error(
-        "schema validation works only with the built-in registry: copy the schemas with `klamm schema copy`, and remove klamm.schema.registry.url from all brokers"
-    )]
-    ExternalRegistry,
     /// The records of these topics have no schema ids.
     #[error("schema validation is not available for internal topics and _schemas")]
     Internal,
@@ -94,7 +89,8 @@ impl ValidationSettings {
         self.key.is_enabled || self.value.is_enabled
     }
 
-    pub(crate) fn has_setting(name: &str) -> bool {
+    /// Whether this is one of the four settings.
+    pub fn has_setting(name: &str) -> bool {
         VALIDATION.iter().any(|row| row.name == name)
     }
 

@@ -372,7 +372,7 @@ fn a_topic_is_described_with_every_source_in_kafkas_order() {
             .find(|line| line.starts_with(&format!("{name} ")))
             .expect("described")
     };
-    assert_eq!(world.describe(ResourceKind::Topic, "t1").len(), 54);
+    assert_eq!(world.describe(ResourceKind::Topic, "t1").len(), 58);
     // If only the hours are set, Kafka shows the value, but no source.
     assert_eq!(
         find(&world, "retention.ms"),
@@ -663,22 +663,19 @@ const VALIDATION: &str = "confluent.value.schema.validation";
 const STRATEGY: &str = "confluent.value.subject.name.strategy";
 
 #[test]
-fn schema_validation_needs_its_level_but_only_when_it_is_turned_on() {
+fn schema_validation_is_discarded_below_its_level() {
     let mut world = with_topic();
+    let enabled = [change(VALIDATION, SET, Some("true"))];
     world.set_level(crate::SCHEMAS_LEVEL - 1);
-    let unused = [
-        change(VALIDATION, SET, Some("false")),
-        change(STRATEGY, SET, Some("RecordNameStrategy")),
-    ];
-    assert_eq!(alter(&mut world, TOPIC, "t1", &unused).0, 0);
-    assert!(world.image.configs(ResourceKind::Topic, "t1").is_empty());
+    assert_eq!(alter(&mut world, TOPIC, "t1", &enabled).0, 0);
+    assert_eq!(told(world.create(validated("early"))).0, 0);
+    for topic in ["t1", "early"] {
+        assert!(world.image.configs(ResourceKind::Topic, topic).is_empty());
+    }
 
-    world.check_needs_level(crate::SCHEMAS_LEVEL, |world| {
-        alter(world, TOPIC, "t1", &[change(VALIDATION, SET, Some("true"))]).0
-    });
-    world.check_needs_level(crate::SCHEMAS_LEVEL, |world| {
-        told(world.create(validated("t2"))).0
-    });
+    world.set_level(crate::SCHEMAS_LEVEL);
+    assert_eq!(alter(&mut world, TOPIC, "t1", &enabled).0, 0);
+    assert_eq!(told(world.create(validated("t2"))).0, 0);
     for topic in ["t1", "t2"] {
         let stored = world.image.configs(ResourceKind::Topic, topic);
         assert_eq!(*stored, configs(&[(VALIDATION, "true")]));

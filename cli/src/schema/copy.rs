@@ -46,6 +46,12 @@ impl CopyRegistry {
         timeout: Duration,
         printer: &mut Printer,
     ) -> Result<(), CliError> {
+        if registry.url().contains("/contexts/") {
+            return Err(CliError::Usage(
+                "schemas keep their contexts in a copy: remove /contexts/ and the name from the target's URL".to_owned(),
+            ));
+        }
+
         // 1. Read both sides.
         let other =
             RegistryClient::of_source(self.from.as_deref(), self.from_config.as_deref(), timeout)?;
@@ -65,10 +71,15 @@ impl CopyRegistry {
 
         // 2. Stop at conflicts before anything is written. After half a copy, consumers would work until they meet
         //    such an id, and then decode wrong values.
-        let outcome =
-            "nothing was copied, because the registries conflict; copy into an empty registry";
+        let outcome = "nothing was copied, because the registries conflict; copy into a registry that has never assigned ids (deleting schemas is not enough, since records keep their ids)";
         fail_if_any(&conflicts(&source, &target), FAILED, outcome)?;
         let plan = Plan::new(&source, &target);
+        if let Some(stored) = plan.first_possible_reuse(&target) {
+            note(&format!(
+                "if schemas were permanently deleted in the target, the copy may reuse their ids, such as {}; their records would then be decoded wrongly",
+                stored.id
+            ));
+        }
         if self.dry_run {
             let changes = plan.describe();
             let rows: Vec<_> = changes

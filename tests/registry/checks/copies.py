@@ -73,6 +73,7 @@ def test_a_copy_is_repeated_until_the_registries_conflict():
         fill(source)
         copy = ["schema", "copy", "--from", source.url]
         assert "reserve the ids up to 6" in site.klamm(*copy, "--dry-run")
+        assert "keep their contexts" in site.try_klamm(*copy, "--registry", f"{target.url}/contexts/.old").stderr
         assert target.get(EVERYTHING) == []
         assert site.klamm(*copy) == "7 versions copied, 7 verified\n"
         assert_same(source, target)
@@ -80,9 +81,11 @@ def test_a_copy_is_repeated_until_the_registries_conflict():
 
         site.klamm("schema", "mode", "--set", "readonly")
         source.register("orders", "third")
+        source.request("PUT", "/config", {"compatibility": "FULL_TRANSITIVE"})
         source.request("DELETE", "/subjects/orders/versions/2")
         assert site.klamm(*copy) == "1 version copied, 8 verified\n"
         assert_same(source, target)
+        assert target.get("/mode")["mode"] == "READONLY"
         site.klamm("schema", "mode", "--set", "readwrite")
 
         assert target.register("here", "here") == source.register("there", "there")
@@ -106,6 +109,8 @@ def test_a_copy_continues_after_losing_its_target_at_any_write():
             if done.returncode == 0:
                 break
             assert done.returncode == 3, done
+            if "orders" in target.get("/subjects"):
+                assert target.get("/schemas/ids/1?fetchMaxId=true&subject=orders")["maxId"] == 6
             site.klamm(*copy)
             assert_same(source, target)
             assert target.register("orders", "new") == 7

@@ -11,6 +11,7 @@ use crate::registry::{SchemaBody, StoredVersion};
 /// The subject under which an id is imported only to reserve it.
 pub(super) const PLACEHOLDER: &str = "klamm-copy-placeholder";
 pub(super) const IMPORT: &str = "IMPORT";
+const READONLY: &str = "READONLY";
 
 /// The changes of the target. Each list is in the order in which to make them.
 #[derive(Default)]
@@ -23,6 +24,8 @@ pub(super) struct Plan {
     /// By context, an id that the source has used, and that is higher than all of the target.
     pub(super) reservations: BTreeMap<Subject, i32>,
     pub(super) settings: Vec<Setting>,
+    /// The scopes that are READONLY in the target.
+    pub(super) frozen: BTreeSet<Subject>,
     /// The scopes whose own mode is wrong.
     pub(super) wrong_modes: BTreeSet<Subject>,
     /// The own modes that scopes have in the end.
@@ -103,15 +106,17 @@ impl Plan {
     }
 
     fn add_mode(&mut self, scope: &Subject, source: &Snapshot, target: &Snapshot) {
+        let current = target.modes.get(scope);
+        if current.is_some_and(|mode| mode == READONLY) {
+            self.frozen.insert(scope.clone());
+            self.final_modes.insert(scope.clone(), READONLY.to_owned());
+        }
         // Operators freeze the whole source for the last copy. That must not freeze the target.
         if *scope == Subject::default() || scope.context_name() == GLOBAL_CONTEXT {
             return;
         }
-        let current = target.modes.get(scope);
-        let copied = source
-            .modes
-            .get(scope)
-            .filter(|mode| matches!(mode.as_str(), "READWRITE" | "READONLY"));
+        // An own mode of READWRITE would exempt a subject from a freeze, and Karapace reports it for all subjects.
+        let copied = source.modes.get(scope).filter(|mode| *mode == READONLY);
         // A run that was killed has left its subjects in IMPORT.
         let wanted = copied.or(current.filter(|mode| *mode != IMPORT || scope.name().is_empty()));
         self.final_modes
@@ -119,6 +124,24 @@ impl Plan {
         if wanted != current {
             self.wrong_modes.insert(scope.clone());
         }
+    }
+
+    /// The first import whose id the target may have used for a schema that is permanently deleted. Such an id looks
+    /// like one that an earlier run reserved, and a context without versions does not tell its highest id.
+    pub(super) fn first_possible_reuse(&self, target: &Snapshot) -> Option<&StoredVersion> {
+        let present: BTreeSet<_> = target
+            .versions
+            .values()
+            .map(|copy| (copy.subject.context(), copy.id))
+            .collect();
+        self.imports.iter().find(|stored| {
+            let context = stored.subject.context();
+            let is_new = target
+                .highest_ids
+                .get(&context)
+                .is_some_and(|highest| stored.id > *highest);
+            !is_new && !present.contains(&(context, stored.id))
+        })
     }
 
     /// One line for each change.
@@ -312,4 +335,38 @@ fn references_come_first_and_get_a_number() {
         .extend(imports.into_iter().map(|stored| (stored.key(), stored)));
     assert!(conflicts(&source, &target).is_empty());
     assert!(Plan::new(&source, &target).describe().is_empty());
+}
+
+#[test]
+fn readwrite_is_not_copied() {
+    let mut source = Snapshot::default();
+    source.scopes.insert(Subject::new("orders"));
+    source
+        .modes
+        .insert(Subject::new("orders"), "READWRITE".to_owned());
+    assert!(
+        Plan::new(&source, &Snapshot::default())
+            .final_modes
+            .is_empty()
+    );
+}
+
+#[test]
+fn only_ids_above_the_targets_highest_are_known_to_be_unused() {
+    let json = serde_json::json!({"subject": "orders", "version": 1, "id": 5, "schema": "", "references": []});
+    let stored: StoredVersion = serde_json::from_value(json).unwrap();
+    let mut source = Snapshot::default();
+    source.versions.insert(stored.key(), stored);
+    let warns = |highest: Option<i32>| {
+        let mut target = Snapshot::default();
+        target
+            .highest_ids
+            .extend(highest.map(|id| (Subject::default(), id)));
+        Plan::new(&source, &target)
+            .first_possible_reuse(&target)
+            .is_some()
+    };
+    assert!(warns(None));
+    assert!(warns(Some(5)));
+    assert!(!warns(Some(4)));
 }

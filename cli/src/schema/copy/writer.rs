@@ -1,7 +1,7 @@
 //! Makes the changes of a plan in the target.
 //!
-//! Only the subjects that change get the mode IMPORT. So the registry's own mode need not be remembered, and may be
-//! READONLY, which keeps the target from assigning ids of its own between two runs.
+//! Only the subjects that change get the mode IMPORT, and frozen contexts whose settings change. So the registry's own
+//! mode may be READONLY, which keeps the target from assigning ids of its own between two runs.
 
 use std::collections::BTreeSet;
 
@@ -56,8 +56,13 @@ impl Writer<'_> {
             self.remove_placeholder(subject)?;
         }
 
-        // 2. Import the deleted versions as live ones, since others may reference them.
-        let mut reservations = plan.reservations.clone();
+        // 2. Reserve before importing. Otherwise a producer could get one of the source's ids, during the copy or
+        //    after an interruption.
+        for (context, id) in &plan.reservations {
+            self.reserve(context, *id, plan)?;
+        }
+
+        // 3. Import the deleted versions as live ones, since others may reference them.
         for stored in
             progress("importing".to_owned(), plan.imports.len()).wrap_iter(plan.imports.iter())
         {
@@ -66,10 +71,6 @@ impl Writer<'_> {
             body["id"] = json!(stored.id);
             body["version"] = json!(stored.version);
             let response = self.import(&stored.subject, &body);
-            let context = stored.subject.context();
-            if response.is_ok() && reservations.get(&context) == Some(&stored.id) {
-                reservations.remove(&context);
-            }
             note_refusal(&stored.key().to_string(), response)?;
         }
         for key in &plan.deletions {
@@ -80,24 +81,11 @@ impl Writer<'_> {
             )?;
         }
 
-        // 3. Records may have the id of a schema that was permanently deleted, or refused above. The API has no
-        //    request to skip ids, but a registry continues after the highest that was ever imported.
-        for (context, id) in reservations {
-            let subject = context.resolve(PLACEHOLDER);
-            self.open(&subject)?;
-            let response = self.import(
-                &subject,
-                &json!({"schema": PLACEHOLDER_SCHEMA, "id": id, "version": 1}),
-            );
-            note_refusal(&format!("reserving id {id}"), response)?;
-            self.remove_placeholder(&subject)?;
-        }
-
         // 4. Settings come last, since they can normalize schemas or add metadata to them. Each has its own request,
         //    so that one that the target lacks does not cost a subject its level.
         for Setting { scope, name, value } in &plan.settings {
-            // The subject may be READONLY.
-            if !scope.name().is_empty() {
+            // READONLY refuses settings. IMPORT accepts them, and still assigns no ids.
+            if !scope.name().is_empty() || plan.frozen.contains(scope) {
                 self.open(scope)?;
             }
             let name = if name == STORED_LEVEL {
@@ -111,6 +99,30 @@ impl Writer<'_> {
             note_refusal(&format!("{name} of {}", scope_name(scope)), response)?;
         }
         Ok(())
+    }
+
+    /// The API has no request to skip ids, but a registry continues after the highest that was ever imported.
+    fn reserve(&mut self, context: &Subject, id: i32, plan: &Plan) -> Result<(), CliError> {
+        let subject = context.resolve(PLACEHOLDER);
+        self.open(&subject)?;
+        let import = |mut body: Value| {
+            body["id"] = json!(id);
+            body["version"] = json!(1);
+            self.import(&subject, &body)
+        };
+        // Prefer the id's real schema, since a consumer may cache it. It is refused if its references are missing.
+        let real = plan
+            .imports
+            .iter()
+            .find(|stored| stored.id == id && stored.subject.context() == *context);
+        let response = match real.map(|stored| import(json!(stored.body))) {
+            None | Some(Err(RegistryError::Refused { .. })) => {
+                import(json!({"schema": PLACEHOLDER_SCHEMA}))
+            }
+            Some(response) => response,
+        };
+        note_refusal(&format!("reserving id {id}"), response)?;
+        self.remove_placeholder(&subject)
     }
 
     /// Prepares a subject for a change, unless the user has interrupted the command.

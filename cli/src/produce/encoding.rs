@@ -27,7 +27,7 @@ pub(super) struct EncodeOptions {
     /// Encode values with the schema that has this id
     #[arg(long, value_name = "ID", conflicts_with = "schema")]
     schema_id: Option<i32>,
-    /// The Protobuf message of values [default: the first in the file]
+    /// The Protobuf message of values, if the file has several
     #[arg(long, value_name = "NAME", requires = "value_encoding")]
     message: Option<String>,
     /// Like --encode, for keys and the subject TOPIC-key

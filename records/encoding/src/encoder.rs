@@ -27,7 +27,7 @@ enum Language {
 pub struct UnusableSchema(String);
 
 impl Encoder {
-    /// Parses the schema with this id. `message` is the name of a Protobuf message; the default is the file's first.
+    /// Parses the schema with this id. `message` is the name of a Protobuf message, needed if the file has several.
     pub fn new(
         id: i32,
         kind: SchemaKind,

@@ -257,6 +257,7 @@ fn a_protobuf_value_begins_with_the_position_of_its_message() {
     );
     let encoder = |name| Encoder::new(7, SchemaKind::Protobuf, &file, Some(name));
     let position = |name| encoder(name).unwrap().encode("{}").unwrap().split_off(5);
+    assert!(Encoder::new(7, SchemaKind::Protobuf, &file, None).is_err());
     assert_eq!(position("A"), [0]);
     assert_eq!(position("p.B"), [2, 2]);
     assert_eq!(position("B.C"), [4, 2, 0]);

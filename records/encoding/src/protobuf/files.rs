@@ -55,6 +55,17 @@ pub(super) fn find_message(file: &File, name: Option<&str>) -> Result<MessagePos
     collect_positions(&file.message_type, &package, &mut positions);
     positions.sort_by_key(|position| position.path.clone());
     let Some(name) = name else {
+        // JSON does not name its message, and may fit a wrong one.
+        if positions.len() > 1 {
+            let names: Vec<_> = positions
+                .iter()
+                .map(|position| position.name.as_str())
+                .collect();
+            return Err(format!(
+                "choose one of its messages with --message or --key-message: {}",
+                names.join(", ")
+            ));
+        }
         return positions
             .into_iter()
             .next()

@@ -58,6 +58,13 @@ impl Decimal {
         Some(Self { unscaled, scale })
     }
 
+    pub(crate) fn divides(&self, number: Self) -> bool {
+        self.unscaled != BigInt::ZERO
+            && number
+                .with_scale(self.scale)
+                .is_some_and(|number| number.unscaled % &self.unscaled == BigInt::ZERO)
+    }
+
     pub(crate) fn precision(&self) -> usize {
         self.unscaled.magnitude().to_string().len()
     }

@@ -3,12 +3,14 @@
 use std::error::Error;
 
 use boon::{
-    CompileError, Compiler, Draft, InstanceToken, SchemaIndex, Schemas, UrlLoader, ValidationError,
+    CompileError, Compiler, Draft, ErrorKind, InstanceToken, SchemaIndex, Schemas, UrlLoader,
+    ValidationError,
 };
 use klamm_languages::Source;
 use serde_json::Value;
 use url::Url;
 
+use crate::decimal::Decimal;
 use crate::mismatch::Mismatch;
 
 /// The address of a schema without an `$id`.
@@ -57,22 +59,55 @@ impl Validator {
 
     pub(crate) fn check(&self, text: &str) -> Result<(), Mismatch> {
         let value = serde_json::from_str(text).map_err(Mismatch::syntax)?;
-        self.schemas.validate(&value, self.top).map_err(|error| {
-            let cause = closest_cause(&error);
-            let path = cause.instance_location.tokens.iter();
+        let Err(error) = self.schemas.validate(&value, self.top) else {
+            return Ok(());
+        };
+        if is_rounding_error(&error) {
+            return Ok(());
+        }
+        let cause = closest_cause(&error);
+        let path = cause.instance_location.tokens.iter();
+        Err(
             path.rfold(Mismatch::new(&cause.kind), |mismatch, token| match token {
                 InstanceToken::Prop(name) => mismatch.in_field(name),
                 InstanceToken::Item(index) => mismatch.in_element(*index),
-            })
-        })
+            }),
+        )
+    }
+}
+
+/// Whether the error exists only because boon divides floats, for which 19.99 is no multiple of 0.01.
+fn is_rounding_error(error: &ValidationError<'_, '_>) -> bool {
+    let causes = &error.causes;
+    match &error.kind {
+        ErrorKind::MultipleOf { got, want } => Decimal::parse(&got.to_string())
+            .zip(Decimal::parse(&want.to_string()))
+            .is_some_and(|(number, step)| step.divides(number)),
+        ErrorKind::AnyOf => causes.iter().any(is_rounding_error),
+        ErrorKind::OneOf(None) => {
+            causes
+                .iter()
+                .filter(|cause| is_rounding_error(cause))
+                .count()
+                == 1
+        }
+        ErrorKind::Group
+        | ErrorKind::Schema { .. }
+        | ErrorKind::Reference { .. }
+        | ErrorKind::AllOf => !causes.is_empty() && causes.iter().all(is_rounding_error),
+        _ => false,
     }
 }
 
 /// The cause that is deepest in the value. Among the alternatives of a `oneOf`, that is probably the intended one.
 fn closest_cause<'a, 's, 'v>(error: &'a ValidationError<'s, 'v>) -> &'a ValidationError<'s, 'v> {
-    let causes = error.causes.iter().map(closest_cause);
+    let causes = error
+        .causes
+        .iter()
+        .filter(|cause| !is_rounding_error(cause))
+        .map(closest_cause);
     let has_right_type =
-        |cause: &ValidationError<'_, '_>| !matches!(cause.kind, boon::ErrorKind::Type { .. });
+        |cause: &ValidationError<'_, '_>| !matches!(cause.kind, ErrorKind::Type { .. });
     causes
         .max_by_key(|cause| (cause.instance_location.tokens.len(), has_right_type(cause)))
         .unwrap_or(error)

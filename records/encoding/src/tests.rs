@@ -300,6 +300,18 @@ fn json_is_validated_with_its_references_and_sent_unchanged() {
 }
 
 #[test]
+fn multiples_are_decimal() {
+    for text in [
+        r#"{"multipleOf": 0.01}"#,
+        r#"{"oneOf": [{"type": "null"}, {"multipleOf": 0.01}]}"#,
+    ] {
+        Codec::new(SchemaKind::Json, text, &[])
+            .writes("19.99", b"19.99")
+            .refuses("19.995", "19.995 is not multipleOf");
+    }
+}
+
+#[test]
 fn a_json_schema_reads_no_files() {
     let text = concat!(
         r#"{"$ref": "file://"#,

@@ -175,6 +175,10 @@ impl Schemas for Registries {
         Ok(schema.map(Arc::new))
     }
 
+    fn allows_unlimited_misses(&self) -> bool {
+        true
+    }
+
     fn has_glue(&self) -> bool {
         self.glue.is_some()
     }

@@ -28,6 +28,11 @@ pub trait Schemas: Send + Sync {
     fn has_glue(&self) -> bool {
         false
     }
+
+    /// Whether likely ids are requested even after many were unknown. A reader that never ends needs that.
+    fn allows_unlimited_misses(&self) -> bool {
+        false
+    }
 }
 
 /// Parsed schemas that a search keeps.
@@ -38,6 +43,8 @@ const FAILURES_MAX: usize = 3;
 const LIKELY_MISSES_MAX: usize = 32;
 /// Requests for other ids that the registry does not know.
 const UNLIKELY_MISSES_MAX: usize = 4;
+/// Unknown ids that are remembered if requests have no limit.
+const REMEMBERED_MISSES_MAX: usize = 1024;
 /// The largest likely id. Registries count from 1, or from 100,001 in Confluent Cloud.
 const LIKELY_ID_MAX: i32 = 1 << 20;
 
@@ -112,6 +119,7 @@ impl Registry {
     fn request(&mut self, id: SchemaId, is_likely: bool) -> Result<Arc<RegisteredSchema>, String> {
         let unknown = || format!("the registry has no schema {id}");
         let failure = self.failure(id).map(str::to_owned);
+        let keeps_asking = is_likely && self.schemas.allows_unlimited_misses();
         let (misses, misses_max) = match is_likely {
             true => (&mut self.likely_misses, LIKELY_MISSES_MAX),
             false => (&mut self.unlikely_misses, UNLIKELY_MISSES_MAX),
@@ -122,7 +130,7 @@ impl Registry {
         if let Some(reason) = failure {
             return Err(reason);
         }
-        if misses.len() >= misses_max {
+        if misses.len() >= misses_max && !keeps_asking {
             return Err(format!(
                 "schema {id} was not requested, because too many ids were unknown"
             ));
@@ -130,6 +138,9 @@ impl Registry {
         match self.schemas.schema(&self.subject, id) {
             Ok(Some(schema)) => Ok(schema),
             Ok(None) => {
+                if misses.len() >= REMEMBERED_MISSES_MAX {
+                    misses.remove(0);
+                }
                 misses.push(id);
                 Err(unknown())
             }
@@ -187,6 +198,30 @@ mod tests {
         assert_eq!(run(10_000..20_000), (LIKELY_MISSES_MAX, 0));
         let random = (1..10_000).map(|step| LIKELY_ID_MAX + step * 7_919);
         assert_eq!(run(random.chain([ORDER_ID])), (UNLIKELY_MISSES_MAX + 1, 1));
+    }
+
+    #[test]
+    fn a_consumer_keeps_asking_after_many_unknown_ids() {
+        struct UnlimitedSchemas;
+        impl Schemas for UnlimitedSchemas {
+            fn schema(
+                &self,
+                subject: &str,
+                id: SchemaId,
+            ) -> Result<Option<Arc<RegisteredSchema>>, String> {
+                SampleSchemas::default().schema(subject, id)
+            }
+
+            fn allows_unlimited_misses(&self) -> bool {
+                true
+            }
+        }
+        let mut registry = Registry::new("t-value".to_owned(), Arc::new(UnlimitedSchemas));
+        for id in 10_000..12_000 {
+            assert!(registry.request(SchemaId::Number(id), true).is_err());
+        }
+        assert!(registry.request(SchemaId::Number(ORDER_ID), true).is_ok());
+        assert_eq!(registry.likely_misses.len(), REMEMBERED_MISSES_MAX);
     }
 
     #[test]

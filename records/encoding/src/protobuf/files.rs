@@ -45,7 +45,7 @@ fn is_entry(message: &DescriptorProto) -> bool {
         .is_some_and(|options| options.map_entry())
 }
 
-/// The message with this name, with or without its package; or else the first.
+/// The message with this name, with or without its package; or else the only one.
 pub(super) fn find_message(file: &File, name: Option<&str>) -> Result<MessagePosition, String> {
     let mut positions = Vec::new();
     let package = MessagePosition {

@@ -21,7 +21,8 @@ def test_a_printed_file_compiles_to_the_same_descriptor():
     for name, answer in answers().items():
         original = meaning(name, compile_file(name)[-1])
         assert meaning(name, compile_file(name, answer["old"]["canonical"])[-1]) == original, name
-        for side in ("old", "new"):
+        # protoc refuses a text that declares the entry of a map.
+        for side in ("old",) if has_message_behind_map(answer) else ("old", "new"):
             assert meaning(name, compile_file(name, answer[side]["normalized"])[-1]) == original, name
     return f"{len(answers())} files"
 
@@ -37,10 +38,8 @@ def test_the_descriptor_of_a_file_is_that_of_protoc():
 def test_a_file_and_its_descriptor_are_one_schema():
     for name, answer in answers().items():
         assert answer["backward"] and answer["forward"], name
-        assert answer["old"]["normalized"] == answer["new"]["normalized"], name
-        # A message behind a map has another position in the descriptor, so its records differ.
-        has_message_behind_map = "map_entry" in answer["new"]["canonical"]
-        assert answer["equivalent"] != has_message_behind_map, name
+        assert answer["equivalent"] != has_message_behind_map(answer), name
+        assert (answer["old"]["normalized"] == answer["new"]["normalized"]) == answer["equivalent"], name
 
 
 def test_the_parser_of_java_clients_reads_the_printed_files():
@@ -60,6 +59,11 @@ def answers():
     errors = {name: answer[side].get("error") for name, answer in answers.items() for side in ("old", "new")}
     assert all("backward" in answer for answer in answers.values()), [item for item in errors.items() if item[1]]
     return answers
+
+
+def has_message_behind_map(answer):
+    """Such a message has another position in the descriptor than in the text, so its records differ."""
+    return "map_entry = true" in answer["new"]["canonical"]
 
 
 def pair(name):

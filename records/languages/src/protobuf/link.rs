@@ -2,12 +2,13 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use prost::Message as _;
 use prost_reflect::{DescriptorPool, ReflectMessage as _};
 
 use super::builtin::{self, DESCRIPTOR_FILE, POOL, SMALLEST_POOL};
 use super::imports::Import;
 use super::names::Names;
-use super::{File, descriptor, print, root_of, text, visit};
+use super::{File, descriptor, lenient, print, root_of, text, visit};
 use crate::problem::{Path, Problem};
 
 /// The forms of one file.
@@ -89,15 +90,19 @@ impl Linker {
                 .expect("each pool has it")
                 .encode_to_vec());
         }
-        for name in &file.dependency {
+        let linkable = lenient::linkable(file.clone(), &self.names);
+        let removed_part = File {
+            syntax: file.syntax.clone().filter(|_| linkable.syntax.is_none()),
+            ..File::default()
+        };
+        for name in &linkable.dependency {
             builtin::import(pool, name).map_err(|error| root_of(name).problem(error))?;
         }
-        let linked = pool.add_file_descriptor_proto(file.clone());
+        let linked = pool.add_file_descriptor_proto(linkable);
         linked.map_err(|error| path_to(file, error.path().unwrap_or_default()).problem(error))?;
-        Ok(pool
-            .get_file_by_name(file.name())
-            .expect("it was added")
-            .encode_to_vec())
+        let added = pool.get_file_by_name(file.name()).expect("it was added");
+        // Concatenating merges the two. Decoding into a `File` to change it would lose custom options.
+        Ok([added.encode_to_vec(), removed_part.encode_to_vec()].concat())
     }
 
     fn remove_unknown_imports(&self, file: &mut File) {

@@ -56,6 +56,20 @@ impl Names {
         candidates(scope, written).any(|name| self.get(&name) == Some(Declaration::Extension))
     }
 
+    /// Whether an added file declares this full name. Built-in files do not count.
+    pub(super) fn is_declared(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    /// Gives a full name its leading dot. In the package `io.confluent`, the linker would otherwise look for
+    /// `confluent.field_meta` only in `io`.
+    pub(super) fn make_absolute(&self, scope: &str, written: &mut String) {
+        let found = candidates(scope, written).find(|name| self.get(name).is_some());
+        if found.is_some_and(|name| name.strip_prefix('.') == Some(written.as_str())) {
+            written.insert(0, '.');
+        }
+    }
+
     fn get(&self, name: &str) -> Option<Declaration> {
         let declared = self.0.get(name).copied();
         declared

@@ -19,8 +19,6 @@ pub(super) fn file(file: &mut File) {
         message.extension_range.sort_by_key(|range| range.start());
         message.reserved_range.sort_by_key(|range| range.start());
         message.reserved_name.sort();
-        // This makes the printer write all maps as `map<…>`, as Confluent's registry does.
-        message.nested_type.sort_by_key(options::is_map_entry);
     });
     visit::enums(file, |_, declared| {
         // The first value is the default, so it stays first.

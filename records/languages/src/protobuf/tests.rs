@@ -120,6 +120,60 @@ fn a_nested_message_keeps_its_position_behind_a_map() {
 }
 
 #[test]
+fn normalizing_keeps_the_positions_of_messages_behind_a_map() {
+    let text = proto3("map<int32, int32> a = 1; message Created {} message Deleted {}");
+    let compiled = descriptor(&text, |file| {
+        file.message_type[0].nested_type.rotate_right(1)
+    });
+    let normalized = PROTOBUF.print(&compiled, Format::Normalized);
+    assert_eq!(PROTOBUF.print(&normalized, Format::Serialized), compiled);
+}
+
+/// Checks that each form of a text is accepted, is equivalent to it, and still has the `expected` part.
+fn check_all_forms(text: &str, expected: &str) {
+    for format in [Format::Canonical, Format::Normalized, Format::Serialized] {
+        let printed = PROTOBUF.print(text, format);
+        assert!(PROTOBUF.are_equivalent(text, &printed), "{printed}");
+        let canonical = PROTOBUF.print(&printed, Format::Canonical);
+        assert!(canonical.contains(expected), "{canonical}");
+    }
+}
+
+#[test]
+fn built_in_options_need_no_import() {
+    let text = proto3(
+        "int32 a = 1 [(confluent.field_meta) = { params: [{ key: 'connect.type', value: 'int16' }] }];",
+    );
+    check_all_forms(&text, "int16");
+    assert!(!PROTOBUF.print(&text, Format::Canonical).contains("import"));
+}
+
+#[test]
+fn a_part_of_the_package_does_not_hide_a_full_name() {
+    for dot in ["", "."] {
+        let text = format!(
+            "package io.confluent.ksql; import 'confluent/meta.proto'; import 'confluent/type/decimal.proto';
+            message M {{ optional {dot}confluent.type.Decimal a = 1 [({dot}confluent.field_meta).tags = 'PII']; }}"
+        );
+        check_all_forms(&text, "PII");
+    }
+}
+
+#[test]
+fn field_names_may_differ_only_in_underscores() {
+    for [first, second] in [
+        ["id", "_id"],
+        ["deleted", "__deleted"],
+        ["userid", "user_id"],
+    ] {
+        for label in ["", "optional"] {
+            let fields = format!("{label} int32 {first} = 1; {label} string {second} = 2;");
+            check_all_forms(&proto3(&fields), "proto3");
+        }
+    }
+}
+
+#[test]
 fn options_without_a_declaration_stay_in_the_text() {
     let text = "import 'gen.proto'; option (gen) = { a : - 1 // Why \"not.\n [x.y] : 'caf\u{e9} \\' \\xff' };";
     for format in [Format::Canonical, Format::Normalized] {

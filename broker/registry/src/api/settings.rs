@@ -11,11 +11,13 @@ use crate::error::ApiError;
 
 pub(super) fn config(call: &Call<'_>) -> HandlerResult {
     let scope = readable_scope(call)?;
-    Ok(match inherits(call) {
-        true => Reply::json(call.registry.effective_config(scope).members()),
-        // KafkaJS's client relies on the 404 for a new subject.
-        false => Reply::json(call.registry.own_config(scope)?.members()),
-    })
+    let mut members = call.registry.effective_config(scope).members().clone();
+    if !inherits(call) {
+        // KafkaJS's client relies on the 404 for a new subject, and on a level in every other response.
+        let own = call.registry.own_config(scope)?.members();
+        members.retain(|name, _| name == "compatibilityLevel" || own.contains_key(name));
+    }
+    Ok(Reply::json(&members))
 }
 
 pub(super) fn set_config(call: &Call<'_>) -> HandlerResult {

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use klamm_languages::Strictness;
 use serde_json::from_slice;
 
 use super::{Filter, Registry, StoredSchema, VersionState};
 use crate::config::Config;
+use crate::definition::Definition;
 use crate::names::{Id, Subject, SubjectVersion, Version};
 use crate::record::{HighestIdValue, Key, ModeValue, SchemaValue, ScopeKey, SkippedRecord};
 
@@ -103,14 +105,15 @@ impl Registry {
         };
         let id = key.subject.id(value.id);
         let stored_guid = value.stored_guid();
-        let definition = value.into_definition();
+        let mut definition = value.into_definition();
         // The first schema stays, because consumers have cached it.
-        if self
-            .schemas
-            .get(&id)
-            .is_some_and(|stored| !stored.definition.has_same_schema(&definition))
+        if let Some(stored) = self.schemas.get(&id)
+            && !stored.definition.has_same_schema(&definition)
         {
-            return Err(SkippedRecord::IdInUse(key));
+            if !self.is_reprint(&key.subject, &stored.definition, &definition) {
+                return Err(SkippedRecord::IdInUse(key));
+            }
+            definition = Definition::clone(&stored.definition);
         }
         self.remove_version(&key);
         self.raise_highest_id(id.context.clone(), id.id);
@@ -133,6 +136,14 @@ impl Registry {
         insert_sorted(&mut stored.versions, key.clone());
         self.versions.insert(key, state);
         Ok(())
+    }
+
+    /// Whether only the spelling differs. Karapace prints a schema anew whenever it writes a record for its id.
+    fn is_reprint(&self, subject: &Subject, stored: &Definition, other: &Definition) -> bool {
+        let parse = |definition| self.parse(subject, definition, Strictness::Stored).ok();
+        let both = parse(stored).zip(parse(other));
+        stored.references == other.references
+            && both.is_some_and(|(stored, other)| stored.is_equivalent_to(&other))
     }
 
     fn remove_version(&mut self, key: &SubjectVersion) {
@@ -186,4 +197,20 @@ fn remove_sorted<T: Ord>(set: &mut Vec<T>, value: &T) {
     if let Ok(position) = set.binary_search(value) {
         set.remove(position);
     }
+}
+
+#[test]
+fn another_registry_may_print_a_known_id_differently() {
+    let mut registry = Registry::default();
+    let mut apply = |subject: &str, text: &str| {
+        let key = Key::Schema(Subject::new(subject).at(Version(1)));
+        let value = serde_json::json!({"subject": subject, "version": 1, "id": 1, "schema": text});
+        registry
+            .apply(&key.encode(), Some(value.to_string().as_bytes()))
+            .is_ok()
+    };
+    assert!(apply("a", r#"{"type":"fixed","name":"F","size":1}"#));
+    assert!(apply("b", r#"{"name":"F","size":1,"type":"fixed"}"#));
+    assert!(!apply("c", r#"{"name":"F","size":2,"type":"fixed"}"#));
+    assert_eq!(registry.subjects("", Filter::Live).len(), 2);
 }

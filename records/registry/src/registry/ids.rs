@@ -47,6 +47,10 @@ impl Registry {
         key == *KEY
     }
 
+    pub(super) fn has_skipped_ids(&self) -> bool {
+        self.highest_ids.contains_key(&Subject::global_context())
+    }
+
     /// The id that the definition has in the subject's context, or else the next one.
     pub(super) fn id_for(&self, subject: &Subject, definition: &Definition) -> Result<Id, Refusal> {
         for id in self.ids_with(definition.guid()) {

@@ -134,14 +134,22 @@ impl Registry {
     /// A consumer knows its subject, but may not know the context. So this prefers a context in which `subject` has the
     /// id. Otherwise the id counts in the subject's own context.
     pub fn by_id(&self, id: Id, subject: &Subject) -> Result<VersionEntry, Refusal> {
-        let in_subject = self.in_each_context(subject).find_map(|subject| {
-            let versions = &self.schemas.get(&subject.id(id))?.versions;
-            let up_to_subject = &versions[..versions.partition_point(|key| key.subject <= subject)];
-            self.entry(
-                up_to_subject.last().filter(|key| key.subject == subject)?,
-                Filter::All,
-            )
-        });
+        // After a loss, the id may have belonged to the subject itself, and means something else in other contexts.
+        let may_be_lost =
+            self.has_skipped_ids() && self.versions(subject, Filter::All).next().is_some();
+        let contexts_max = if may_be_lost { 1 } else { usize::MAX };
+        let in_subject = self
+            .in_each_context(subject)
+            .take(contexts_max)
+            .find_map(|subject| {
+                let versions = &self.schemas.get(&subject.id(id))?.versions;
+                let up_to_subject =
+                    &versions[..versions.partition_point(|key| key.subject <= subject)];
+                self.entry(
+                    up_to_subject.last().filter(|key| key.subject == subject)?,
+                    Filter::All,
+                )
+            });
         let entry = in_subject.or_else(|| self.versions_with(&subject.id(id), Filter::All).next());
         entry.ok_or(Refusal::SchemaNotFound)
     }

@@ -49,6 +49,11 @@ impl Registry {
         })
     }
 
+    /// Whether any subject or context has the mode [`Mode::Import`].
+    pub fn is_importing(&self) -> bool {
+        self.modes.values().any(|mode| *mode == Mode::Import)
+    }
+
     /// The subject that requests for the versions of this one are meant for. Callers check permissions on the result.
     pub fn resolve_alias(&self, subject: &Subject) -> Subject {
         let alias = self.configs.get(subject).and_then(Config::alias);

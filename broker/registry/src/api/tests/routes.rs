@@ -69,6 +69,8 @@ fn subjects_and_contexts_have_several_spellings() {
         PUT /contexts/.c/config {"compatibility": "full"} => {"compatibility": "FULL"}
         GET /config => {"compatibilityLevel": "BACKWARD"}
         GET /config/:.c:a => !40408
+        PUT /config/:.c:b {"compatibilityPolicy": "LENIENT"} => {}
+        GET /config/:.c:b => {"compatibilityLevel": "FULL", "compatibilityPolicy": "LENIENT"}
         GET /config/:.c:a?defaultToGlobal=true => {"compatibilityLevel": "FULL"}
         GET /contexts => [".", ".c"]
         DELETE /contexts/.c => !42211
@@ -158,5 +160,20 @@ fn only_answers_about_existing_versions_may_come_from_an_old_state() {
         &script,
         "GET /schemas/ids/1?subject=b",
         Validity::UntilChanged,
+    );
+}
+
+#[test]
+fn an_id_that_may_be_lost_is_not_taken_from_another_context() {
+    Script::default().run(
+        r#"
+        POST /subjects/a/versions <int> => {"id": 1}
+        POST /subjects/:.c:a/versions <string> => {"id": 1}
+        POST /subjects/:.c:a/versions <bytes> => {"id": 2}
+        GET /schemas/ids/2?subject=a => {"subject": ":.c:a"}
+        POST /v1/metadata/skip-ids => {}
+        GET /schemas/ids/2?subject=a => !40403
+        GET /schemas/ids/2?subject=:.c:a => {"id": 2}
+        "#,
     );
 }

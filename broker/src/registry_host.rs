@@ -11,7 +11,7 @@ use klamm_registry_service::{
     AuditEntry, ClusterView, Host, Inbox, LogPosition, ReadSource, RegistryHandle, Unavailable,
     WriteError,
 };
-use klamm_settings::REGISTRY_LISTENER;
+use klamm_settings::{REGISTRY_LISTENER, SCHEMAS_TOPIC};
 use klamm_table::{RegisteredSchema, SchemaId};
 
 use crate::access::{AuditedRequest, Auditor, Rights};
@@ -73,7 +73,7 @@ impl RegistryHost {
 
 impl Host for RegistryHost {
     fn view(&self) -> LocalBoxFuture<'_, Result<ClusterView, Unavailable>> {
-        self.ask(async |broker| Ok(registry::view(&broker.shard)))
+        self.ask(async |broker| Ok(view(&broker)))
     }
 
     fn read(
@@ -124,6 +124,20 @@ impl Host for RegistryHost {
                 .map(drop),
         )
     }
+}
+
+fn view(broker: &Broker) -> ClusterView {
+    let mut view = registry::view(&broker.shard);
+    // If a standby created the topic before its primary, both would assign the same ids, and it would never be mirrored.
+    if registry::group(&broker.shard).is_none()
+        && let Some(mirror) = broker.mirrors.expecting(SCHEMAS_TOPIC)
+    {
+        view.is_mirror = true;
+        view.read_only_reason = Some(format!(
+            "the mirror {mirror} will copy _schemas once its source has it: make changes there, or exclude that topic from the mirror"
+        ));
+    }
+    view
 }
 
 fn or_uncertain<T>(result: Option<Result<T, WriteError>>) -> Result<T, WriteError> {

@@ -24,12 +24,29 @@ pub(crate) async fn schema(
         .flatten();
     if known.is_none_or(|entry| entry.key.subject != subject) {
         follower.catch_up(limit).await?;
+        if let SchemaId::Number(id) = id {
+            follower.await_mirrored(Id(id), &subject).await;
+        }
     }
-    let reading = follower.read(move |state| {
-        let entry = find(&state.registry, &subject, id)?;
-        Some(with_references(&state.registry, &entry))
-    });
-    Ok(reading.await)
+    follower
+        .read(move |state| resolve(&state.registry, &subject, id))
+        .await
+}
+
+fn resolve(
+    registry: &Registry,
+    subject: &Subject,
+    id: SchemaId,
+) -> Result<Option<RegisteredSchema>, Unavailable> {
+    match find(registry, subject, id) {
+        Some(entry) => Ok(Some(with_references(registry, &entry))),
+        // A table that has waited for `klamm schema copy` would otherwise turn its backlog into errors.
+        None if registry.is_importing() => Err(Unavailable(format!(
+            "schema {id} may still come, since a mode is IMPORT"
+        ))),
+        None if registry.schema_count() == 0 => Err("no schemas are registered yet".into()),
+        None => Ok(None),
+    }
 }
 
 fn find(registry: &Registry, subject: &Subject, id: SchemaId) -> Option<VersionEntry> {
@@ -75,4 +92,23 @@ fn text(registry: &Registry, entry: &VersionEntry) -> String {
     descriptor
         .flatten()
         .unwrap_or_else(|| entry.definition.text.clone())
+}
+
+#[test]
+fn an_id_is_not_unknown_before_an_import_has_ended() {
+    const MODE: &[u8] = br#"{"keytype":"MODE","subject":"a","magic":0}"#;
+    const VERSION: &[u8] = br#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#;
+    let second = |registry: &Registry| resolve(registry, &Subject::new("a"), SchemaId::Number(2));
+    let mut registry = Registry::default();
+    assert!(second(&registry).is_err());
+    registry.apply(MODE, Some(br#"{"mode":"IMPORT"}"#)).unwrap();
+    registry
+        .apply(
+            VERSION,
+            Some(br#"{"subject":"a","version":1,"id":1,"schema":"[]"}"#),
+        )
+        .unwrap();
+    assert!(second(&registry).is_err());
+    registry.apply(MODE, None).unwrap();
+    assert_eq!(second(&registry), Ok(None));
 }

@@ -15,6 +15,7 @@ use klamm_data_plane::background::Background;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::peer::SchemasChunk;
 use klamm_model::Offset;
+use klamm_registry::{Id, Subject};
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, Notify, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -29,6 +30,10 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A copy that was cut off for this long is loaded again, since compaction may have removed tombstones that it lacks.
 const OUTDATED_AFTER: Duration = Duration::from_secs(10 * 60);
+/// How long an unknown id is awaited from a mirror. Some clients give up after 5 s.
+const MIRROR_TIME: Duration = Duration::from_secs(3);
+/// Only the next ids are awaited, since many binary values look as if they had some id.
+const AWAITED_IDS: i32 = 100;
 /// The requests that run at the same time.
 const READERS_MAX: usize = 2;
 /// One more than for requests, so that records can always be applied.
@@ -112,6 +117,23 @@ impl Follower {
         self.waiting.borrow_mut().push(sender);
         self.wanted.notify_one();
         result.await.expect("the task answers all requests")
+    }
+
+    /// Gives a mirror a moment to copy an id that its source may just have assigned.
+    pub(crate) async fn await_mirrored(&self, id: Id, subject: &Subject) {
+        let is_upcoming = |state: &LogState| {
+            let distance = id.0.saturating_sub(state.registry.highest_id(subject).0);
+            (1..=AWAITED_IDS).contains(&distance) && state.registry.by_id(id, subject).is_err()
+        };
+        let waiting = async {
+            while self.peek(is_upcoming) == Some(true)
+                && self.host.view().await.is_ok_and(|view| view.is_mirror)
+            {
+                sleep(RETRY_PAUSE).await;
+                self.catch_up_once().await.ok();
+            }
+        };
+        timeout(MIRROR_TIME, waiting).await.ok();
     }
 
     /// Makes sure that there is a copy. Without a leader, it is loaded from this broker's replica.

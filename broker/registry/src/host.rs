@@ -57,6 +57,8 @@ pub struct ClusterView {
     pub authorizer: Option<Arc<AuthorizerConfig>>,
     /// Whether this broker leads `_schemas`.
     pub is_leader: bool,
+    /// Whether a mirror copies the topic. A record of another topic can then arrive before its schema.
+    pub is_mirror: bool,
     /// Whether the topic has the settings of [`Host::prepare_topic`]. Until then, it may belong to another registry.
     pub is_prepared: bool,
     /// Why the metadata forbids writing the topic, for example because a mirror does that.

@@ -129,6 +129,9 @@ impl Service {
             }
             follower.catch_up(CATCH_UP_TIME).await?;
         }
+        if request.route.kind == RouteKind::ById {
+            follower.await_mirrored(request.id, &request.subject).await;
+        }
         Ok(in_background().await)
     }
 

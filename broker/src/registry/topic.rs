@@ -85,7 +85,8 @@ pub(super) fn read_only_reason(image: &MetadataImage) -> Option<String> {
     if is_fenced(image) {
         return Some("another cluster has promoted its mirror of _schemas, and has fenced this topic: make changes there".to_owned());
     }
-    if topic.partitions.len() > 1 {
+    // This registry uses only the first partition, so those that are added later do no harm.
+    if topic.partitions.len() > 1 && !is_prepared(image) {
         return Some(
             "_schemas has more than one partition: delete the topic if it holds no schemas"
                 .to_owned(),

@@ -33,6 +33,20 @@ def test_clients_move_with_their_ids():
         return f"{exchange.read(target)} values decoded"
 
 
+def test_a_standby_leaves_the_first_schema_to_its_primary():
+    with Testbed() as bed:
+        source = bed.site(1)
+        target = bed.site(1)
+        source.klamm("topic", "create", "events")
+        follow(target, source, "--topics", "events")
+        eventually("the topic is mirrored", lambda: "events" in target.metadata().topics)
+        assert refusal(target.endpoint().register, "events", "too early").code == NOT_PERMITTED
+        assert copy_a_schema(source, target, "first") == 1
+        # A consumer of the standby can meet an id before the mirror has copied its schema.
+        for label in map(str, range(10)):
+            assert target.endpoint().label_of(source.endpoint().register("events", label)) == label
+
+
 def test_a_fenced_source_assigns_no_id_with_the_size_fence():
     check_fence("size")
 

@@ -130,6 +130,11 @@ fn announce(broker: &Broker, port: &Port, name: &'static str, title: &str) -> io
         );
     }
     let scheme = if port.tls.is_some() { "https" } else { "http" };
+    // Commands must not discover this registry if records have the ids of an external one.
+    let name = match name {
+        "registry" if settings.archive.registry.is_some() => "unused-registry",
+        name => name,
+    };
     for address in addresses {
         let url = format!("{scheme}://{address}");
         tracing::info!("{title}: {url}");

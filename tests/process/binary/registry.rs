@@ -175,3 +175,24 @@ fn a_given_port_has_to_be_free_and_the_default_is_left_to_another_registry() {
             .any(|line| line.contains("schema registry: http"))
     );
 }
+
+#[test]
+fn commands_do_not_discover_the_built_in_registry_beside_an_external_one() {
+    let dir = TempDir::new();
+    let other = Broker::start(&dir, &[REGISTRY]);
+    let url = other.process.registry_url();
+    let dir = TempDir::new();
+    let mut with_external = serve(&dir, &[REGISTRY, ("klamm.schema.registry.url", &url)]);
+    // A variable for the commands must not count as an unknown setting.
+    with_external.env("KLAMM_REGISTRY", &url);
+    let broker = Broker::run(with_external);
+    let lists_schemas = |broker: &Broker| {
+        let bootstrap = format!("127.0.0.1:{}", broker.port());
+        let listing = command(binary())
+            .args(["schema", "list", "--bootstrap", &bootstrap])
+            .output();
+        listing.unwrap().status.success()
+    };
+    assert!(lists_schemas(&other));
+    assert!(!lists_schemas(&broker));
+}

@@ -84,6 +84,8 @@ def test_each_broker_checks_changes_and_filters_lists():
 
 
 def denied_resources(site, user):
-    lines = [line for broker in site.brokers for line in (broker.directory / "audit.log").read_text().splitlines()]
+    # A broker creates the file with its first entry, and may be in the middle of a line.
+    logs = [log for broker in site.brokers for log in broker.directory.glob("audit.log")]
+    lines = [line for log in logs for line in log.read_text().split("\n")[:-1]]
     denials = [event for event in map(json.loads, lines) if event.get("allowed") is False]
     return {event.get("resource") for event in denials if event["principal"] == f"User:{user}"}

@@ -8,9 +8,12 @@ mod cookie;
 
 use std::rc::Rc;
 
+use bytes::Bytes;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
+use hyper::http::request::Parts;
 use klamm_client::UserClient;
+use klamm_data_plane::peer::AdminRequest;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_http::login::{LoginError, Session};
 use klamm_http::{Peer, proxy};
@@ -204,6 +207,25 @@ impl Caller {
         failures
             .map(|failure| json!({ "broker": failure.broker.0, "reason": failure.reason }))
             .collect()
+    }
+
+    /// The caller's request for the admin port or the schema registry, whose paths lack `prefix`.
+    pub(crate) fn forwarded_request(
+        &self,
+        head: &Parts,
+        prefix: &str,
+        body: Bytes,
+    ) -> AdminRequest {
+        let target = head
+            .uri
+            .path_and_query()
+            .map_or("", |target| target.as_str());
+        AdminRequest {
+            client: self.kafka.client.clone(),
+            method: head.method.to_string(),
+            target: target.strip_prefix(prefix).unwrap_or(target).to_owned(),
+            body,
+        }
     }
 
     pub(crate) fn has_logged_in(&self) -> bool {

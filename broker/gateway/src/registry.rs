@@ -7,7 +7,7 @@ use hyper::body::{Body, Incoming};
 use hyper::header::{ORIGIN, USER_AGENT};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Request, StatusCode};
-use klamm_data_plane::peer::{AdminRequest, AdminResponse};
+use klamm_data_plane::peer::AdminResponse;
 use klamm_http::response::{self, Response};
 use klamm_http::{Peer, proxy};
 use klamm_registry_service::{BODY_BYTES_MAX, error_response};
@@ -94,16 +94,8 @@ async fn ask(
         Some(..=SMALL_BODY_BYTES_MAX) => None,
         Some(_) | None => Some(gateway.large_schemas.acquire().await),
     };
-    let target = head
-        .uri
-        .path_and_query()
-        .map_or("", |target| target.as_str());
-    let request = AdminRequest {
-        client: caller.kafka.client.clone(),
-        method: head.method.to_string(),
-        target: target.strip_prefix(prefix).unwrap_or(target).to_owned(),
-        body: read_body(body, BODY_BYTES_MAX).await?,
-    };
+    let body = read_body(body, BODY_BYTES_MAX).await?;
+    let request = caller.forwarded_request(head, prefix, body);
     Ok(gateway.registry.serve(request).await)
 }
 

@@ -22,16 +22,8 @@ pub(super) async fn relay(
     head: &Parts,
     body: Incoming,
 ) -> Result<Response, ApiError> {
-    let target = head
-        .uri
-        .path_and_query()
-        .map_or("", |target| target.as_str());
-    let request = AdminRequest {
-        client: caller.kafka.client.clone(),
-        method: head.method.to_string(),
-        target: target.trim_start_matches("/v1").to_owned(),
-        body: read_body(body, BODY_BYTES_MAX).await?,
-    };
+    let body = read_body(body, BODY_BYTES_MAX).await?;
+    let request = caller.forwarded_request(head, "/v1", body);
     let own = caller.cluster().own;
     let host = &caller.gateway().host;
     let response = match route {

@@ -48,7 +48,7 @@ pub struct Inbox {
 /// How new the state has to be that a caller reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
-    /// What this broker has applied. This needs no leader.
+    /// This broker's copy, which needs no leader.
     Known,
     /// With every change that was acknowledged before the call.
     Latest,
@@ -80,7 +80,7 @@ impl RegistryHandle {
         response.unwrap_or_else(|error| ApiError::from(error).response())
     }
 
-    /// Carries out a change that another broker has forwarded. After an error, nothing was written.
+    /// Carries out a change that another broker has forwarded. After an error, that broker repeats the request.
     pub async fn serve_forwarded(
         &self,
         request: AdminRequest,

@@ -94,7 +94,7 @@ pub struct LogPosition {
 /// Why a change was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    /// Nothing was written, so the request can be decided again.
+    /// The request can be decided again: nothing was written, or the leader found that a repetition is safe.
     #[error(transparent)]
     NotWritten(#[from] Unavailable),
     /// The records may or may not be in the log.
@@ -129,6 +129,6 @@ pub struct AuditEntry {
     pub route: &'static str,
     /// The permission that the request needs.
     pub access: Access,
-    /// What was changed; `None` if the ACLs deny the request.
+    /// A description of the change; `None` if the ACLs deny the request.
     pub change: Option<String>,
 }

@@ -81,6 +81,7 @@ fn with_references(registry: &Registry, entry: &VersionEntry) -> RegisteredSchem
     };
     RegisteredSchema {
         schema: text(registry, entry),
+        kind: Some(entry.definition.kind),
         references,
     }
 }

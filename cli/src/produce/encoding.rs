@@ -123,12 +123,9 @@ impl SchemaChoice<'_> {
         };
         let response = registry.schema_by_id(SchemaId::Number(id), &subject.to_string())?;
         let response = response.ok_or_else(|| unusable("the registry does not have it"))?;
-        let kind = match response.body.schema_type.as_str() {
-            "AVRO" => SchemaKind::Avro,
-            "PROTOBUF" => SchemaKind::Protobuf,
-            "JSON" => SchemaKind::Json,
-            other => return Err(unusable(&format!("its type is {other}"))),
-        };
+        let type_name = &response.body.schema_type;
+        let kind = SchemaKind::from_name(type_name)
+            .ok_or_else(|| unusable(&format!("its type is {type_name}")))?;
         response
             .body
             .rule_set

@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use klamm_languages::REFERENCES_MAX;
 use klamm_registry::{Reference, Subject};
-use klamm_schema::{RegisteredSchema, SchemaId};
+use klamm_schema::{RegisteredSchema, SchemaId, SchemaKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -118,6 +118,7 @@ impl RegistryClient {
         Ok(RegisteredSchema {
             schema: self.text_for_values(response)?,
             references: references.list,
+            kind: SchemaKind::from_name(&response.body.schema_type),
         })
     }
 

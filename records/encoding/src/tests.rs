@@ -20,6 +20,7 @@ fn schema(text: &str, references: &[[&str; 2]]) -> RegisteredSchema {
     RegisteredSchema {
         schema: text.to_owned(),
         references: references.iter().map(reference).collect(),
+        ..RegisteredSchema::default()
     }
 }
 

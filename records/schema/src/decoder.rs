@@ -1,7 +1,6 @@
 //! Shows single values with a schema id as JSON, for searches. Tables are not involved.
 //!
-//! A topic need not say which kind of schema its values have, so the kind is detected from the text
-//! of the schema.
+//! If the registry does not name the language of a schema, it is detected from the text.
 
 use bytes::Bytes;
 use klamm_model::record_batch::Record;
@@ -66,6 +65,27 @@ pub enum SchemaKind {
     Protobuf,
 }
 
+impl SchemaKind {
+    /// All languages, in the order in which Confluent's registry lists them.
+    pub const ALL: [Self; 3] = [Self::Json, Self::Protobuf, Self::Avro];
+
+    /// The name in the APIs of Confluent's registry and of Glue.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Avro => "AVRO",
+            Self::Json => "JSON",
+            Self::Protobuf => "PROTOBUF",
+        }
+    }
+
+    /// The language with this [name](Self::name), in upper or lower case.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.name().eq_ignore_ascii_case(name))
+    }
+}
+
 /// A decoded value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecodedValue {
@@ -78,7 +98,13 @@ pub struct DecodedValue {
 impl Decoder {
     /// Parses a schema of any kind.
     pub fn new(schema: &RegisteredSchema) -> Result<Self, NotDecoded> {
-        parse(schema).map(Self).map_err(NotDecoded::UnusableSchema)
+        let parsed = match schema.kind {
+            Some(SchemaKind::Avro) => schema.avro().map(DecoderKind::Avro),
+            Some(SchemaKind::Json) => Ok(DecoderKind::Json),
+            Some(SchemaKind::Protobuf) => schema.protobuf(RULES).map(DecoderKind::Protobuf),
+            None => detect_and_parse(schema),
+        };
+        parsed.map(Self).map_err(NotDecoded::UnusableSchema)
     }
 
     /// Decodes a value that names this decoder's schema.
@@ -106,7 +132,7 @@ impl Decoder {
     }
 }
 
-fn parse(schema: &RegisteredSchema) -> Result<DecoderKind, String> {
+fn detect_and_parse(schema: &RegisteredSchema) -> Result<DecoderKind, String> {
     /// The types that JSON Schema does not have.
     const ONLY_AVRO: [&str; 10] = [
         "record", "error", "enum", "fixed", "map", "int", "long", "float", "double", "bytes",
@@ -174,7 +200,7 @@ mod tests {
         };
         let schema = RegisteredSchema {
             schema: schema.to_owned(),
-            references: Vec::new(),
+            ..RegisteredSchema::default()
         };
         Decoder::new(&schema)?.decode(FramedValue::of(&record).expect("it has an id"))
     }

@@ -25,6 +25,8 @@ pub struct RegisteredSchema {
     pub schema: String,
     /// The schemas that this one refers to. Each comes after those that it refers to itself.
     pub references: Vec<Reference>,
+    /// The language, if the registry names it. Some texts are valid both in Avro and in JSON Schema.
+    pub kind: Option<SchemaKind>,
 }
 
 /// A schema that another one refers to.

@@ -42,7 +42,7 @@ impl Schemas for SampleSchemas {
         };
         Ok(Some(Arc::new(RegisteredSchema {
             schema: schema.to_owned(),
-            references: Vec::new(),
+            ..RegisteredSchema::default()
         })))
     }
 }

@@ -75,7 +75,7 @@ fn record(key: &[u8], value: &[u8]) -> Record {
 fn line(topic: &str, schema: &str, query: Query, record: &Record) -> Option<Vec<u8>> {
     let schemas = OneSchema(Arc::new(RegisteredSchema {
         schema: schema.to_owned(),
-        references: Vec::new(),
+        ..RegisteredSchema::default()
     }));
     let presentation = Presentation {
         decodes: true,

@@ -77,6 +77,7 @@ pub use file::{NO_NANS_NOTE, TableFile, encoding, seal};
 pub use firehose::{FirehoseImport, NotFirehose};
 pub use klamm_schema::{
     Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, RowRules, SchemaId,
+    SchemaKind,
 };
 pub use layout::{TableFileName, day_of, hour_of};
 pub use partitioning::{DAY_ID, InvalidPartitioning, PartitionScheme, PartitionValue};

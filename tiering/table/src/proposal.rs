@@ -152,7 +152,7 @@ mod tests {
         let registered = |text: &str| {
             Arc::new(RegisteredSchema {
                 schema: text.to_owned(),
-                references: Vec::new(),
+                ..RegisteredSchema::default()
             })
         };
         let registry = |_| Ok::<_, ()>(schema.map(registered));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klamm_lake::{CatalogClient, CatalogReply, send_to_glue};
-use klamm_table::{Reference, RegisteredSchema, SchemaId};
+use klamm_table::{Reference, RegisteredSchema, SchemaId, SchemaKind};
 use serde_json::{Value, json};
 
 /// The registries of one account and region. Nothing is cached here.
@@ -61,10 +61,11 @@ fn parse_reply(reply: &CatalogReply) -> Result<Option<RegisteredSchema>, GlueErr
     if status == 200
         && let Some(schema) = json["SchemaDefinition"].as_str()
     {
-        let is_protobuf = json["DataFormat"] == "PROTOBUF";
+        let kind = json["DataFormat"].as_str().and_then(SchemaKind::from_name);
         return Ok(Some(RegisteredSchema {
             schema: schema.to_owned(),
-            references: if is_protobuf {
+            kind,
+            references: if kind == Some(SchemaKind::Protobuf) {
                 built_in_files()
             } else {
                 Vec::new()

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use klamm_model::Instant;
 use klamm_settings::RegistryConfig;
-use klamm_table::{Reference, RegisteredSchema, SchemaId};
+use klamm_table::{Reference, RegisteredSchema, SchemaId, SchemaKind};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::runtime::Handle;
@@ -209,6 +209,9 @@ impl Registry {
                 return Ok(Some(RegisteredSchema {
                     schema: self.text(&path, &answer)?,
                     references: references.found,
+                    kind: answer["schemaType"]
+                        .as_str()
+                        .and_then(SchemaKind::from_name),
                 }));
             }
         }
@@ -450,6 +453,7 @@ mod tests {
             let schema = registry.schema(SUBJECT, SchemaId::Number(1), Instant::START);
             let expected = RegisteredSchema {
                 schema: ORDER.to_owned(),
+                kind: Some(SchemaKind::Protobuf),
                 references: vec![Reference {
                     name: "id.proto".to_owned(),
                     schema: Some(ID.to_owned()),

@@ -12,17 +12,6 @@ use uuid::Uuid;
 use super::Call;
 use crate::error::ApiError;
 
-pub(super) const KINDS: [SchemaKind; 3] =
-    [SchemaKind::Json, SchemaKind::Protobuf, SchemaKind::Avro];
-
-pub(super) fn name_of(kind: SchemaKind) -> &'static str {
-    match kind {
-        SchemaKind::Avro => "AVRO",
-        SchemaKind::Json => "JSON",
-        SchemaKind::Protobuf => "PROTOBUF",
-    }
-}
-
 /// A schema that a client sends. Any member can be `null`.
 #[derive(Deserialize)]
 #[serde(
@@ -92,9 +81,7 @@ impl SchemaRequest {
         }
         let kind = match self.schema_type.as_deref() {
             None | Some("") => Some(SchemaKind::Avro),
-            Some(name) => KINDS
-                .into_iter()
-                .find(|kind| name_of(*kind).eq_ignore_ascii_case(name)),
+            Some(name) => SchemaKind::from_name(name),
         };
         Ok(Definition {
             kind: kind.ok_or_else(|| invalid("schemaType is AVRO, JSON or PROTOBUF"))?,
@@ -138,7 +125,7 @@ impl SchemaResponse {
             version: entry.key.version,
             id: entry.id,
             guid: Uuid::from_u128(entry.guid.0).to_string(),
-            schema_type: name_of(definition.kind),
+            schema_type: definition.kind.name(),
             references: definition.references,
             metadata: definition.contract.metadata,
             rule_set: definition.contract.rule_set,

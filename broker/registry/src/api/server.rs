@@ -1,8 +1,8 @@
 //! The routes about the registry itself.
 
+use klamm_languages::SchemaKind;
 use serde_json::json;
 
-use super::bodies::{KINDS, name_of};
 use super::{Call, HandlerResult, Reply};
 
 pub(super) fn root(_: &Call<'_>) -> HandlerResult {
@@ -10,7 +10,7 @@ pub(super) fn root(_: &Call<'_>) -> HandlerResult {
 }
 
 pub(super) fn types(_: &Call<'_>) -> HandlerResult {
-    Ok(Reply::json(&KINDS.map(name_of)))
+    Ok(Reply::json(&SchemaKind::ALL.map(SchemaKind::name)))
 }
 
 /// Confluent's serializers ask this first. With no association, they name the subject after the topic.

@@ -70,7 +70,7 @@ fn compressed_values_end_row_groups_within_their_batch() {
         \x00\x00\x00\x00\x00\x00\x00\x00\x00\xe0\xdf\x00\x27\x10\x00\x01";
     let schema = RegisteredSchema {
         schema: r#"{"type": "fixed", "name": "Zeros", "size": 10000}"#.to_owned(),
-        references: Vec::new(),
+        ..RegisteredSchema::default()
     };
     let config = TableConfig {
         value: ValueFormat::Avro,

@@ -24,7 +24,7 @@ fn framed(id: i32, value: &[u8]) -> Record {
 fn avro(fields: &str) -> RegisteredSchema {
     RegisteredSchema {
         schema: format!(r#"{{"type": "record", "name": "A", "fields": [{fields}]}}"#),
-        references: Vec::new(),
+        ..RegisteredSchema::default()
     }
 }
 
@@ -127,7 +127,7 @@ fn settled(format: &ValueFormat, rules: RowRules, schema: &str, record: &Record)
         while let Some(id) = typed.wanted(record) {
             let schema = RegisteredSchema {
                 schema: schema.to_owned(),
-                references: Vec::new(),
+                ..RegisteredSchema::default()
             };
             typed.learn(id, Some(&schema));
         }
@@ -228,6 +228,7 @@ fn admit(table: &mut TableSchema, format: &ValueFormat, files: &[&str], value: &
     let schema = RegisteredSchema {
         schema: (*schema).to_owned(),
         references: references.iter().map(reference).collect(),
+        ..RegisteredSchema::default()
     };
     let mut typed = TypedDecoder::new(format, table.clone());
     typed.learn(SchemaId::Number(1), Some(&schema));
@@ -371,7 +372,7 @@ proptest! {
     fn arbitrary_input_never_panics(schema: Vec<u8>, value: Vec<u8>, file in file_of_messages()) {
         let registered = |schema: &[u8]| RegisteredSchema {
             schema: BASE64_STANDARD.encode(schema),
-            references: Vec::new(),
+            ..RegisteredSchema::default()
         };
         let check = |format: ValueFormat, schema: RegisteredSchema| {
             for rules in [RowRules::Original, NEWEST] {

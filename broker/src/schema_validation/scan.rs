@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Buf;
 use klamm_metadata::topic_config::NameStrategy;
 use klamm_model::TopicName;
 use klamm_model::record_batch::{RecordFacts, RecordFactsIter};
@@ -144,7 +143,7 @@ impl PartScan {
         // Consumers prefer the header, and fail if it is malformed. So a valid id before the data does not make up for it.
         let header = record.last_header(self.scope.part.header());
         let mut rest = header.unwrap_or(data);
-        let id = take_id(&mut rest).ok_or(match header {
+        let id = SchemaId::take(&mut rest).ok_or(match header {
             Some(_) => Problem::MalformedHeader,
             None => Problem::NoId,
         })?;
@@ -159,15 +158,6 @@ impl PartScan {
             self.unknown.insert(id);
         }
         Err(Problem::Unknown(id))
-    }
-}
-
-/// Reads an id in Confluent's format. The ids of Glue's format are never in this registry.
-fn take_id(bytes: &mut &[u8]) -> Option<SchemaId> {
-    match bytes.try_get_u8().ok()? {
-        0 => bytes.try_get_i32().ok().map(SchemaId::Number),
-        1 => bytes.try_get_u128().ok().map(SchemaId::Guid),
-        _ => None,
     }
 }
 
@@ -212,8 +202,8 @@ impl Part {
 
     fn header(self) -> &'static str {
         match self {
-            Self::Key => "__key_schema_id",
-            Self::Value => "__value_schema_id",
+            Self::Key => SchemaId::KEY_HEADER,
+            Self::Value => SchemaId::VALUE_HEADER,
         }
     }
 }

@@ -188,13 +188,15 @@ impl Encoders {
     pub(super) fn encode(&self, record: &mut Input) -> Result<(), String> {
         // Consumers would prefer the id in an old header to the new one.
         if let Some(encoder) = &self.key {
-            record.headers.retain(|(name, _)| name != "__key_schema_id");
+            record
+                .headers
+                .retain(|(name, _)| name != SchemaId::KEY_HEADER);
             encode(encoder, &mut record.key).map_err(|why| format!("key: {why}"))?;
         }
         if let Some(encoder) = &self.value {
             record
                 .headers
-                .retain(|(name, _)| name != "__value_schema_id");
+                .retain(|(name, _)| name != SchemaId::VALUE_HEADER);
             encode(encoder, &mut record.value).map_err(|why| format!("value: {why}"))?;
         }
         Ok(())

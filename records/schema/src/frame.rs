@@ -38,6 +38,20 @@ pub enum SchemaId {
 }
 
 impl SchemaId {
+    /// The header in which a producer can put the id for a record's key.
+    pub const KEY_HEADER: &str = "__key_schema_id";
+    /// Likewise for the value.
+    pub const VALUE_HEADER: &str = "__value_schema_id";
+
+    /// Takes an id in Confluent's format from the start of `bytes`.
+    pub fn take(bytes: &mut impl Buf) -> Option<Self> {
+        match bytes.try_get_u8().ok()? {
+            0 => bytes.try_get_i32().ok().map(Self::Number),
+            1 => bytes.try_get_u128().ok().map(Self::Guid),
+            _ => None,
+        }
+    }
+
     /// Whether the schema is in Glue, and not in a registry with Confluent's API.
     pub fn is_in_glue(self) -> bool {
         matches!(self, Self::Glue(_))
@@ -76,8 +90,6 @@ pub struct Frame {
     is_compressed: bool,
 }
 
-const HEADER: &str = "__value_schema_id";
-
 /// The limit for a decompressed value. It decides which records become rows, so another limit needs
 /// another [`Edition`].
 const INFLATED_BYTES_MAX: usize = 16 << 20;
@@ -91,7 +103,7 @@ impl Frame {
                 .filter(|frame| matches!(frame.id, SchemaId::Number(_)));
         }
         let mut headers = record.headers.iter().rev();
-        let header = headers.find(|header| header.key == HEADER);
+        let header = headers.find(|header| header.key == SchemaId::VALUE_HEADER);
         let header = header.and_then(|header| Self::parse_prefix(header.value.as_ref()?));
         match header {
             Some(frame) => Some(Self {
@@ -161,11 +173,7 @@ impl Frame {
 
     fn parse_prefix(value: &Bytes) -> Option<Self> {
         let mut rest = value.clone();
-        let id = match rest.try_get_u8().ok()? {
-            0 => SchemaId::Number(rest.try_get_i32().ok()?),
-            1 => SchemaId::Guid(rest.try_get_u128().ok()?),
-            _ => return None,
-        };
+        let id = SchemaId::take(&mut rest)?;
         Some(Self {
             id,
             rest,
@@ -222,7 +230,7 @@ mod tests {
     /// Checks the id and the value that are found in a record with these headers and this value.
     fn check(headers: &[&'static [u8]], value: &'static [u8], expected: Option<(&str, &[u8])>) {
         let header = |value: &&'static [u8]| Header {
-            key: HEADER.into(),
+            key: SchemaId::VALUE_HEADER.into(),
             value: Some(Bytes::from_static(value)),
         };
         let record = Record {

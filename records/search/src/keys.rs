@@ -10,10 +10,6 @@ use klamm_schema::{FramedValue, SchemaId};
 use crate::decoding::{has_possible_id, is_unprintable};
 use crate::registry::{Registry, Schemas};
 
-/// The headers in which producers may put the ids of schemas.
-const KEY_HEADER: &str = "__key_schema_id";
-const VALUE_HEADER: &str = "__value_schema_id";
-
 /// Decodes the keys of one topic. They have their own limits on requests, so that binary keys
 /// cannot prevent the decoding of values. `None` if the keys have a format of their own.
 #[derive(Debug)]
@@ -60,13 +56,13 @@ impl KeyDecoder {
         let header = record
             .headers
             .iter()
-            .rfind(|header| header.key == KEY_HEADER);
+            .rfind(|header| header.key == SchemaId::KEY_HEADER);
         if header.is_none() && !matches!(key.first(), Some(0 | 1 | 3)) {
             return None;
         }
         // Keys name their schema as values do.
         let header = header.map(|header| Header {
-            key: VALUE_HEADER.to_owned(),
+            key: SchemaId::VALUE_HEADER.to_owned(),
             value: header.value.clone(),
         });
         let framed = FramedValue::of(&Record {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use klamm_languages::{Format, SchemaKind};
-use klamm_registry::{Guid, Id, Registry, Subject, VersionEntry};
+use klamm_registry::{Filter, Guid, Id, Registry, Subject, VersionEntry};
 use klamm_schema::{Reference, RegisteredSchema, SchemaId};
 
 use crate::error::Unavailable;
@@ -39,7 +39,13 @@ fn resolve(
     id: SchemaId,
 ) -> Result<Option<RegisteredSchema>, Unavailable> {
     match find(registry, subject, id) {
-        Some(entry) => Ok(Some(with_references(registry, &entry))),
+        Some(entry) => Ok(Some(RegisteredSchema {
+            schema: text(registry, &entry),
+            references: references(registry, &entry),
+            kind: Some(entry.definition.kind),
+            unrelated_subject: is_unrelated(registry, subject, id, &entry)
+                .then(|| entry.key.subject.to_string()),
+        })),
         // A table that has waited for `klamm schema copy` would otherwise turn its backlog into errors.
         None if registry.is_importing() => Err(Unavailable(format!(
             "schema {id} may still come, since a mode is IMPORT"
@@ -61,8 +67,27 @@ fn find(registry: &Registry, subject: &Subject, id: SchemaId) -> Option<VersionE
     }
 }
 
-fn with_references(registry: &Registry, entry: &VersionEntry) -> RegisteredSchema {
-    let references = match registry.references_of(entry) {
+/// Whether nothing shows that the producers of this subject's topic use this registry.
+fn is_unrelated(
+    registry: &Registry,
+    subject: &Subject,
+    id: SchemaId,
+    entry: &VersionEntry,
+) -> bool {
+    // A GUID means the same in each registry.
+    let is_number = matches!(id, SchemaId::Number(_));
+    let has_own_versions = registry
+        .versions(&registry.resolve_alias(subject), Filter::All)
+        .next()
+        .is_some();
+    let mut versions = registry.versions_with(&entry.context_id(), Filter::All);
+    is_number
+        && !has_own_versions
+        && versions.all(|version| version.key.subject.is_unrelated_to(subject))
+}
+
+fn references(registry: &Registry, entry: &VersionEntry) -> Vec<Reference> {
+    match registry.references_of(entry) {
         Ok(referenced) => Vec::from_iter(referenced.into_iter().map(|referenced| Reference {
             schema: Some(text(registry, &referenced.entry)),
             name: referenced.name,
@@ -78,11 +103,6 @@ fn with_references(registry: &Registry, entry: &VersionEntry) -> RegisteredSchem
                     schema: None,
                 }),
         ),
-    };
-    RegisteredSchema {
-        schema: text(registry, entry),
-        kind: Some(entry.definition.kind),
-        references,
     }
 }
 

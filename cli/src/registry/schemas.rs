@@ -68,10 +68,17 @@ impl RegistryClient {
         id: SchemaId,
         subject: &str,
     ) -> Result<Option<RegisteredSchema>, RegistryError> {
-        let response = self.schema_by_id(id, subject)?;
-        response
-            .map(|response| self.with_references(&response))
-            .transpose()
+        let Some(response) = self.schema_by_id(id, subject)? else {
+            return Ok(None);
+        };
+        let unrelated = response
+            .subject
+            .as_ref()
+            .filter(|found| found.is_unrelated_to(&Subject::new(subject)));
+        Ok(Some(RegisteredSchema {
+            unrelated_subject: unrelated.map(Subject::to_string),
+            ..self.with_references(&response)?
+        }))
     }
 
     /// Like [`registered_schema`](Self::registered_schema), but as the registry stores it.
@@ -118,6 +125,7 @@ impl RegistryClient {
         Ok(RegisteredSchema {
             schema: self.text_for_values(response)?,
             references: references.list,
+            unrelated_subject: None,
             kind: SchemaKind::from_name(&response.body.schema_type),
         })
     }

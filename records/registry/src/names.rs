@@ -45,6 +45,18 @@ impl Subject {
         &self.0[self.prefix().len()..]
     }
 
+    /// Whether this subject is named after a topic, and records for the subject `wanted` are unlikely to have its schemas.
+    ///
+    /// A copy of a topic usually extends its name. So `orders-value` is related to `eu.orders-value` and `orders-replay-value`.
+    pub fn is_unrelated_to(&self, wanted: &Self) -> bool {
+        let Some((topic, part @ ("key" | "value"))) = self.name().rsplit_once('-') else {
+            return false;
+        };
+        let (wanted_topic, wanted_part) = wanted.name().rsplit_once('-').unwrap_or_default();
+        let delimited = |name: &str| format!("-{}-", name.replace(['.', '_'], "-"));
+        part != wanted_part || !delimited(wanted_topic).contains(&delimited(topic))
+    }
+
     /// The context of this subject.
     pub fn context(&self) -> Self {
         Self(self.prefix().into())
@@ -206,4 +218,15 @@ fn a_subject_has_a_context_and_a_name() {
     check(":.", ".", "");
     check(":.c", ".c", "");
     check(":.c:a:b", ".c", "a:b");
+}
+
+#[test]
+fn a_subject_is_related_to_copies_of_its_topic() {
+    let is_unrelated = |found, wanted| Subject::new(found).is_unrelated_to(&Subject::new(wanted));
+    assert!(is_unrelated("users-value", "orders-value"));
+    assert!(is_unrelated("orders-value", "orders-key"));
+    assert!(is_unrelated("orders-value", "borders-value"));
+    assert!(!is_unrelated(":.eu:orders-value", "orders-value"));
+    assert!(!is_unrelated("orders-value", "eu.orders_dlq-value"));
+    assert!(!is_unrelated("shop.Order", "orders-value"));
 }

@@ -27,6 +27,9 @@ pub struct RegisteredSchema {
     pub references: Vec<Reference>,
     /// The language, if the registry names it. Some texts are valid both in Avro and in JSON Schema.
     pub kind: Option<SchemaKind>,
+    /// The schema's subject, if that belongs to another topic than the record. The record's id may then be from another
+    /// registry, or no id at all.
+    pub unrelated_subject: Option<String>,
 }
 
 /// A schema that another one refers to.

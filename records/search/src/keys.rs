@@ -41,9 +41,16 @@ impl KeyDecoder {
         };
         let framed = Self::frame(record).filter(|framed| !registry.lacks_glue_for(framed));
         let schema = framed.as_ref().map(FramedValue::id);
+        let is_in_header = framed.as_ref().is_some_and(FramedValue::has_id_in_header);
         let decoded = framed.map(|framed| registry.decode(framed));
         let json = decoded.and_then(Result::ok).map(|decoded| decoded.json);
-        let json = json.or_else(|| Some(integer(key)?.to_string()));
+        let number = || Some(integer(key)?.to_string());
+        // The 64-bit integers from 2^24 begin like records with small ids, and some of them fit those schemas by chance.
+        let json = if !is_in_header && schema.is_some_and(|id| registry.is_unrelated(id)) {
+            number().or(json)
+        } else {
+            json.or_else(number)
+        };
         DecodedKey {
             has_failed: schema.is_some() && json.is_none(),
             schema,

@@ -52,12 +52,18 @@ const LIKELY_ID_MAX: i32 = 1 << 20;
 pub(crate) struct Registry {
     schemas: Arc<dyn Schemas>,
     subject: String,
-    /// The schemas that exist, with the reason if one cannot be used.
-    decoders: BTreeMap<SchemaId, Result<Decoder, String>>,
+    known: BTreeMap<SchemaId, KnownSchema>,
     /// The ids whose request failed, with the reason.
     failures: Vec<(SchemaId, String)>,
     likely_misses: Vec<SchemaId>,
     unlikely_misses: Vec<SchemaId>,
+}
+
+/// A schema that the registry has.
+struct KnownSchema {
+    /// The error says why the schema cannot be used.
+    decoder: Result<Decoder, String>,
+    is_unrelated: bool,
 }
 
 impl Registry {
@@ -65,7 +71,7 @@ impl Registry {
         Self {
             schemas,
             subject,
-            decoders: BTreeMap::new(),
+            known: BTreeMap::new(),
             failures: Vec::new(),
             likely_misses: Vec::new(),
             unlikely_misses: Vec::new(),
@@ -87,7 +93,7 @@ impl Registry {
     /// The failed request that keeps this id from being requested: its own, or the last of
     /// `FAILURES_MAX` to its registry.
     pub(crate) fn failure(&self, id: SchemaId) -> Option<&str> {
-        if self.decoders.contains_key(&id) {
+        if self.known.contains_key(&id) {
             return None;
         }
         let mut of_registry = self
@@ -101,19 +107,33 @@ impl Registry {
 
     pub(crate) fn decode(&mut self, value: FramedValue) -> Result<DecodedValue, String> {
         let id = value.id();
-        if !self.decoders.contains_key(&id) {
+        if !self.known.contains_key(&id) {
             let schema = self.request(id, is_likely(&value))?;
-            if self.decoders.len() >= DECODERS_MAX {
+            if self.known.len() >= DECODERS_MAX {
                 // The lowest id is the oldest schema, and a search moves towards newer records.
-                self.decoders.pop_first();
+                self.known.pop_first();
             }
             let decoder = Decoder::new(&schema).map_err(|error| error.to_string());
-            self.decoders.insert(id, decoder);
+            let is_unrelated = schema.unrelated_subject.is_some();
+            self.known.insert(
+                id,
+                KnownSchema {
+                    decoder,
+                    is_unrelated,
+                },
+            );
         }
-        match self.decoders.get(&id).expect("it was inserted") {
+        match &self.known[&id].decoder {
             Ok(decoder) => decoder.decode(value).map_err(|error| error.to_string()),
             Err(problem) => Err(problem.clone()),
         }
+    }
+
+    /// Whether a schema that was just used for decoding belongs to another topic.
+    pub(crate) fn is_unrelated(&self, id: SchemaId) -> bool {
+        self.known
+            .get(&id)
+            .is_some_and(|schema| schema.is_unrelated)
     }
 
     fn request(&mut self, id: SchemaId, is_likely: bool) -> Result<Arc<RegisteredSchema>, String> {

@@ -4,7 +4,9 @@ import json
 
 from confluent_kafka import Producer
 
-from runner.programs import LIMIT_SECONDS
+from harness.duck import Duck
+from harness.store import Directory
+from runner.programs import LIMIT_SECONDS, eventually
 from sites import Testbed
 
 
@@ -29,3 +31,29 @@ def test_a_json_string_is_not_read_as_avro():
         create_with_record(site, "notes", register(site, "notes-value", {"type": "string"}, "JSON") + value)
         assert json.loads(site.klamm("search", "notes", "--decode")) == "sixteen letters!"
         assert json.loads(site.klamm("consume", "notes", "--decode", "--exit-at-end")) == "sixteen letters!"
+
+
+def test_an_integer_key_is_not_read_with_the_schema_of_values():
+    with Testbed() as bed:
+        site = bed.site(1)
+        value = register(site, "notes-value", "string") + b"\x04hi"
+        create_with_record(site, "notes", value, key=value)
+        for command in [["search"], ["consume", "--exit-at-end"]]:
+            assert str(int.from_bytes(value)) in site.klamm(*command, "notes", "--decode", "--output", "json")
+
+
+def test_a_table_waits_if_its_ids_may_be_from_another_registry():
+    with Testbed() as bed:
+        store = Directory(bed.directory)
+        site = bed.site(1, store.settings())
+        schema = {"type": "record", "name": "User", "fields": [{"name": "age", "type": "long"}]}
+        value = register(site, "users-value", schema) + b"\x02"
+        for topic in ["orders", "users-replay"]:
+            create_with_record(site, topic, value)
+            site.klamm("table", "create", topic, "--format", "avro", "--flush", "1s")
+        site.wait_for_rows("users-replay", 1)
+        eventually("the table says why it waits", lambda: "subject users-value" in str(site.status("orders")))
+
+        register(site, "orders-value", schema)
+        site.wait_for_rows("orders", 1)
+        assert Duck(site, store, "orders").rows("SELECT age FROM {table}") == [(1,)]

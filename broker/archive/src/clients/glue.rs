@@ -64,6 +64,7 @@ fn parse_reply(reply: &CatalogReply) -> Result<Option<RegisteredSchema>, GlueErr
         let kind = json["DataFormat"].as_str().and_then(SchemaKind::from_name);
         return Ok(Some(RegisteredSchema {
             schema: schema.to_owned(),
+            unrelated_subject: None,
             kind,
             references: if kind == Some(SchemaKind::Protobuf) {
                 built_in_files()

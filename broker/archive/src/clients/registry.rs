@@ -47,6 +47,15 @@ pub enum RegistryError {
     Refused { status: u16, text: String },
     #[error("the schema registry did not return a valid schema: {0}")]
     Malformed(&'static str),
+    #[error(
+        "schema {id} belongs to the subject {found}, and {wanted} does not exist: if the records have this schema, register it \
+        under {wanted} too; if their ids are from another registry, set klamm.schema.registry.url"
+    )]
+    Unrelated {
+        id: SchemaId,
+        found: String,
+        wanted: String,
+    },
     #[error(transparent)]
     Glue(#[from] GlueError),
 }
@@ -180,6 +189,28 @@ impl Registry {
         Ok(schema)
     }
 
+    /// Like [`schema`](Self::schema), but fails if the id may be from another registry. Rows and columns are permanent, so a
+    /// table waits for the operator instead of guessing.
+    pub(crate) fn schema_for_rows(
+        &self,
+        subject: &str,
+        id: SchemaId,
+        now: Instant,
+    ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
+        let schema = self.schema(subject, id, now)?;
+        match schema
+            .as_ref()
+            .and_then(|schema| schema.unrelated_subject.clone())
+        {
+            Some(found) => Err(RegistryError::Unrelated {
+                id,
+                found,
+                wanted: subject.to_owned(),
+            }),
+            None => Ok(schema),
+        }
+    }
+
     /// Drops cached answers for unknown ids, so that the registry is asked again.
     pub(crate) fn forget_unknown(&self) {
         let mut known = self.known.lock();
@@ -209,6 +240,8 @@ impl Registry {
                 return Ok(Some(RegisteredSchema {
                     schema: self.text(&path, &answer)?,
                     references: references.found,
+                    // The operator has chosen this registry for all topics.
+                    unrelated_subject: None,
                     kind: answer["schemaType"]
                         .as_str()
                         .and_then(SchemaKind::from_name),
@@ -453,6 +486,7 @@ mod tests {
             let schema = registry.schema(SUBJECT, SchemaId::Number(1), Instant::START);
             let expected = RegisteredSchema {
                 schema: ORDER.to_owned(),
+                unrelated_subject: None,
                 kind: Some(SchemaKind::Protobuf),
                 references: vec![Reference {
                     name: "id.proto".to_owned(),

@@ -263,7 +263,7 @@ pub(super) async fn build(
                 && is_wanted(batch)
                 && let Err(SchemaWanted(id)) = builder.add(batch)
             {
-                builder.learn(id, registry.schema(&subject, id, now)?.as_deref());
+                builder.learn(id, registry.schema_for_rows(&subject, id, now)?.as_deref());
             }
             Ok(is_planned)
         })?;

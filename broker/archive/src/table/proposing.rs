@@ -79,7 +79,7 @@ pub async fn propose(
     let subject = format!("{topic}-value");
     let count = records.len() as u64;
     let proposed = archiver.runtime.spawn_blocking(move || {
-        let ask = |id| registry.schema(&subject, id, now);
+        let ask = |id| registry.schema_for_rows(&subject, id, now);
         let has_registry = registry.is_configured() || registry.has_glue();
         Proposal::of(&records, has_registry.then_some(&ask))
     });

@@ -144,7 +144,7 @@ impl Attempt {
             let attempt = self.number;
             let tried = archive.run_blocking(move || {
                 redrive(&content, (&plan, attempt), &config, &done, |id| {
-                    registry.schema(&plan.subject(), id, now)
+                    registry.schema_for_rows(&plan.subject(), id, now)
                 })
             });
             match tried.await {

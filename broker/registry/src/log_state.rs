@@ -59,8 +59,12 @@ impl LogState {
                 self.apply_batch(&batch);
             }
         }
-        if chunk.is_damaged {
-            self.skip_unreadable(self.next_offset(), chunk.next, "the log is damaged");
+        if chunk.is_lost {
+            self.skip_unreadable(
+                self.next_offset(),
+                chunk.next,
+                "records are deleted or damaged",
+            );
         }
         self.end = Some(LogPosition {
             topic_id: chunk.topic_id,

@@ -111,17 +111,19 @@ async fn read_replica(
     from: Offset,
     end: Offset,
 ) -> Result<SchemasChunk, Unavailable> {
-    let from = from.max(partition.driver().earliest_offset());
-    let from = partition.driver().after_gap(from);
+    let earliest = partition.driver().earliest_offset();
+    // Compaction keeps the start of a log. So retention or an operator has deleted these records, with their ids.
+    let is_lost = from < earliest;
+    let from = partition.driver().after_gap(from.max(earliest));
     let mut chunk = SchemasChunk {
         topic_id: partition.topic_id(),
         epoch: partition.driver().leader_epoch(),
         end,
         next: from,
-        is_damaged: false,
+        is_lost,
         batches: Bytes::new(),
     };
-    if from >= end {
+    if is_lost || from >= end {
         return Ok(chunk);
     }
     // After a recovery, only the archive has the older records.
@@ -155,7 +157,7 @@ async fn read_replica(
             Ok(None) => return Err(NO_LEADER.into()),
             Err(ReadError::Corrupt(damage)) if !partition.is_open_damage(&damage) => {
                 chunk.next = damage.next_offset;
-                chunk.is_damaged = true;
+                chunk.is_lost = true;
             }
             Err(error) => return Err(Unavailable(format!("_schemas cannot be read: {error}"))),
         }

@@ -1,6 +1,9 @@
-"""After the end of `_schemas` is lost, records may still have its ids. No other schema gets them."""
+"""After a part of `_schemas` is lost, records may still have its ids. No other schema gets them."""
 
 import shutil
+
+from confluent_kafka import OFFSET_END, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 from api import SCHEMA_NOT_FOUND, SKIPPED_IDS, refusal, when_available
 from exchange import Exchange
@@ -93,6 +96,21 @@ def test_a_forced_election_skips_ids():
         election = ["cluster", "force-election", "--accept-loss"]
         eventually("the survivor is elected", lambda: site.try_klamm(*election).returncode == 0)
         check_skipped(site, kept, lost, "new")
+
+
+def test_deleting_the_start_of_the_log_skips_ids_once():
+    with Testbed() as bed:
+        site = bed.site(1)
+        lost = site.endpoint().register("events", "lost")
+        site.klamm("config", "set", "topic", SCHEMAS, "cleanup.policy=delete")
+        admin = AdminClient(site.properties())
+        for deletion in admin.delete_records([TopicPartition(SCHEMAS, 0, OFFSET_END)]).values():
+            deletion.result()
+        site.klamm("config", "set", "topic", SCHEMAS, "cleanup.policy=compact")
+        for number in range(2):
+            site.stop()
+            site.brokers[0].start()
+            assert when_available(site.endpoint().register, "events", str(number)) == lost + SKIPPED_IDS + number
 
 
 def lose_a_schema(site):

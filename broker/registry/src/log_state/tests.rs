@@ -13,7 +13,7 @@ fn empty_chunk(state: &LogState, epoch: i32) -> SchemasChunk {
         epoch: LeaderEpoch(epoch),
         end: state.next_offset(),
         next: state.next_offset(),
-        is_damaged: false,
+        is_lost: false,
         batches: Bytes::new(),
     }
 }
@@ -51,7 +51,7 @@ fn after(steps: &str) -> LogState {
             }
             "elect" => state.apply(chunk).unwrap(),
             "damage" => {
-                chunk.is_damaged = true;
+                chunk.is_lost = true;
                 chunk.next = chunk.next.plus(1);
                 state.apply(chunk).unwrap();
             }

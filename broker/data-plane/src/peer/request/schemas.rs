@@ -35,8 +35,8 @@ pub struct SchemasChunk {
     pub end: Offset,
     /// The offset from which to read on.
     pub next: Offset,
-    /// Whether the records before `next` are damaged, and have no intact copy.
-    pub is_damaged: bool,
+    /// Whether the records before `next` are deleted, or damaged in each replica.
+    pub is_lost: bool,
     /// The batches.
     pub batches: Bytes,
 }
@@ -85,7 +85,7 @@ impl SchemasChunk {
         out.put_i32(self.epoch.0);
         out.put_i64(self.end.get());
         out.put_i64(self.next.get());
-        out.put_u8(u8::from(self.is_damaged));
+        out.put_u8(u8::from(self.is_lost));
         put_document(&mut out, &self.batches);
         out.freeze()
     }
@@ -98,7 +98,7 @@ impl SchemasChunk {
             epoch: LeaderEpoch(bytes.try_get_i32()?),
             end: take_offset(bytes)?,
             next: take_offset(bytes)?,
-            is_damaged: bytes.try_get_u8()? != 0,
+            is_lost: bytes.try_get_u8()? != 0,
             batches: bytes.try_split_u32()?,
         };
         end(bytes).map(|()| chunk)

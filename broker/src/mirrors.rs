@@ -26,6 +26,7 @@ mod changes;
 pub(crate) mod commands;
 mod copying;
 pub(crate) mod defining;
+mod expecting;
 mod exporting;
 mod fences;
 mod fetching;
@@ -203,24 +204,6 @@ impl Mirrors {
     /// Whether the cluster has any mirror.
     pub(crate) fn exist(&self) -> bool {
         !self.running.borrow().is_empty()
-    }
-
-    /// The name of a mirror that follows its source, and would copy a topic of this name if the source created one.
-    pub(crate) fn expecting(&self, topic: &str) -> Option<String> {
-        let image = self.context.shard.image();
-        let running = self.running.borrow();
-        let mut selecting = running
-            .iter()
-            .filter(|(_, mirror)| mirror.compiled().selector.has_topic(topic));
-        // A primary has a mirror of its standby, too, but follows no topic.
-        let follows = |name: &str| {
-            image
-                .links()
-                .any(|(_, link)| link.mirror == name && link.phase.is_mirror())
-        };
-        selecting
-            .find(|(name, _)| follows(name))
-            .map(|(name, _)| name.clone())
     }
 
     fn get(&self, name: &str) -> Option<Rc<Mirror>> {

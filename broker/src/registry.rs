@@ -35,7 +35,6 @@ pub(crate) fn view(shard: &Shard) -> ClusterView {
         acls: image.acls().clone(),
         authorizer: shard.authorizer(),
         is_leader: led.is_some(),
-        is_mirror: link.is_some_and(|link| link.phase.fetches()),
         is_prepared: topic::is_prepared(&image),
         read_only_reason: topic::read_only_reason(&image),
         forced_promotion_at: forced_link.and_then(|link| link.partition(PARTITION)?.end),

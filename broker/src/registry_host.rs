@@ -1,6 +1,7 @@
 //! The broker as the schema registry sees it, and the registry as tables and searches see it.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
@@ -18,6 +19,9 @@ use crate::access::{AuditedRequest, Auditor, Rights};
 use crate::broker::Broker;
 use crate::broker::data_plane_handle::{DataPlaneHandle, STOPPING};
 use crate::registry::{self, other_registries, reading, topic, writing};
+
+/// How long the source of a mirror may take to answer.
+const SOURCE_TIME: Duration = Duration::from_secs(2);
 
 /// Lets tables and searches use the registry, and returns the inbox from which the caller starts it.
 pub(crate) fn connect(broker: &Broker) -> Inbox {
@@ -86,6 +90,15 @@ impl Host for RegistryHost {
         })
     }
 
+    fn source_end(&self) -> LocalBoxFuture<'_, Result<Option<Offset>, Unavailable>> {
+        self.ask(async |broker| {
+            let end = broker.mirrors.source_end(SCHEMAS_TOPIC, SOURCE_TIME).await;
+            end.map_err(|reason| {
+                Unavailable(format!("the mirror of _schemas may be behind: {reason}"))
+            })
+        })
+    }
+
     fn find_other_registry(&self) -> LocalBoxFuture<'_, Result<Option<String>, Unavailable>> {
         self.ask(async |broker| other_registries::find(&broker.shard, &broker.coordinators).await)
     }
@@ -132,7 +145,6 @@ fn view(broker: &Broker) -> ClusterView {
     if registry::group(&broker.shard).is_none()
         && let Some(mirror) = broker.mirrors.expecting(SCHEMAS_TOPIC)
     {
-        view.is_mirror = true;
         view.read_only_reason = Some(format!(
             "the mirror {mirror} will copy _schemas once its source has it: make changes there, or exclude that topic from the mirror"
         ));

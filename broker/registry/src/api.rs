@@ -14,7 +14,7 @@ mod bodies;
 mod permissions;
 
 use klamm_data_plane::peer::AdminResponse;
-use klamm_registry::{Decision, Record, Registry, Subject};
+use klamm_registry::{Decision, Record, Refusal, Registry, Subject};
 use serde::Serialize;
 
 use self::permissions::Permissions;
@@ -93,6 +93,10 @@ impl Request {
 }
 
 impl Outcome {
+    pub(crate) fn lacks_schema(&self) -> bool {
+        matches!(self.reply, Err(ApiError::Refused(Refusal::SchemaNotFound)))
+    }
+
     pub(crate) fn validity(&self) -> Validity {
         match &self.reply {
             Ok(reply) if reply.records.is_empty() => reply.validity,

@@ -19,13 +19,15 @@ pub(crate) async fn schema(
     let subject = Subject::new(subject);
     follower.await_copy().await?;
     // A table keeps its rows for good, so only the newest state may say that an id is unknown, or in which context it is.
-    let known = follower
-        .peek(|state| find(&state.registry, &subject, id))
-        .flatten();
-    if known.is_none_or(|entry| entry.key.subject != subject) {
+    let known = || {
+        follower
+            .peek(|state| find(&state.registry, &subject, id))
+            .flatten()
+    };
+    if known().is_none_or(|entry| entry.key.subject != subject) {
         follower.catch_up(limit).await?;
-        if let SchemaId::Number(id) = id {
-            follower.await_mirrored(Id(id), &subject).await;
+        if known().is_none() {
+            follower.catch_up_with_source().await?;
         }
     }
     follower

@@ -15,7 +15,6 @@ use klamm_data_plane::background::Background;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::peer::SchemasChunk;
 use klamm_model::Offset;
-use klamm_registry::{Id, Subject};
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, Notify, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -30,10 +29,8 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A copy that was cut off for this long is loaded again, since compaction may have removed tombstones that it lacks.
 const OUTDATED_AFTER: Duration = Duration::from_secs(10 * 60);
-/// How long an unknown id is awaited from a mirror. Some clients give up after 5 s.
+/// How long a request waits for a mirror. Some clients give up after 5 s.
 const MIRROR_TIME: Duration = Duration::from_secs(3);
-/// Only the next ids are awaited, since many binary values look as if they had some id.
-const AWAITED_IDS: i32 = 100;
 /// The requests that run at the same time.
 const READERS_MAX: usize = 2;
 /// One more than for requests, so that records can always be applied.
@@ -119,21 +116,26 @@ impl Follower {
         result.await.expect("the task answers all requests")
     }
 
-    /// Gives a mirror a moment to copy an id that its source may just have assigned.
-    pub(crate) async fn await_mirrored(&self, id: Id, subject: &Subject) {
-        let is_upcoming = |state: &LogState| {
-            let distance = id.0.saturating_sub(state.registry.highest_id(subject).0);
-            (1..=AWAITED_IDS).contains(&distance) && state.registry.by_id(id, subject).is_err()
-        };
+    /// If the topic is a mirror, waits until the copy has all that the source had before this call. A record of another topic
+    /// can be mirrored before its schema.
+    pub(crate) async fn catch_up_with_source(&self) -> Result<(), Unavailable> {
         let waiting = async {
-            while self.peek(is_upcoming) == Some(true)
-                && self.host.view().await.is_ok_and(|view| view.is_mirror)
+            let Some(end) = self.host.source_end().await? else {
+                return Ok(());
+            };
+            while self
+                .peek(LogState::next_offset)
+                .is_none_or(|next| next < end)
             {
                 sleep(RETRY_PAUSE).await;
                 self.catch_up_once().await.ok();
             }
+            Ok(())
         };
-        timeout(MIRROR_TIME, waiting).await.ok();
+        let result = timeout(MIRROR_TIME, waiting).await;
+        result.unwrap_or_else(|_| {
+            Err("the mirror of _schemas is behind: see `klamm mirror status`".into())
+        })
     }
 
     /// Makes sure that there is a copy. Without a leader, it is loaded from this broker's replica.

@@ -23,6 +23,9 @@ pub trait Host {
         from: Offset,
     ) -> LocalBoxFuture<'_, Result<Option<SchemasChunk>, Unavailable>>;
 
+    /// The end of `_schemas` at the source of its mirror; `None` if there is nothing to copy.
+    fn source_end(&self) -> LocalBoxFuture<'_, Result<Option<Offset>, Unavailable>>;
+
     /// The group of another registry that uses this cluster, if it has a member.
     fn find_other_registry(&self) -> LocalBoxFuture<'_, Result<Option<String>, Unavailable>>;
 
@@ -57,8 +60,6 @@ pub struct ClusterView {
     pub authorizer: Option<Arc<AuthorizerConfig>>,
     /// Whether this broker leads `_schemas`.
     pub is_leader: bool,
-    /// Whether a mirror copies the topic. A record of another topic can then arrive before its schema.
-    pub is_mirror: bool,
     /// Whether the topic has the settings of [`Host::prepare_topic`]. Until then, it may belong to another registry.
     pub is_prepared: bool,
     /// Why the metadata forbids writing the topic, for example because a mirror does that.

@@ -129,9 +129,12 @@ impl Service {
             }
             follower.catch_up(CATCH_UP_TIME).await?;
         }
-        if request.route.kind == RouteKind::ById {
-            follower.await_mirrored(request.id, &request.subject).await;
+        let outcome = in_background().await;
+        if request.route.kind != RouteKind::ById || !outcome.lacks_schema() {
+            return Ok(outcome);
         }
+        // 4. The source of a mirror may have assigned the id.
+        follower.catch_up_with_source().await?;
         Ok(in_background().await)
     }
 

@@ -1,7 +1,7 @@
 """A mirror of `_schemas` serves the source's schemas, and assigns no id until it is promoted."""
 
 import orders
-from api import NOT_PERMITTED, SCHEMA_NOT_FOUND, SKIPPED_IDS, refusal, when_available
+from api import NOT_PERMITTED, SCHEMA_NOT_FOUND, SKIPPED_IDS, UNAVAILABLE, refusal, when_available
 from exchange import Exchange
 from runner.programs import eventually
 from serializers import ClientFailed, all_clients
@@ -45,6 +45,30 @@ def test_a_standby_leaves_the_first_schema_to_its_primary():
         # A consumer of the standby can meet an id before the mirror has copied its schema.
         for label in map(str, range(10)):
             assert target.endpoint().label_of(source.endpoint().register("events", label)) == label
+
+
+def test_an_id_is_unknown_only_if_the_source_lacks_it_too():
+    with Testbed() as bed:
+        source = bed.site(1)
+        target = bed.site(1)
+        source.endpoint().register("events", "first")
+        follow(target, source)
+        copied = copy_a_schema(source, target, "copied")
+        assert refusal(when_available, target.endpoint().label_of, copied + 1).code == SCHEMA_NOT_FOUND
+
+        target.klamm("mirror", "pause", "old")
+        # A fetch that began before the pause may still bring a schema.
+        target.stop()
+        late = source.endpoint().register("events", "late")
+        target.brokers[0].start()
+        target.wait_for_registry()
+        guid = source.endpoint().get(f"/schemas/ids/{late}")["guid"]
+        for path in [f"/schemas/ids/{late}", f"/schemas/guids/{guid}"]:
+            error = refusal(target.endpoint().get, path)
+            assert error.code in UNAVAILABLE and "paused" in error.message, error
+        assert target.endpoint().label_of(copied) == "copied"
+        target.klamm("mirror", "resume", "old")
+        assert when_available(target.endpoint().label_of, late) == "late"
 
 
 def test_a_fenced_source_assigns_no_id_with_the_size_fence():

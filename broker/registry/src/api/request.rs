@@ -22,7 +22,7 @@ pub(crate) struct Request {
     /// The subject or context in the path, or else in the parameter `subject`. Without one, the context of the request.
     pub(crate) subject: Subject,
     pub(super) version: Option<Version>,
-    pub(crate) id: Id,
+    pub(super) id: Id,
     pub(super) guid: Guid,
     /// The context in a path that begins with `/contexts/NAME/`.
     context: Option<Subject>,

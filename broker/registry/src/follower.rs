@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join;
 use klamm_data_plane::background::Background;
 use klamm_data_plane::counters::Counters;
-use klamm_data_plane::peer::SchemasChunk;
 use klamm_model::Offset;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, Notify, Semaphore, oneshot};
@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::error::Unavailable;
 use crate::host::{Host, ReadSource};
 use crate::log_state::LogState;
+use crate::parsed_chunk::ParsedChunk;
 
 /// How often the log is read if no request asks for that. A deleted schema is served by its id for this long.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
@@ -200,8 +201,8 @@ impl Follower {
 
     async fn load(&self, source: ReadSource) -> Result<SharedState, Unavailable> {
         let state = SharedState::default();
-        if let Some(first) = self.host.read(source, Offset::ZERO).await? {
-            self.apply(&state, first).await?;
+        if let Some(first) = self.read_chunk(source, Offset::ZERO).await? {
+            self.apply(&state, first).await;
             if !self.read_to_end(&state, source).await? {
                 return Err("_schemas was replaced while it was read".into());
             }
@@ -215,33 +216,49 @@ impl Follower {
         state: &SharedState,
         source: ReadSource,
     ) -> Result<bool, Unavailable> {
-        loop {
-            let end = state.read().end;
-            let from = state.read().next_offset();
-            let Some(chunk) = self.host.read(source, from).await? else {
-                return Ok(end.is_none());
-            };
+        let from = state.read().next_offset();
+        let mut next = self.read_chunk(source, from).await?;
+        while let Some(chunk) = next {
             if !state.read().is_continued_by(&chunk) {
                 return Ok(false);
             }
-            let is_last = chunk.next >= chunk.end;
-            if chunk.next > from || end.is_some_and(|end| end.epoch != chunk.epoch) {
-                self.apply(state, chunk).await?;
-                self.note_change();
-            }
-            if is_last {
+            if chunk.is_last() {
+                self.apply(state, chunk).await;
                 return Ok(true);
             }
+            // Parsing takes about as long as applying. The records are applied even if the next read fails.
+            let reading = self.read_chunk(source, chunk.next.offset);
+            let ((), read) = join(self.apply(state, chunk), reading).await;
+            next = read?;
         }
+        Ok(state.read().end.is_none())
     }
 
-    async fn apply(&self, state: &SharedState, chunk: SchemasChunk) -> Result<(), Unavailable> {
+    async fn read_chunk(
+        &self,
+        source: ReadSource,
+        from: Offset,
+    ) -> Result<Option<ParsedChunk>, Unavailable> {
+        let parsed = match self.host.read(source, from).await? {
+            None => return Ok(None),
+            // Most reads find nothing new, and need no other thread.
+            Some(chunk) if chunk.batches.is_empty() => ParsedChunk::new(chunk),
+            Some(chunk) => self.background.run(|| ParsedChunk::new(chunk)).await,
+        };
+        parsed
+            .map(Some)
+            .map_err(|error| Unavailable(format!("a batch of _schemas is damaged: {error}")))
+    }
+
+    async fn apply(&self, state: &SharedState, chunk: ParsedChunk) {
+        if state.read().end == Some(chunk.next) {
+            return;
+        }
         let state = state.clone();
-        let applied = self
-            .background
+        self.background
             .run(move || state.write().apply(chunk))
             .await;
-        applied.map_err(|error| Unavailable(format!("a batch of _schemas is damaged: {error}")))
+        self.note_change();
     }
 
     fn publish(&self, state: SharedState) {

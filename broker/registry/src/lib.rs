@@ -17,6 +17,7 @@ mod api;
 mod decoding;
 mod follower;
 mod log_state;
+mod parsed_chunk;
 
 mod error;
 mod host;

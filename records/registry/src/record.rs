@@ -7,12 +7,16 @@
 //! ```
 //! Compaction compares keys as bytes, so their members have Confluent's order. Confluent's registry skips the last type.
 
+mod parsed;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use klamm_languages::SchemaKind;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+pub(crate) use self::parsed::Change;
+pub use self::parsed::ParsedRecord;
 use crate::config::{Config, Mode};
 use crate::contract::{Contract, Metadata, RuleSet, is_default, or_default};
 use crate::definition::{Definition, Guid, Reference};

@@ -1,6 +1,7 @@
 //! When a log shows that it may have lost records.
 
 use bytes::Bytes;
+use klamm_data_plane::peer::SchemasChunk;
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{Timestamp, TopicId};
 
@@ -18,6 +19,10 @@ fn empty_chunk(state: &LogState, epoch: i32) -> SchemasChunk {
     }
 }
 
+fn parsed(chunk: &SchemasChunk) -> ParsedChunk {
+    ParsedChunk::new(SchemasChunk::decode(chunk.encode()).unwrap()).unwrap()
+}
+
 fn write(state: &mut LogState, epoch: i32, key: &[u8], value: Option<&[u8]>) {
     let mut builder = BatchBuilder::new();
     builder.append(Timestamp(0), Some(key), value, &[]);
@@ -29,9 +34,7 @@ fn write(state: &mut LogState, epoch: i32, key: &[u8], value: Option<&[u8]>) {
         batches: batch.to_bytes(),
         ..empty_chunk(state, epoch)
     };
-    state
-        .apply(SchemasChunk::decode(chunk.encode()).unwrap())
-        .unwrap();
+    state.apply(parsed(&chunk));
 }
 
 /// Runs steps such as `write 1`, `elect 2` and `skip 2`, each with its epoch.
@@ -49,11 +52,11 @@ fn after(steps: &str) -> LogState {
                     write(&mut state, epoch, &record.key, record.value.as_deref());
                 }
             }
-            "elect" => state.apply(chunk).unwrap(),
+            "elect" => state.apply(parsed(&chunk)),
             "damage" => {
                 chunk.is_lost = true;
                 chunk.next = chunk.next.plus(1);
-                state.apply(chunk).unwrap();
+                state.apply(parsed(&chunk));
             }
             _ => panic!("{step}"),
         }
@@ -98,14 +101,15 @@ fn a_forced_promotion_needs_a_skip_that_the_source_has_not_written() {
 fn a_copy_is_not_continued_by_another_history() {
     let state = after("write 1, garbage 1");
     assert_eq!(state.skipped_records, 1);
+    let is_continued_by = |chunk: &SchemasChunk| state.is_continued_by(&parsed(chunk));
     let same = empty_chunk(&state, 2);
-    assert!(state.is_continued_by(&same));
-    assert!(!state.is_continued_by(&empty_chunk(&state, 1001)));
-    assert!(!state.is_continued_by(&SchemasChunk {
+    assert!(is_continued_by(&same));
+    assert!(!is_continued_by(&empty_chunk(&state, 1001)));
+    assert!(!is_continued_by(&SchemasChunk {
         end: Offset::new(1),
         ..same.clone()
     }));
-    assert!(!state.is_continued_by(&SchemasChunk {
+    assert!(!is_continued_by(&SchemasChunk {
         topic_id: TopicId::from_bytes([2; 16]),
         ..same
     }));

@@ -4,76 +4,65 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klamm_languages::Strictness;
-use serde_json::from_slice;
 
 use super::{Filter, Registry, StoredSchema, VersionState};
-use crate::config::Config;
 use crate::definition::Definition;
 use crate::names::{Id, Subject, SubjectVersion, Version};
-use crate::record::{HighestIdValue, Key, ModeValue, SchemaValue, ScopeKey, SkippedRecord};
+use crate::record::{Change, Key, ParsedRecord, SchemaValue, SkippedRecord};
 
 impl Registry {
     /// Applies the next record of the log. Records of unknown types are ignored.
     ///
     /// # Errors
     /// The record was skipped. The caller reports that, and continues with the next.
-    pub fn apply(&mut self, key_bytes: &[u8], value: Option<&[u8]>) -> Result<(), SkippedRecord> {
-        let key: Key = from_slice(key_bytes)?;
-        let Some(value) = value else {
-            remove_from_index(&mut self.other_spellings, &key, &key_bytes.to_vec());
-            self.remove(&key);
-            return Ok(());
-        };
-        if key != Key::Other && key.encode() != key_bytes {
-            add_to_index(&mut self.other_spellings, key.clone(), key_bytes.to_vec());
-        }
-        self.put(key, value)
+    pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), SkippedRecord> {
+        self.apply_parsed(ParsedRecord::new(key, value)?)
     }
 
-    fn put(&mut self, key: Key, value: &[u8]) -> Result<(), SkippedRecord> {
-        match key {
-            Key::Schema(key) => match from_slice(value) {
-                Ok(value) => self.put_version(key, value)?,
-                Err(error) => {
-                    // For example, a plugin has added a language. Records use the id, so it must not be assigned.
-                    self.raise_highest_id(
-                        key.subject.context(),
-                        from_slice::<HighestIdValue>(value)?.id,
-                    );
-                    return Err(error.into());
-                }
-            },
-            Key::Config(ScopeKey { subject }) => {
-                self.configs
-                    .insert(subject, Config::new(from_slice(value)?)?);
+    /// Like [`apply`](Self::apply).
+    pub fn apply_parsed(&mut self, record: ParsedRecord) -> Result<(), SkippedRecord> {
+        let Some(change) = record.change else {
+            if let Some(spelling) = &record.other_spelling {
+                remove_from_index(&mut self.other_spellings, &record.key, spelling);
             }
-            Key::Mode(ScopeKey { subject }) => {
-                self.modes
-                    .insert(subject, from_slice::<ModeValue>(value)?.mode);
+            self.remove(&record.key);
+            return Ok(());
+        };
+        if let Some(spelling) = record.other_spelling {
+            add_to_index(&mut self.other_spellings, record.key, spelling);
+        }
+        self.put(change?)
+    }
+
+    fn put(&mut self, change: Change) -> Result<(), SkippedRecord> {
+        match change {
+            Change::Version(key, value) => self.put_version(key, value)?,
+            Change::UnreadableVersion { context, id, error } => {
+                self.raise_highest_id(context, id);
+                return Err(error.into());
             }
-            Key::DeleteSubject(ScopeKey { subject }) => {
-                let last = from_slice::<SubjectVersion>(value)?.version;
-                for (_, state) in self
-                    .versions
-                    .range_mut(subject.at(Version(i32::MIN))..=subject.at(last))
-                {
+            Change::Config(scope, config) => {
+                self.configs.insert(scope, config);
+            }
+            Change::Mode(scope, mode) => {
+                self.modes.insert(scope, mode);
+            }
+            Change::DeleteUpTo(last) => {
+                let first = last.subject.at(Version(i32::MIN));
+                for (_, state) in self.versions.range_mut(first..=last) {
                     state.is_deleted = true;
                 }
             }
-            Key::ClearSubject(ScopeKey { subject }) => {
-                for entry in self.entries_in(&subject, Filter::Deleted) {
+            Change::RemoveDeleted(scope) => {
+                for entry in self.entries_in(&scope, Filter::Deleted) {
                     self.remove_version(&entry.key);
                 }
             }
-            Key::Context { context, .. } => {
-                let context = Subject::of_context(&context);
-                self.contexts
-                    .extend(Some(context).filter(|context| !context.is_default_context()));
+            Change::Context(context) if !context.is_default_context() => {
+                self.contexts.insert(context);
             }
-            Key::KlammHighestId(ScopeKey { subject }) => {
-                self.raise_highest_id(subject, from_slice::<HighestIdValue>(value)?.id);
-            }
-            Key::Other => {}
+            Change::HighestId(context, id) => self.raise_highest_id(context, id),
+            Change::Context(_) | Change::Nothing => {}
         }
         Ok(())
     }

@@ -1,7 +1,6 @@
 //! Assigns ids. An id that meant two schemas would make consumers decode wrong values, without an error.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use super::{Decision, Registry, VersionEntry};
 use crate::definition::Definition;
@@ -38,13 +37,6 @@ impl Registry {
             records: contexts.chain([&global]).map(skip).collect(),
             response: (),
         }
-    }
-
-    /// Whether this is the key of the last record of [`skip_ids`](Self::skip_ids). No other decision writes it.
-    pub fn ends_skipping_ids(key: &[u8]) -> bool {
-        static KEY: LazyLock<Vec<u8>> =
-            LazyLock::new(|| Key::KlammHighestId((&Subject::global_context()).into()).encode());
-        key == *KEY
     }
 
     pub(super) fn has_skipped_ids(&self) -> bool {

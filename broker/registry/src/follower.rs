@@ -139,17 +139,20 @@ impl Follower {
         })
     }
 
+    pub(crate) fn has_copy(&self) -> bool {
+        self.state.borrow().is_some()
+    }
+
     /// Makes sure that there is a copy. Without a leader, it is loaded from this broker's replica.
     pub(crate) async fn await_copy(&self) -> Result<(), Unavailable> {
-        let has_copy = || self.state.borrow().is_some();
-        if has_copy() || self.catch_up_once().await.is_ok() {
+        if self.has_copy() || self.catch_up_once().await.is_ok() {
             return Ok(());
         }
         let _loading = self.loading.lock().await;
-        if !has_copy() {
+        if !self.has_copy() {
             let state = self.load(ReadSource::OwnReplica).await?;
             // The replica may differ from the next leader's. `caught_up_at` stays unset, so this copy is then replaced.
-            if !has_copy() {
+            if !self.has_copy() {
                 self.publish(state);
             }
         }

@@ -113,6 +113,8 @@ impl Service {
             RouteKind::ById if request.format().is_none() => {
                 follower.peek(|state| request.evaluate(state, view))
             }
+            // Another format needs parsing, which can take long.
+            RouteKind::ById if follower.has_copy() => Some(in_background().await),
             RouteKind::ById | RouteKind::Status | RouteKind::General => None,
         };
         if let Some(outcome) = known.filter(|outcome| outcome.validity() == Validity::Always) {

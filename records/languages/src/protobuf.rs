@@ -7,6 +7,7 @@ mod builtin;
 mod compatibility;
 mod descriptor;
 mod imports;
+mod irregular_packages;
 mod lenient;
 mod link;
 mod names;

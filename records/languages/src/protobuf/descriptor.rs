@@ -11,6 +11,7 @@ use prost_reflect::{
 use prost_types::UninterpretedOption;
 use prost_types::uninterpreted_option::NamePart;
 
+use super::irregular_packages::is_name_character;
 use super::{File, names, oneof_of, options, root_of, text, visit};
 use crate::problem::Problem;
 use crate::source::is_identifier;
@@ -75,6 +76,8 @@ fn convert_element(
                 }
                 *options = with_names(options);
             }
+            ("package" | "type_name", Value::String(name))
+                if name.chars().all(is_name_character) => {}
             // These are printed without quotes.
             (
                 "name" | "package" | "type_name" | "extendee" | "input_type" | "output_type",

@@ -160,6 +160,22 @@ fn a_part_of_the_package_does_not_hide_a_full_name() {
 }
 
 #[test]
+fn a_package_may_have_hyphens_and_leading_digits() {
+    for package in ["my-db.public", "db.2024_orders", "3-a"] {
+        let text = format!(
+            "/* ' */ package {package}; option java_package = 'a-b.c d ='; // It's generated.
+            message M {{ optional {package}.M a = 1; map<int32, .{package}.M> b = 2; optional float c = 3 [default = -1.5]; }}"
+        );
+        check_all_forms(&text, &format!("package {package};"));
+        check_all_forms(&text, "a-b.c d =");
+    }
+    PROTOBUF.check_invalid(
+        "package a-b; message M { optional int32 c-d = 1; }",
+        "#: invalid Protobuf: ",
+    );
+}
+
+#[test]
 fn field_names_may_differ_only_in_underscores() {
     for [first, second] in [
         ["id", "_id"],

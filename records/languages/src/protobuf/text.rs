@@ -3,7 +3,7 @@
 use prost_types::DescriptorProto;
 use prost_types::field_descriptor_proto::Type;
 
-use super::{File, options, root_of, visit};
+use super::{File, irregular_packages, options, root_of, visit};
 use crate::problem::{Path, Problem};
 use crate::source::{check_name_length, without_byte_order_mark};
 
@@ -15,6 +15,8 @@ pub(super) const NO_EDITIONS: &str = "editions are not supported: use proto2 or 
 
 pub(super) fn parse(name: &str, text: &str) -> Result<File, Problem> {
     let text = without_byte_order_mark(text);
+    let escaped = irregular_packages::escape(text);
+    let text = escaped.as_deref().unwrap_or(text);
     let mut file = protox_parse::parse(name, text).map_err(|error| {
         let span = error.span().unwrap_or_default();
         if text.get(span.clone()) == Some("edition") {
@@ -30,6 +32,9 @@ pub(super) fn parse(name: &str, text: &str) -> Result<File, Problem> {
     })?;
     file.source_code_info = None;
     check(&mut file)?;
+    if escaped.is_some() {
+        irregular_packages::unescape(&mut file);
+    }
     visit::messages(&mut file, |_, message| declare_map_entries(message));
     Ok(file)
 }

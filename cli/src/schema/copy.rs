@@ -1,6 +1,6 @@
 //! `klamm schema copy`: gives a registry the schemas of another one, with their ids and versions.
 //!
-//! The command keeps no state. It reads both registries ([`snapshot`]), finds their differences ([`plan`]), and
+//! The command keeps no file. It reads both registries ([`snapshot`]), finds their differences ([`plan`]), and
 //! removes them ([`writer`]). So a second run continues an interrupted one, and copies what is new.
 //!
 //! Invariants: the source gets only GET requests, and no schema of the target is replaced or permanently deleted.
@@ -37,6 +37,9 @@ pub(super) struct CopyRegistry {
     /// Only show what would be changed
     #[arg(long)]
     dry_run: bool,
+    /// Also import ids that deleted schemas had in the target. Their records would be decoded wrongly
+    #[arg(long)]
+    reuse_ids: bool,
 }
 
 impl CopyRegistry {
@@ -61,8 +64,8 @@ impl CopyRegistry {
                 other.url()
             )));
         }
-        let source = Snapshot::read(&other, &Snapshot::default())?;
-        let mut target = Snapshot::read(registry, &source)?;
+        let source = Snapshot::of_source(&other)?;
+        let mut target = Snapshot::of_target(registry, &source)?;
         if source.highest_ids.is_empty() && !source.versions.is_empty() {
             note(
                 "the source does not tell its highest id, so the ids of permanently deleted schemas may be used again",
@@ -74,10 +77,17 @@ impl CopyRegistry {
         let outcome = "nothing was copied, because the registries conflict; copy into a registry that has never assigned ids (deleting schemas is not enough, since records keep their ids)";
         fail_if_any(&conflicts(&source, &target), FAILED, outcome)?;
         let plan = Plan::new(&source, &target);
-        if let Some(stored) = plan.first_possible_reuse(&target) {
-            note(&format!(
-                "if schemas were permanently deleted in the target, the copy may reuse their ids, such as {}; their records would then be decoded wrongly",
-                stored.id
+        if let Some(stored) = plan
+            .first_possible_reuse(&target)
+            .filter(|_| !self.reuse_ids)
+        {
+            return Err(CliError::rejected(
+                FAILED,
+                format!(
+                    "nothing was copied, because a deleted or lost schema may have had the id {} in the target, and its records \
+                would be decoded wrongly; if no such records exist, add --reuse-ids",
+                    stored.id
+                ),
             ));
         }
         if self.dry_run {
@@ -92,9 +102,12 @@ impl CopyRegistry {
         // 3. Write, and read the result. A registry may accept a schema, but store another text or id.
         if !plan.describe().is_empty() {
             writer::write(registry, &plan)?;
-            target = Snapshot::read(registry, &source)?;
+            target = Snapshot::of_target(registry, &source)?;
         }
         let rest = Plan::new(&source, &target);
+        if target.is_unfinished_copy && rest.imports.is_empty() {
+            writer::mark_finished(registry)?;
+        }
         let mut differences = conflicts(&source, &target);
         differences.extend(changed_guids(&source, &target));
         differences.extend(

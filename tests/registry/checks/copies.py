@@ -62,6 +62,7 @@ def assert_same(source, target):
         assert target.get(path) == source.get(path), path
     for subject in ["orders", "same%2Fid", "part", "whole", ":.test:orders", "klamm-copy-placeholder"]:
         assert refusal(target.get, f"/mode/{subject}").status == 404
+    assert refusal(target.get, "/mode/klamm-copy-unfinished").status == 404
     assert refusal(target.get, "/schemas/ids/6").code == SCHEMA_NOT_FOUND
 
 
@@ -94,6 +95,22 @@ def test_a_copy_is_repeated_until_the_registries_conflict():
         done = site.try_klamm(*copy)
         assert done.returncode == 1 and "id 8 is version 1 of there" in done.stderr, done
         assert target.get(EVERYTHING) == before
+
+
+def test_a_copy_does_not_reuse_the_ids_of_deleted_schemas():
+    for subject in ["orders", ":.test:orders"]:
+        with Testbed() as bed:
+            source = bed.site(1).endpoint()
+            site = bed.site(1)
+            target = site.endpoint()
+            assert source.register(subject, "copied") == target.register(subject, "deleted")
+            for query in ["", "?permanent=true"]:
+                target.request("DELETE", f"/subjects/{subject}{query}")
+            copy = ["schema", "copy", "--from", source.url]
+            done = site.try_klamm(*copy)
+            assert done.returncode == 1 and "--reuse-ids" in done.stderr, done
+            assert target.get(EVERYTHING) == []
+            assert site.klamm(*copy, "--reuse-ids") == "1 version copied, 1 verified\n"
 
 
 def test_a_copy_continues_after_losing_its_target_at_any_write():

@@ -32,9 +32,11 @@ pub(super) fn version(_: &Call<'_>) -> HandlerResult {
 }
 
 pub(super) fn status(call: &Call<'_>) -> HandlerResult {
-    Ok(Reply::json(
-        &json!({"read_only": call.view.read_only_reason, "skipped_records": call.skipped_records}),
-    ))
+    Ok(Reply::json(&json!({
+        "read_only": call.view.read_only_reason,
+        "skipped_records": call.skipped_records,
+        "highest_id": call.registry.highest_id(&call.request.subject),
+    })))
 }
 
 /// For a loss that leaves no trace in the log, such as a return to a backup of all disks.

@@ -10,6 +10,8 @@ use crate::registry::{SchemaBody, StoredVersion};
 
 /// The subject under which an id is imported only to reserve it.
 pub(super) const PLACEHOLDER: &str = "klamm-copy-placeholder";
+/// This subject has the mode IMPORT from before a reservation until all versions are imported. It never has a version.
+pub(super) const UNFINISHED: &str = "klamm-copy-unfinished";
 pub(super) const IMPORT: &str = "IMPORT";
 const READONLY: &str = "READONLY";
 
@@ -126,9 +128,12 @@ impl Plan {
         }
     }
 
-    /// The first import whose id the target may have used for a schema that is permanently deleted. Such an id looks
-    /// like one that an earlier run reserved, and a context without versions does not tell its highest id.
+    /// The first import whose id the target may have used for a schema that is deleted or lost.
     pub(super) fn first_possible_reuse(&self, target: &Snapshot) -> Option<&StoredVersion> {
+        // The earlier run has passed this check, and its reservation looks like deleted ids.
+        if target.is_unfinished_copy {
+            return None;
+        }
         let present: BTreeSet<_> = target
             .versions
             .values()
@@ -136,11 +141,12 @@ impl Plan {
             .collect();
         self.imports.iter().find(|stored| {
             let context = stored.subject.context();
-            let is_new = target
+            let highest = target
                 .highest_ids
                 .get(&context)
-                .is_some_and(|highest| stored.id > *highest);
-            !is_new && !present.contains(&(context, stored.id))
+                .copied()
+                .unwrap_or_default();
+            (1..=highest).contains(&stored.id) && !present.contains(&(context, stored.id))
         })
     }
 
@@ -357,7 +363,7 @@ fn only_ids_above_the_targets_highest_are_known_to_be_unused() {
     let stored: StoredVersion = serde_json::from_value(json).unwrap();
     let mut source = Snapshot::default();
     source.versions.insert(stored.key(), stored);
-    let warns = |highest: Option<i32>| {
+    let may_reuse = |highest: Option<i32>| {
         let mut target = Snapshot::default();
         target
             .highest_ids
@@ -366,7 +372,7 @@ fn only_ids_above_the_targets_highest_are_known_to_be_unused() {
             .first_possible_reuse(&target)
             .is_some()
     };
-    assert!(warns(None));
-    assert!(warns(Some(5)));
-    assert!(!warns(Some(4)));
+    assert!(!may_reuse(None));
+    assert!(may_reuse(Some(5)));
+    assert!(!may_reuse(Some(4)));
 }

@@ -6,6 +6,7 @@ use klamm_registry::{Subject, SubjectVersion};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use super::plan::{IMPORT, UNFINISHED};
 use super::progress;
 use crate::admin::percent_encoded;
 use crate::registry::{RegistryClient, RegistryError, StoredVersion, Visibility, setting_path};
@@ -25,11 +26,43 @@ pub(super) struct Snapshot {
     pub(super) aliases: BTreeSet<Subject>,
     /// Those whose settings were read.
     pub(super) scopes: BTreeSet<Subject>,
+    /// Whether an earlier run may have reserved ids without importing them.
+    pub(super) is_unfinished_copy: bool,
 }
 
 impl Snapshot {
+    pub(super) fn of_source(registry: &RegistryClient) -> Result<Self, RegistryError> {
+        Self::read(registry, &Self::default())
+    }
+
+    pub(super) fn of_target(
+        registry: &RegistryClient,
+        source: &Self,
+    ) -> Result<Self, RegistryError> {
+        let mut snapshot = Self::read(registry, source)?;
+        snapshot.is_unfinished_copy =
+            optional::<Value>(registry, &setting_path("mode", &Subject::new(UNFINISHED)))?
+                .is_some_and(|response| response["mode"] == IMPORT);
+        // Only Klamm tells the highest id of a context whose schemas are all gone.
+        for context in source.highest_stored_ids().into_keys() {
+            let prefix = match context.context_name() {
+                "." => String::new(),
+                name => format!("/contexts/{}", percent_encoded(name)),
+            };
+            let status = optional::<Value>(registry, &format!("{prefix}/v1/metadata/status"))?
+                .unwrap_or_default();
+            if let Some(id) = status["highest_id"]
+                .as_i64()
+                .and_then(|id| id.try_into().ok())
+            {
+                snapshot.highest_ids.insert(context, id);
+            }
+        }
+        Ok(snapshot)
+    }
+
     /// Also reads the settings for the scopes of `other`, since no route lists a subject that has only settings.
-    pub(super) fn read(registry: &RegistryClient, other: &Self) -> Result<Self, RegistryError> {
+    fn read(registry: &RegistryClient, other: &Self) -> Result<Self, RegistryError> {
         let mut snapshot = Self::default();
         let mut scopes = registry.subjects("", Visibility::All)?;
         scopes.insert(Subject::default());

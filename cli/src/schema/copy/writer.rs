@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use klamm_registry::Subject;
 use serde_json::{Value, json};
 
-use super::plan::{IMPORT, PLACEHOLDER, Plan, Setting, scope_name};
+use super::plan::{IMPORT, PLACEHOLDER, Plan, Setting, UNFINISHED, scope_name};
 use super::progress;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -49,6 +49,13 @@ pub(super) fn write(registry: &RegistryClient, plan: &Plan) -> Result<(), CliErr
     written.and(closed.map_err(CliError::from))
 }
 
+/// Tells later runs that no reserved id is still to be imported.
+pub(super) fn mark_finished(registry: &RegistryClient) -> Result<(), RegistryError> {
+    registry
+        .delete::<Value>(&setting_path("mode", &Subject::new(UNFINISHED)))
+        .map(drop)
+}
+
 impl Writer<'_> {
     fn write_content(&mut self, plan: &Plan) -> Result<(), CliError> {
         // 1. A placeholder may have an id that is about to be imported.
@@ -58,6 +65,9 @@ impl Writer<'_> {
 
         // 2. Reserve before importing. Otherwise a producer could get one of the source's ids, during the copy or
         //    after an interruption.
+        if !plan.imports.is_empty() {
+            self.set_mode(&Subject::new(UNFINISHED), Some(&IMPORT.to_owned()))?;
+        }
         for (context, id) in &plan.reservations {
             self.reserve(context, *id, plan)?;
         }

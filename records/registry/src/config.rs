@@ -97,6 +97,9 @@ struct KnownMembers {
 
 const LEVEL: &str = "compatibilityLevel";
 const POLICY: &str = "compatibilityPolicy";
+const GROUP: &str = "compatibilityGroup";
+/// A request may also give these as `"true"` and `"false"`.
+const FLAGS: [&str; 3] = ["normalize", "validateFields", "validateNewSchemas"];
 
 impl Config {
     pub(crate) fn new(mut members: Map<String, Value>) -> Result<Self, serde_json::Error> {
@@ -125,6 +128,22 @@ impl Config {
                 Some(Value::String(name)) => name.make_ascii_uppercase(),
                 None | Some(Value::Null) => {}
                 Some(_) => return Err(invalid("a level or a policy is a string")),
+            }
+        }
+        // Unknown members are kept, but a misspelled level would look as if it had been set.
+        let is_misspelled = |key: &String| {
+            key.to_ascii_lowercase().starts_with("compat")
+                && ![LEVEL, POLICY, GROUP].contains(&key.as_str())
+        };
+        if update.keys().any(is_misspelled) {
+            return Err(invalid("the member for the level is named `compatibility`"));
+        }
+        for key in FLAGS {
+            if let Some(flag) = update
+                .get(key)
+                .and_then(|value| value.as_str()?.parse().ok())
+            {
+                update.insert(key.to_owned(), Value::Bool(flag));
             }
         }
         // Accepting these would promise checks that nothing performs.

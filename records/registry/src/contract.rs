@@ -26,7 +26,10 @@ pub struct Contract {
 pub struct Metadata {
     #[serde(deserialize_with = "or_default", skip_serializing_if = "is_default")]
     tags: BTreeMap<String, BTreeSet<String>>,
-    #[serde(deserialize_with = "or_default", skip_serializing_if = "is_default")]
+    #[serde(
+        deserialize_with = "crate::lenient::properties",
+        skip_serializing_if = "is_default"
+    )]
     properties: BTreeMap<String, String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "is_default")]
     sensitive: BTreeSet<String>,

@@ -26,6 +26,7 @@ pub struct Reference {
     /// Its subject, by default in the context of the schema that uses it.
     pub subject: String,
     /// Its version. [`Version::LATEST`] becomes a number when the schema is registered.
+    #[serde(deserialize_with = "crate::lenient::version")]
     pub version: Version,
     /// The name under which it is used: a type, a file or an address.
     pub name: String,

@@ -12,6 +12,7 @@ mod config;
 mod contract;
 mod definition;
 mod error;
+mod lenient;
 mod names;
 mod record;
 

@@ -177,3 +177,18 @@ fn an_id_that_may_be_lost_is_not_taken_from_another_context() {
         "#,
     );
 }
+
+#[test]
+fn values_may_have_another_json_type_but_a_level_needs_its_name() {
+    Script::default().run(
+        r#"
+        POST /subjects/a/versions <A> => {"id": 1}
+        POST /subjects/b/versions {"schema": "[]", "references": [{"name": "A", "subject": "a", "version": "1"}]} => {"references": [{"version": 1}]}
+        POST /subjects/c/versions {"schema": "[]", "metadata": {"properties": {"major": 2}}} => {"metadata": {"properties": {"major": "2"}}}
+        POST /subjects/c/versions {"schema": "[]", "metadata": {"properties": {"major": []}}} => !400
+        PUT /config {"normalize": "true"} => {"normalize": true}
+        PUT /config {"validateFields": "true"} => !42203
+        PUT /config {"compatability": "FULL"} => !42203
+        "#,
+    );
+}

@@ -44,7 +44,9 @@ export default function TopicPage({ name }) {
   const remove = () => openDialog(DeleteDialog, {
     noun: 'topic',
     name,
-    effect: 'All its records are removed from the brokers.',
+    effect: name === '_schemas'
+      ? 'The schema registry loses all schemas, so records can no longer be decoded. New schemas will reuse their ids.'
+      : 'All its records are removed from the brokers.',
     command: klamm('topic delete', [name]),
     remove: () => request('DELETE', pathOf('topics', name)).then(() => navigate('#/topics')),
   });

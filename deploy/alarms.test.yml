@@ -661,3 +661,21 @@ tests:
       - eval_time: 27m
         expr: *firing
         exp_samples: []
+
+  - name: a registry that keeps failing causes an alert, and one election does not
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="failing", instance="b1"}'
+        values: 1x60
+      - series: 'klamm_registry_failed_requests_total{job="klamm", cluster="failing", instance="b1"}'
+        values: 0+1x20 20x39
+      - series: 'klamm_registry_failed_requests_total{job="klamm", cluster="election", instance="b1"}'
+        values: 0x2 50x57
+    promql_expr_test:
+      - eval_time: 14m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammRegistryFailing", cluster="failing"}', value: 1}
+      - eval_time: 27m
+        expr: *firing
+        exp_samples: []

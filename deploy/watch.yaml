@@ -135,6 +135,7 @@ Resources:
                     klamm_fetched_bytes_total|\
                     klamm_group_lag_records|\
                     klamm_ingest_refusals_total|\
+                    klamm_registry_failed_requests_total|\
                     klamm_leaderless_partitions|\
                     klamm_log_dir_offline|\
                     klamm_damaged_replicas|\
@@ -832,6 +833,25 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  # Long periods, because serializers cache their schemas and send few requests.
+  RegistryFailing:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-RegistryFailing
+      AlarmDescription: >-
+        ticket: Requests to the schema registry keep failing. Run `klamm cluster status` and `klamm mirror status`.
+      Namespace: Klamm
+      MetricName: klamm_registry_failed_requests_total
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Sum
+      Period: 300
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 3
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
   # Two scrapes in a period, because one successful probe ends a suspension for a moment.
   RelaySuspended:
     Type: AWS::CloudWatch::Alarm
@@ -931,6 +951,7 @@ Resources:
               "${MirrorLeftRecordsBehind.Arn}",
               "${MirrorGroupOnBothSides.Arn}",
               "${DevicesTurnedAway.Arn}",
+              "${RegistryFailing.Arn}",
               "${RelaySuspended.Arn}",
               "${RelayUnreliable.Arn}",
               "${UpgradeNotFinalized.Arn}"

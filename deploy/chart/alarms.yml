@@ -217,6 +217,15 @@ groups:
           summary: Records of devices have been refused for 10 minutes, through no fault of theirs
           action: Run `klamm cluster status` and `klamm devices`. If the cluster is healthy, add a broker.
 
+      # Serializers cache their schemas, so even a long outage fails only a few requests.
+      - alert: KlammRegistryFailing
+        expr: sum by (cluster) (increase(klamm_registry_failed_requests_total[5m])) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: Requests to the schema registry have been failing for 10 minutes
+          action: Run `klamm cluster status`. If a mirror copies `_schemas`, also run `klamm mirror status`.
+
       # One successful probe ends a suspension, so with a bad store the gauge often drops to 0 for a moment.
       - alert: KlammRelaySuspended
         expr: max by (cluster) (max_over_time(klamm_relay_suspended[2m])) > 0

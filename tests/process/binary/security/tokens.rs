@@ -18,8 +18,11 @@ use serde_json::{Value, json};
 
 use super::logins::{begin, is_served};
 use super::tls::Authority;
+use crate::binary::http_api::CONSOLE;
+use crate::binary::registry::{register, registry_of};
 use crate::broker::{Broker, refuses, serve};
 use crate::client::Client;
+use crate::support::settings::REGISTRY;
 use crate::support::{TempDir, eventually};
 
 const REFUSED: i16 = 58;
@@ -278,5 +281,27 @@ fn without_keys_a_client_is_disconnected_instead_of_refused() {
     let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
     assert!(client.try_call(2, &request).is_err());
     broker.says("the keys of the identity provider cannot be fetched");
+    broker.stop();
+}
+
+#[test]
+fn the_schema_registry_accepts_only_valid_tokens() {
+    let dir = TempDir::new();
+    let authority = Authority::new();
+    let key = Key::new("one");
+    let provider = Provider::start(&authority, &key);
+    let url = format!("https://localhost:{}/keys", provider.port);
+    let mut command = prepare(&dir, &authority, &url, &[CONSOLE, REGISTRY]);
+    command.env("SSL_CERT_FILE", dir.join("authority.pem"));
+    let broker = Broker::run(command);
+    let api = registry_of(&broker);
+    let register_with = |token: &str| register(&api.with(&["--oauth2-bearer", token]), "int");
+    assert_eq!(register_with(&key.token(600))["id"], 1);
+    assert_eq!(register(&api, "int")["error_code"], 40101);
+    assert_eq!(register_with(&key.token(-600))["error_code"], 40101);
+    assert_eq!(
+        register_with(&Key::new("one").token(600))["error_code"],
+        40101
+    );
     broker.stop();
 }

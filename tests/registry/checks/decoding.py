@@ -47,10 +47,11 @@ def test_a_table_waits_if_its_ids_may_be_from_another_registry():
         store = Directory(bed.directory)
         site = bed.site(1, store.settings())
         schema = {"type": "record", "name": "User", "fields": [{"name": "age", "type": "long"}]}
-        value = register(site, "users-value", schema) + b"\x02"
+        value = (1).to_bytes(5) + b"\x02"
         for topic in ["orders", "users-replay"]:
             create_with_record(site, topic, value)
-            site.klamm("table", "create", topic, "--format", "avro", "--flush", "1s")
+            site.klamm("table", "create", topic, "--config", "klamm.table.value.format=avro", "--flush", "1s")
+        assert value.startswith(register(site, "users-value", schema))
         site.wait_for_rows("users-replay", 1)
         eventually("the table says why it waits", lambda: "subject users-value" in str(site.status("orders")))
 

@@ -135,8 +135,9 @@ impl Registry {
     /// id. Otherwise the id counts in the subject's own context.
     pub fn by_id(&self, id: Id, subject: &Subject) -> Result<VersionEntry, Refusal> {
         // After a loss, the id may have belonged to the subject itself, and means something else in other contexts.
-        let may_be_lost =
-            self.has_skipped_ids() && self.versions(subject, Filter::All).next().is_some();
+        let may_be_lost = self.has_skipped_ids()
+            && !self.schemas.contains_key(&subject.id(id))
+            && self.versions(subject, Filter::All).next().is_some();
         let contexts_max = if may_be_lost { 1 } else { usize::MAX };
         let in_subject = self
             .in_each_context(subject)

@@ -179,6 +179,19 @@ fn an_id_that_may_be_lost_is_not_taken_from_another_context() {
 }
 
 #[test]
+fn an_id_that_another_subject_has_was_not_lost() {
+    Script::default().run(
+        r#"
+        POST /subjects/other/versions <int> => {"id": 1}
+        POST /subjects/a/versions <long> => {"id": 2}
+        POST /subjects/:.c:a/versions <string> => {"id": 1}
+        POST /v1/metadata/skip-ids => {}
+        GET /schemas/ids/1?subject=a => {"subject": ":.c:a"}
+        "#,
+    );
+}
+
+#[test]
 fn values_may_have_another_json_type_but_a_level_needs_its_name() {
     Script::default().run(
         r#"

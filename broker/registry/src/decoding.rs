@@ -40,20 +40,37 @@ fn resolve(
     subject: &Subject,
     id: SchemaId,
 ) -> Result<Option<RegisteredSchema>, Unavailable> {
-    match find(registry, subject, id) {
-        Some(entry) => Ok(Some(RegisteredSchema {
-            schema: text(registry, &entry),
-            references: references(registry, &entry),
-            kind: Some(entry.definition.kind),
-            unrelated_subject: is_unrelated(registry, subject, id, &entry)
-                .then(|| entry.key.subject.to_string()),
-        })),
-        // A table that has waited for `klamm schema copy` would otherwise turn its backlog into errors.
-        None if registry.is_importing() => Err(Unavailable(format!(
-            "schema {id} may still come, since a mode is IMPORT"
+    let Some(entry) = find(registry, subject, id) else {
+        return check_complete(registry, id).map(|()| None);
+    };
+    // A GUID means the same in each context and registry.
+    let is_number = matches!(id, SchemaId::Number(_));
+    if is_number && let Some(rival) = registry.rival_of(&entry, &registry.resolve_alias(subject)) {
+        return Err(Unavailable(format!(
+            "the id {id} means different schemas in {} and {}: make {subject} an alias of the right subject",
+            entry.key.subject, rival.key.subject
+        )));
+    }
+    Ok(Some(RegisteredSchema {
+        schema: text(registry, &entry),
+        references: references(registry, &entry),
+        kind: Some(entry.definition.kind),
+        unrelated_subject: (is_number && is_unrelated(registry, subject, &entry))
+            .then(|| entry.key.subject.to_string()),
+    }))
+}
+
+/// Fails if a missing schema may still come. A table that waits for `klamm schema copy` must not turn its backlog into errors.
+fn check_complete(registry: &Registry, id: SchemaId) -> Result<(), Unavailable> {
+    match registry.importing_scope() {
+        Some(scope) if *scope == Subject::default() => Err(Unavailable(format!(
+            "schema {id} may still come, since the mode is IMPORT"
+        ))),
+        Some(scope) => Err(Unavailable(format!(
+            "schema {id} may still come, since the mode of {scope} is IMPORT"
         ))),
         None if registry.schema_count() == 0 => Err("no schemas are registered yet".into()),
-        None => Ok(None),
+        None => Ok(()),
     }
 }
 
@@ -70,22 +87,13 @@ fn find(registry: &Registry, subject: &Subject, id: SchemaId) -> Option<VersionE
 }
 
 /// Whether nothing shows that the producers of this subject's topic use this registry.
-fn is_unrelated(
-    registry: &Registry,
-    subject: &Subject,
-    id: SchemaId,
-    entry: &VersionEntry,
-) -> bool {
-    // A GUID means the same in each registry.
-    let is_number = matches!(id, SchemaId::Number(_));
+fn is_unrelated(registry: &Registry, subject: &Subject, entry: &VersionEntry) -> bool {
     let has_own_versions = registry
         .versions(&registry.resolve_alias(subject), Filter::All)
         .next()
         .is_some();
     let mut versions = registry.versions_with(&entry.context_id(), Filter::All);
-    is_number
-        && !has_own_versions
-        && versions.all(|version| version.key.subject.is_unrelated_to(subject))
+    !has_own_versions && versions.all(|version| version.key.subject.is_unrelated_to(subject))
 }
 
 fn references(registry: &Registry, entry: &VersionEntry) -> Vec<Reference> {

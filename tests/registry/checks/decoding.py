@@ -58,3 +58,19 @@ def test_a_table_waits_if_its_ids_may_be_from_another_registry():
         register(site, "orders-value", schema)
         site.wait_for_rows("orders", 1)
         assert Duck(site, store, "orders").rows("SELECT age FROM {table}") == [(1,)]
+
+
+def test_a_table_does_not_guess_between_contexts():
+    with Testbed() as bed:
+        store = Directory(bed.directory)
+        site = bed.site(1, store.settings())
+        create_with_record(site, "orders", register(site, ":.prod:orders-value", "string") + b"\x02a")
+        site.klamm("table", "create", "orders", "--flush", "1s")
+        site.wait_for_rows("orders", 1)
+        register(site, ":.dev:orders-value", "bytes")
+        site.klamm("produce", "orders", "--schema", ":.prod:orders-value", stdin="b\n")
+        eventually("the table says why it waits", lambda: "an alias" in str(site.status("orders")))
+
+        site.endpoint().request("PUT", "/config/orders-value", {"alias": ":.prod:orders-value"})
+        site.wait_for_rows("orders", 2)
+        assert Duck(site, store, "orders").rows("SELECT value FROM {table} ORDER BY 1") == [("a",), ("b",)]

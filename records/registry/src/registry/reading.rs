@@ -139,20 +139,31 @@ impl Registry {
             && !self.schemas.contains_key(&subject.id(id))
             && self.versions(subject, Filter::All).next().is_some();
         let contexts_max = if may_be_lost { 1 } else { usize::MAX };
-        let in_subject = self
-            .in_each_context(subject)
-            .take(contexts_max)
-            .find_map(|subject| {
-                let versions = &self.schemas.get(&subject.id(id))?.versions;
-                let up_to_subject =
-                    &versions[..versions.partition_point(|key| key.subject <= subject)];
-                self.entry(
-                    up_to_subject.last().filter(|key| key.subject == subject)?,
-                    Filter::All,
-                )
-            });
+        let mut subjects = self.in_each_context(subject).take(contexts_max);
+        let in_subject = subjects.find_map(|subject| self.newest_with(id, &subject));
         let entry = in_subject.or_else(|| self.versions_with(&subject.id(id), Filter::All).next());
         entry.ok_or(Refusal::SchemaNotFound)
+    }
+
+    /// If [`by_id`](Self::by_id) had to guess the context of `found`, a version with another schema that fits `subject` as well.
+    pub fn rival_of(&self, found: &VersionEntry, subject: &Subject) -> Option<VersionEntry> {
+        if found.key.subject == *subject {
+            return None;
+        }
+        let mut candidates = self
+            .in_each_context(subject)
+            .filter_map(|subject| self.newest_with(found.id, &subject));
+        candidates.find(|candidate| candidate.guid != found.guid)
+    }
+
+    /// The newest version of exactly this subject that has the id.
+    fn newest_with(&self, id: Id, subject: &Subject) -> Option<VersionEntry> {
+        let versions = &self.schemas.get(&subject.id(id))?.versions;
+        let up_to_subject = &versions[..versions.partition_point(|key| key.subject <= *subject)];
+        self.entry(
+            up_to_subject.last().filter(|key| key.subject == *subject)?,
+            Filter::All,
+        )
     }
 
     /// The versions that have this id.

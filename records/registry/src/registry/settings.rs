@@ -49,9 +49,11 @@ impl Registry {
         })
     }
 
-    /// Whether any subject or context has the mode [`Mode::Import`].
-    pub fn is_importing(&self) -> bool {
-        self.modes.values().any(|mode| *mode == Mode::Import)
+    /// A subject or context that has the mode [`Mode::Import`].
+    pub fn importing_scope(&self) -> Option<&Subject> {
+        self.modes
+            .iter()
+            .find_map(|(scope, mode)| (*mode == Mode::Import).then_some(scope))
     }
 
     /// The subject that requests for the versions of this one are meant for. Callers check permissions on the result.

@@ -44,12 +44,13 @@ impl KeyDecoder {
         let is_in_header = framed.as_ref().is_some_and(FramedValue::has_id_in_header);
         let decoded = framed.map(|framed| registry.decode(framed));
         let json = decoded.and_then(Result::ok).map(|decoded| decoded.json);
-        let number = || Some(integer(key)?.to_string());
-        // The 64-bit integers from 2^24 begin like records with small ids, and some of them fit those schemas by chance.
-        let json = if !is_in_header && schema.is_some_and(|id| registry.is_unrelated(id)) {
-            number().or(json)
-        } else {
-            json.or_else(number)
+        let is_doubtful = !is_in_header && schema.is_some_and(|id| registry.is_unrelated(id));
+        let json = match (json, integer(key)) {
+            // The 64-bit integers from 2^24 begin like records with small ids, and some fit those schemas by chance. But the
+            // topic may also be a renamed copy, so either reading could be wrong.
+            (Some(_), Some(_)) if is_doubtful => None,
+            (Some(json), _) => Some(json),
+            (None, number) => number.map(|number| number.to_string()),
         };
         DecodedKey {
             has_failed: schema.is_some() && json.is_none(),

@@ -33,13 +33,19 @@ def test_a_json_string_is_not_read_as_avro():
         assert json.loads(site.klamm("consume", "notes", "--decode", "--exit-at-end")) == "sixteen letters!"
 
 
-def test_an_integer_key_is_not_read_with_the_schema_of_values():
+def test_a_key_that_may_be_an_integer_needs_a_subject_of_its_topic():
     with Testbed() as bed:
         site = bed.site(1)
-        value = register(site, "notes-value", "string") + b"\x04hi"
-        create_with_record(site, "notes", value, key=value)
-        for command in [["search"], ["consume", "--exit-at-end"]]:
-            assert str(int.from_bytes(value)) in site.klamm(*command, "notes", "--decode", "--output", "json")
+        create_with_record(site, "notes", b"text", key=register(site, "users-key", "string") + b"\x04hi")
+
+        def decoded_keys():
+            commands = [["search"], ["consume", "--exit-at-end"]]
+            outputs = [site.klamm(*command, "notes", "--decode", "--output", "json") for command in commands]
+            return [json.loads(output).get("decoded_key") for output in outputs]
+
+        assert decoded_keys() == [None, None]
+        register(site, "notes-key", "string")
+        assert all("hi" in key for key in decoded_keys())
 
 
 def test_a_table_waits_if_its_ids_may_be_from_another_registry():

@@ -20,6 +20,7 @@ use crate::api::Request;
 use crate::error::Unavailable;
 use crate::follower::{Follower, INTERVAL};
 use crate::host::{ClusterView, Host, LogPosition, WriteError};
+use crate::log_state::LogState;
 
 /// How long a change waits for those before it.
 const QUEUE_TIME: Duration = Duration::from_secs(10);
@@ -143,23 +144,25 @@ impl Writer {
     }
 
     async fn skip_lost_ids(&self, view: &ClusterView) -> Result<(), Unavailable> {
-        let appending = self.follower.peek(|state| {
-            let end = state.end;
-            let decision = state
-                .has_to_skip_ids(view.forced_promotion_at)
-                .then(|| state.registry.skip_ids())?;
-            Some(async move { self.append(end, &decision.records).await })
-        });
-        if let Some(appending) = appending.flatten() {
-            appending
-                .await
-                .map_err(|error| Unavailable(error.to_string()))?;
-            tracing::warn!(
-                "the schema registry skips ids, because _schemas may have lost its newest records"
-            );
-            self.follower.catch_up_once().await?;
+        let promoted_at = view.forced_promotion_at;
+        if self
+            .follower
+            .peek(|state| state.has_to_skip_ids(promoted_at))
+            != Some(true)
+        {
+            return Ok(());
         }
-        Ok(())
+        let view = view.clone();
+        let now = self.clock.wall();
+        let repair = self
+            .follower
+            .read(move |state| Repair::decide(state, &view, now))
+            .await;
+        self.append(repair.log_end, &repair.records)
+            .await
+            .map_err(|error| Unavailable(error.to_string()))?;
+        tracing::warn!("the schema registry skips ids, because _schemas may have lost records");
+        self.follower.catch_up_once().await
     }
 
     async fn append(&self, end: Option<LogPosition>, records: &[Record]) -> Result<(), WriteError> {
@@ -176,6 +179,26 @@ impl Writer {
             end.offset = end.offset.plus(count.into());
         }
         Ok(())
+    }
+}
+
+/// What the leader appends after a loss.
+struct Repair {
+    log_end: Option<LogPosition>,
+    records: Vec<Record>,
+}
+
+impl Repair {
+    fn decide(state: &LogState, view: &ClusterView, now: Timestamp) -> Self {
+        let skip = match view.forced_promotion_at {
+            Some(_) => state.registry.skip_ids_by_clock(now.millis() / 1000),
+            None => state.registry.skip_ids(),
+        };
+        let records = skip.records;
+        Self {
+            log_end: state.end,
+            records,
+        }
     }
 }
 

@@ -45,8 +45,9 @@ const LIKELY_MISSES_MAX: usize = 32;
 const UNLIKELY_MISSES_MAX: usize = 4;
 /// Unknown ids that are remembered if requests have no limit.
 const REMEMBERED_MISSES_MAX: usize = 1024;
-/// The largest likely id. Registries count from 1, or from 100,001 in Confluent Cloud.
-const LIKELY_ID_MAX: i32 = 1 << 20;
+/// The largest likely id. Registries count from 1, or from 100,001 in Confluent Cloud. After a forced promotion, Klamm's
+/// ids are in the millions.
+const LIKELY_ID_MAX: i32 = 1 << 26;
 
 /// One search's cache of schemas.
 pub(crate) struct Registry {

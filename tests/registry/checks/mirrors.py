@@ -130,7 +130,8 @@ def test_a_forced_promotion_skips_ids():
 
         promote(target, "--force", "--yes")
         new = first_own_id(target)
-        assert new >= lost + SKIPPED_IDS, new
+        # An earlier drill may have used the ids after an ordinary skip.
+        assert new > lost + 100 * SKIPPED_IDS, new
         for endpoint in target.endpoints():
             assert [endpoint.label_of(kept), endpoint.label_of(new)] == ["kept", "own"]
             assert refusal(endpoint.label_of, lost).code == SCHEMA_NOT_FOUND

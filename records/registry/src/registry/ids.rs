@@ -11,6 +11,13 @@ use crate::record::{Key, Record};
 /// The ids that a lost end of the log is assumed to have assigned at most, in each context.
 const SKIPPED_IDS: i32 = 10_000;
 
+/// 2026-01-01, when the id that follows the clock was 0.
+const CLOCK_START_SECONDS: i64 = 1_767_225_600;
+/// Registries assign far fewer ids than this rate's 8,640 a day.
+const SECONDS_PER_ID: i64 = 10;
+/// A wrong clock must not use up all ids.
+const CLOCK_ID_MAX: i64 = 1 << 30;
+
 impl Registry {
     /// The highest id that may be in use in the subject's context.
     pub fn highest_id(&self, subject: &Subject) -> Id {
@@ -20,6 +27,17 @@ impl Registry {
 
     /// Skips ids after the end of the log may have been lost. Records of other topics can still have the ids from there.
     pub fn skip_ids(&self) -> Decision<()> {
+        self.skip_ids_beyond(Id(0))
+    }
+
+    /// Like [`skip_ids`](Self::skip_ids), for a log whose earlier continuation may have been discarded, with its own skip. That
+    /// happens when a standby is copied again after a drill. Only the clock remembers it, so the ids also rise with the time.
+    pub fn skip_ids_by_clock(&self, unix_seconds: i64) -> Decision<()> {
+        let elapsed = unix_seconds.saturating_sub(CLOCK_START_SECONDS);
+        self.skip_ids_beyond(Id((elapsed / SECONDS_PER_ID).clamp(0, CLOCK_ID_MAX) as i32))
+    }
+
+    fn skip_ids_beyond(&self, least: Id) -> Decision<()> {
         // The global context stands for those contexts that were lost entirely. Its record comes last, and so shows that
         // the others were written.
         let global = Subject::global_context();
@@ -30,7 +48,7 @@ impl Registry {
         let skip = |context| {
             Record::highest_id(
                 context,
-                Id(self.highest_id(context).0.saturating_add(SKIPPED_IDS)),
+                Id(self.highest_id(context).0.saturating_add(SKIPPED_IDS)).max(least),
             )
         };
         Decision {
@@ -82,4 +100,25 @@ impl Registry {
             .flat_map(|entry| self.tombstones(&Key::Schema(entry.key.clone())));
         highest_ids.chain(tombstones).collect()
     }
+}
+
+#[test]
+fn a_later_skip_by_the_clock_passes_the_ids_of_a_discarded_one() {
+    const DAY_SECONDS: i64 = 86_400;
+    let highest_after_skip = |unix_seconds| {
+        let mut registry = Registry::default();
+        for record in registry.skip_ids_by_clock(unix_seconds).records {
+            registry
+                .apply(&record.key, record.value.as_deref())
+                .unwrap();
+        }
+        registry.highest_id(&Subject::new(":.any:a")).0
+    };
+    let drill = CLOCK_START_SECONDS + 365 * DAY_SECONDS;
+    assert_eq!(
+        highest_after_skip(drill + DAY_SECONDS) - highest_after_skip(drill),
+        8_640
+    );
+    assert_eq!(highest_after_skip(0), SKIPPED_IDS);
+    assert_eq!(highest_after_skip(i64::MAX), 1 << 30);
 }

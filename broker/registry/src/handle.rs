@@ -50,7 +50,7 @@ pub struct Inbox {
 pub enum Freshness {
     /// This broker's copy, which needs no leader.
     Known,
-    /// With every change that was acknowledged before the call.
+    /// With every change that was acknowledged before the call, also by the source of a mirror.
     Latest,
 }
 
@@ -111,7 +111,10 @@ impl RegistryHandle {
             let follower = &service.follower;
             match freshness {
                 Freshness::Known => follower.await_copy().await?,
-                Freshness::Latest => follower.catch_up(CATCH_UP_TIME).await?,
+                Freshness::Latest => {
+                    follower.catch_up(CATCH_UP_TIME).await?;
+                    follower.catch_up_with_source().await?;
+                }
             }
             Ok(follower.read(|state| read(&state.registry)).await)
         })

@@ -10,10 +10,10 @@ from confluent_kafka.schema_registry import (
 )
 
 import orders
-from api import refusal
+from api import SCHEMA_NOT_FOUND, refusal, when_available
 from runner.programs import LIMIT_SECONDS, eventually
 from serializers import Encoded, Framing, Python
-from sites import Testbed
+from sites import SCHEMAS, Testbed
 
 VALIDATION = "confluent.value.schema.validation=true"
 STRATEGIES = {
@@ -76,6 +76,24 @@ def test_a_mirror_copies_unchecked_records_and_checks_producers_after_its_promot
         promotion = ["mirror", "promote", "old", "--idle-for", "1s"]
         eventually("the topic is promoted", lambda: target.try_klamm(*promotion).returncode == 0)
         assert send(Producer(target.properties()), "events", Encoded(b"new", b"")) == KafkaError.INVALID_RECORD
+
+
+def test_a_record_is_retried_while_the_mirror_of_its_schema_is_paused():
+    with Testbed() as bed:
+        source = bed.site(1)
+        target = bed.site(1)
+        first = source.endpoint().register("events-value", "first")
+        target.klamm("topic", "create", "events", "--config", VALIDATION)
+        target.klamm("mirror", "create", "old", "--from", source.addresses, "--topics", SCHEMAS)
+        when_available(target.endpoint().label_of, first, despite=(SCHEMA_NOT_FOUND,))
+        target.klamm("mirror", "pause", "old")
+        record = Encoded((first + 1).to_bytes(5), b"")
+        without_retries = Producer(target.properties() | {"retries": 0})
+        assert send(without_retries, "events", record) == KafkaError.NOT_ENOUGH_REPLICAS
+
+        source.endpoint().register("events-value", "second")
+        target.klamm("mirror", "resume", "old")
+        assert send(Producer(target.properties()), "events", record) is None
 
 
 def send(producer, topic, encoded):

@@ -35,6 +35,10 @@ pub(crate) fn view(shard: &Shard) -> ClusterView {
         acls: image.acls().clone(),
         authorizer: shard.authorizer(),
         is_leader: led.is_some(),
+        needs_archive: led.as_ref().is_some_and(|partition| {
+            let driver = partition.driver();
+            driver.needs_archive(driver.earliest_offset())
+        }),
         is_prepared: topic::is_prepared(&image),
         read_only_reason: topic::read_only_reason(&image),
         forced_promotion_at: forced_link.and_then(|link| link.partition(PARTITION)?.end),

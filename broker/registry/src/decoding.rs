@@ -8,6 +8,7 @@ use klamm_schema::{Reference, RegisteredSchema, SchemaId};
 
 use crate::error::Unavailable;
 use crate::follower::Follower;
+use crate::log_state::LogState;
 
 /// The schema of an id in a record of this subject. `limit` is the time for catching up with the leader.
 pub(crate) async fn schema(
@@ -19,14 +20,18 @@ pub(crate) async fn schema(
     let subject = Subject::new(subject);
     follower.await_copy().await?;
     // A table keeps its rows for good, so only the newest state may say that an id is unknown, or in which context it is.
-    let known = || {
-        follower
+    let is_certain = |state: &LogState| {
+        find(&state.registry, &subject, id).is_some_and(|entry| {
+            entry.key.subject == subject && state.registry.references_of(&entry).is_ok()
+        })
+    };
+    if follower.peek(is_certain) != Some(true) {
+        follower.catch_up(limit).await?;
+        if follower
             .peek(|state| find(&state.registry, &subject, id))
             .flatten()
-    };
-    if known().is_none_or(|entry| entry.key.subject != subject) {
-        follower.catch_up(limit).await?;
-        if known().is_none() {
+            .is_none()
+        {
             follower.catch_up_with_source().await?;
         }
     }

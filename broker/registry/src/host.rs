@@ -68,12 +68,14 @@ pub struct ClusterView {
     pub forced_promotion_at: Option<Offset>,
     /// The end of the archive, if this broker leads the topic and archives it.
     pub archive_end: Option<Offset>,
+    /// Whether this broker leads the topic, and only the archive has its first records.
+    pub needs_archive: bool,
 }
 
 /// The replica to read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadSource {
-    /// This broker's, which may be behind.
+    /// This broker's disk, which may lack the newest and the oldest records.
     OwnReplica,
     /// That of the broker which believes that it leads.
     Leader,

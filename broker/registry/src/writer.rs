@@ -194,7 +194,13 @@ impl Repair {
             Some(_) => state.registry.skip_ids_by_clock(now.millis() / 1000),
             None => state.registry.skip_ids(),
         };
-        let records = skip.records;
+        // After a recovery, bring the schemas back to the disks. The skip comes last, so an interrupted repair is repeated.
+        let mut records = if view.needs_archive {
+            state.registry.rewritten()
+        } else {
+            Vec::new()
+        };
+        records.extend(skip.records);
         Self {
             log_end: state.end,
             records,

@@ -67,6 +67,8 @@ async fn read_from(
         let partition = group(shard)
             .and_then(|group| shard.hosted(group))
             .ok_or(NO_LEADER)?;
+        // The archive may be the reason why the leader cannot be read.
+        let from = from.max(partition.driver().log_start_offset());
         let end = partition.driver().known_committed_offset();
         return read_replica(archiver, &partition, from, end).await;
     }

@@ -10,6 +10,7 @@ mod reading;
 
 mod deleting;
 mod registering;
+mod rewriting;
 mod settings;
 
 mod compatibility;

@@ -56,6 +56,27 @@ def test_each_recovery_skips_the_ids_that_the_archive_lacks():
             check_skipped(site, kept, lost, f"new {number}")
 
 
+def test_recovered_schemas_are_served_while_the_archive_is_unreadable():
+    with Testbed() as bed:
+        store = Directory(bed.directory)
+        old = bed.site(3, store.settings())
+        kept = old.endpoint().register("events", "kept")
+        wait_until_schemas_are_archived(old)
+        old.kill()
+        site = recover(bed, store.settings())
+        when_available(site.endpoint().register, "events", "new")
+        site.wait_for_replicas()
+        site.stop()
+
+        shutil.rmtree(store.directory)
+        store.directory.touch()
+        for broker in site.brokers:
+            broker.start()
+        for endpoint in site.endpoints():
+            assert when_available(endpoint.label_of, kept) == "kept"
+            assert when_available(endpoint.register, "events", "kept") == kept
+
+
 def wait_until_schemas_are_archived(site):
     def is_archived():
         return any(status["log"] and status["log"]["end"] == status["log_end"] for status in site.status(SCHEMAS))

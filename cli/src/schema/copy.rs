@@ -6,6 +6,7 @@
 //! Invariants: the source gets only GET requests, and no schema of the target is replaced or permanently deleted.
 
 mod plan;
+mod reserved;
 mod snapshot;
 mod writer;
 
@@ -105,9 +106,6 @@ impl CopyRegistry {
             target = Snapshot::of_target(registry, &source)?;
         }
         let rest = Plan::new(&source, &target);
-        if target.is_unfinished_copy && rest.imports.is_empty() {
-            writer::mark_finished(registry)?;
-        }
         let mut differences = conflicts(&source, &target);
         differences.extend(changed_guids(&source, &target));
         differences.extend(

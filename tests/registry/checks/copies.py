@@ -62,7 +62,7 @@ def assert_same(source, target):
         assert target.get(path) == source.get(path), path
     for subject in ["orders", "same%2Fid", "part", "whole", ":.test:orders", "klamm-copy-placeholder"]:
         assert refusal(target.get, f"/mode/{subject}").status == 404
-    assert refusal(target.get, "/mode/klamm-copy-unfinished").status == 404
+    assert refusal(target.get, "/mode/klamm-copy-reserved").status == 404
     assert refusal(target.get, "/schemas/ids/6").code == SCHEMA_NOT_FOUND
 
 
@@ -197,4 +197,11 @@ def test_an_old_registry_is_copied_except_for_what_klamm_refuses():
         target = site.endpoint()
         assert target.get("/subjects/old/versions/3")["schema"] == target.get("/schemas/ids/100001")["schema"] == text
         assert target.get("/config")["compatibilityLevel"] == "FULL"
-        assert target.register("broken", "new") == 100_003
+        assert target.register("here", "new") == 100_003
+
+        # The refused schema keeps its id for a later run. The next id is not the source's, even after its deletion.
+        assert site.try_klamm("schema", "copy", "--from-config", file).returncode == 4
+        for query in ["", "?permanent=true"]:
+            target.request("DELETE", f"/subjects/here{query}")
+        routes["/subjects/broken/versions/1"]["id"] = 100_003
+        assert "--reuse-ids" in site.try_klamm("schema", "copy", "--from-config", file).stderr

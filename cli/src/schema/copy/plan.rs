@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use klamm_registry::{Reference, Subject, SubjectVersion, Version};
 use serde_json::Value;
 
+use super::reserved::ReservedIds;
 use super::snapshot::{GLOBAL_CONTEXT, Snapshot};
 use crate::registry::{SchemaBody, StoredVersion};
 
 /// The subject under which an id is imported only to reserve it.
 pub(super) const PLACEHOLDER: &str = "klamm-copy-placeholder";
-/// This subject has the mode IMPORT from before a reservation until all versions are imported. It never has a version.
-pub(super) const UNFINISHED: &str = "klamm-copy-unfinished";
 pub(super) const IMPORT: &str = "IMPORT";
 const READONLY: &str = "READONLY";
 
@@ -25,6 +24,8 @@ pub(super) struct Plan {
     pub(super) deletions: Vec<SubjectVersion>,
     /// By context, an id that the source has used, and that is higher than all of the target.
     pub(super) reservations: BTreeMap<Subject, i32>,
+    /// By context, all reserved ids, including those of `reservations`.
+    pub(super) reserved: BTreeMap<Subject, ReservedIds>,
     pub(super) settings: Vec<Setting>,
     /// The scopes that are READONLY in the target.
     pub(super) frozen: BTreeSet<Subject>,
@@ -57,12 +58,18 @@ impl Plan {
                 .highest_ids
                 .get(&context)
                 .map_or(stored_id, |id| stored_id.max(*id));
-            if Some(&id)
-                > target
-                    .highest_ids
-                    .get(&context)
-                    .max(stored_ids.get(&context))
-            {
+            let highest = target
+                .highest_ids
+                .get(&context)
+                .max(stored_ids.get(&context));
+            if Some(&id) > highest {
+                let none = || ReservedIds {
+                    source: source.url.clone(),
+                    ranges: Vec::new(),
+                };
+                let mut reserved = target.reserved.get(&context).cloned().unwrap_or_else(none);
+                reserved.extend(highest.copied().unwrap_or_default(), id);
+                plan.reserved.insert(context.clone(), reserved);
                 plan.reservations.insert(context, id);
             }
         }
@@ -130,10 +137,6 @@ impl Plan {
 
     /// The first import whose id the target may have used for a schema that is deleted or lost.
     pub(super) fn first_possible_reuse(&self, target: &Snapshot) -> Option<&StoredVersion> {
-        // The earlier run has passed this check, and its reservation looks like deleted ids.
-        if target.is_unfinished_copy {
-            return None;
-        }
         let present: BTreeSet<_> = target
             .versions
             .values()
@@ -146,7 +149,13 @@ impl Plan {
                 .get(&context)
                 .copied()
                 .unwrap_or_default();
-            (1..=highest).contains(&stored.id) && !present.contains(&(context, stored.id))
+            let is_reserved = target
+                .reserved
+                .get(&context)
+                .is_some_and(|reserved| reserved.contains(stored.id));
+            (1..=highest).contains(&stored.id)
+                && !is_reserved
+                && !present.contains(&(context, stored.id))
         })
     }
 

@@ -6,8 +6,8 @@ use klamm_registry::{Subject, SubjectVersion};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use super::plan::{IMPORT, UNFINISHED};
 use super::progress;
+use super::reserved::{RESERVED_MEMBER, RESERVED_SUBJECT, ReservedIds};
 use crate::admin::percent_encoded;
 use crate::registry::{RegistryClient, RegistryError, StoredVersion, Visibility, setting_path};
 
@@ -26,8 +26,9 @@ pub(super) struct Snapshot {
     pub(super) aliases: BTreeSet<Subject>,
     /// Those whose settings were read.
     pub(super) scopes: BTreeSet<Subject>,
-    /// Whether an earlier run may have reserved ids without importing them.
-    pub(super) is_unfinished_copy: bool,
+    /// By context, the ids that earlier runs have reserved for the same source.
+    pub(super) reserved: BTreeMap<Subject, ReservedIds>,
+    pub(super) url: String,
 }
 
 impl Snapshot {
@@ -40,11 +41,16 @@ impl Snapshot {
         source: &Self,
     ) -> Result<Self, RegistryError> {
         let mut snapshot = Self::read(registry, source)?;
-        snapshot.is_unfinished_copy =
-            optional::<Value>(registry, &setting_path("mode", &Subject::new(UNFINISHED)))?
-                .is_some_and(|response| response["mode"] == IMPORT);
-        // Only Klamm tells the highest id of a context whose schemas are all gone.
         for context in source.highest_stored_ids().into_keys() {
+            let path = setting_path("config", &context.resolve(RESERVED_SUBJECT));
+            let config = optional::<Value>(registry, &path)?.unwrap_or_default();
+            if let Ok(reserved) =
+                serde_json::from_value::<ReservedIds>(config[RESERVED_MEMBER].clone())
+                && reserved.source == source.url
+            {
+                snapshot.reserved.insert(context.clone(), reserved);
+            }
+            // Only Klamm tells the highest id of a context whose schemas are all gone.
             let prefix = match context.context_name() {
                 "." => String::new(),
                 name => format!("/contexts/{}", percent_encoded(name)),
@@ -101,6 +107,7 @@ impl Snapshot {
             }
         }
         Ok(Self {
+            url: registry.url().to_owned(),
             scopes: all_scopes,
             ..snapshot
         })

@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use klamm_registry::Subject;
 use serde_json::{Value, json};
 
-use super::plan::{IMPORT, PLACEHOLDER, Plan, Setting, UNFINISHED, scope_name};
+use super::plan::{IMPORT, PLACEHOLDER, Plan, Setting, scope_name};
 use super::progress;
+use super::reserved::{RESERVED_MEMBER, RESERVED_SUBJECT, ReservedIds};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::output::{note, printable};
@@ -49,13 +50,6 @@ pub(super) fn write(registry: &RegistryClient, plan: &Plan) -> Result<(), CliErr
     written.and(closed.map_err(CliError::from))
 }
 
-/// Tells later runs that no reserved id is still to be imported.
-pub(super) fn mark_finished(registry: &RegistryClient) -> Result<(), RegistryError> {
-    registry
-        .delete::<Value>(&setting_path("mode", &Subject::new(UNFINISHED)))
-        .map(drop)
-}
-
 impl Writer<'_> {
     fn write_content(&mut self, plan: &Plan) -> Result<(), CliError> {
         // 1. A placeholder may have an id that is about to be imported.
@@ -65,10 +59,8 @@ impl Writer<'_> {
 
         // 2. Reserve before importing. Otherwise a producer could get one of the source's ids, during the copy or
         //    after an interruption.
-        if !plan.imports.is_empty() {
-            self.set_mode(&Subject::new(UNFINISHED), Some(&IMPORT.to_owned()))?;
-        }
         for (context, id) in &plan.reservations {
+            self.remember(context, &plan.reserved[context])?;
             self.reserve(context, *id, plan)?;
         }
 
@@ -109,6 +101,18 @@ impl Writer<'_> {
             note_refusal(&format!("{name} of {}", scope_name(scope)), response)?;
         }
         Ok(())
+    }
+
+    /// This precedes the reservation, so a run that is killed here is repeated, and ends the mode IMPORT.
+    fn remember(&mut self, context: &Subject, reserved: &ReservedIds) -> Result<(), CliError> {
+        let subject = context.resolve(RESERVED_SUBJECT);
+        self.open(&subject)?;
+        let response = self.registry.put(
+            &setting_path("config", &subject),
+            &json!({RESERVED_MEMBER: reserved}),
+        );
+        note_refusal("noting the reserved ids", response)?;
+        self.close(&subject)
     }
 
     /// The API has no request to skip ids, but a registry continues after the highest that was ever imported.
@@ -173,6 +177,11 @@ impl Writer<'_> {
         }
         self.delete(&subject_path(subject))?;
         self.delete(&format!("{}?permanent=true", subject_path(subject)))?;
+        self.close(subject)
+    }
+
+    /// Removes the mode of one of the command's own subjects.
+    fn close(&mut self, subject: &Subject) -> Result<(), CliError> {
         self.set_mode(subject, None)?;
         self.opened.remove(subject);
         Ok(())

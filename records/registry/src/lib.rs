@@ -21,7 +21,7 @@ pub use contract::{Contract, Metadata, Rule, RuleSet};
 pub use definition::{Definition, Guid, Reference};
 pub use error::Refusal;
 pub use klamm_languages::SchemaId;
-pub use names::{ContextId, Id, Subject, SubjectVersion, Version};
+pub use names::{ContextId, Id, PLACEHOLDER, Subject, SubjectVersion, Version};
 pub use record::{ParsedRecord, Record, SkippedRecord};
 pub use registry::{
     Acceptance, Decision, Deletion, Filter, Force, Proposal, ReferencedSchema, Registration,

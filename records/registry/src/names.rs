@@ -13,6 +13,9 @@ const SUBJECT_BYTES_MAX: usize = 1_000;
 /// The context whose settings apply to all others. It has no subjects.
 const GLOBAL_CONTEXT: &str = ":.__GLOBAL:";
 
+/// The name of the subject under which `klamm schema copy` imports an id only to reserve it.
+pub const PLACEHOLDER: &str = "klamm-copy-placeholder";
+
 /// A subject with its context: `orders-value` in the default context, or `:.staging:orders-value`.
 ///
 /// With an empty name it stands for the context itself, as in Confluent's API. The default is the default context.

@@ -2,15 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_registry::{Reference, Subject, SubjectVersion, Version};
+use klamm_registry::{PLACEHOLDER, Reference, Subject, SubjectVersion, Version};
 use serde_json::Value;
 
 use super::reserved::ReservedIds;
 use super::snapshot::{GLOBAL_CONTEXT, Snapshot};
 use crate::registry::{SchemaBody, StoredVersion};
 
-/// The subject under which an id is imported only to reserve it.
-pub(super) const PLACEHOLDER: &str = "klamm-copy-placeholder";
 pub(super) const IMPORT: &str = "IMPORT";
 const READONLY: &str = "READONLY";
 

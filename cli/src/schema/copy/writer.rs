@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use klamm_registry::Subject;
+use klamm_registry::{PLACEHOLDER, Subject};
 use serde_json::{Value, json};
 
-use super::plan::{IMPORT, PLACEHOLDER, Plan, Setting, scope_name};
+use super::plan::{IMPORT, Plan, Setting, scope_name};
 use super::progress;
 use super::reserved::{RESERVED_MEMBER, RESERVED_SUBJECT, ReservedIds};
 use crate::error::CliError;
@@ -17,7 +17,7 @@ use crate::output::{note, printable};
 use crate::registry::{RegistryClient, RegistryError, setting_path, subject_path, version_path};
 use crate::schema::settings::{REQUESTED_LEVEL, STORED_LEVEL};
 
-/// No value fits this schema, so a consumer that fetches it in the moment of its existence decodes nothing wrongly.
+/// Klamm hides this schema from consumers. No value fits it, so nothing is decoded wrongly with another target either.
 const PLACEHOLDER_SCHEMA: &str = r#"{"type":"enum","name":"KlammCopyPlaceholder","symbols":[]}"#;
 
 struct Writer<'a> {
@@ -61,7 +61,7 @@ impl Writer<'_> {
         //    after an interruption.
         for (context, id) in &plan.reservations {
             self.remember(context, &plan.reserved[context])?;
-            self.reserve(context, *id, plan)?;
+            self.reserve(context, *id)?;
         }
 
         // 3. Import the deleted versions as live ones, since others may reference them.
@@ -116,25 +116,13 @@ impl Writer<'_> {
     }
 
     /// The API has no request to skip ids, but a registry continues after the highest that was ever imported.
-    fn reserve(&mut self, context: &Subject, id: i32, plan: &Plan) -> Result<(), CliError> {
+    fn reserve(&mut self, context: &Subject, id: i32) -> Result<(), CliError> {
         let subject = context.resolve(PLACEHOLDER);
         self.open(&subject)?;
-        let import = |mut body: Value| {
-            body["id"] = json!(id);
-            body["version"] = json!(1);
-            self.import(&subject, &body)
-        };
-        // Prefer the id's real schema, since a consumer may cache it. It is refused if its references are missing.
-        let real = plan
-            .imports
-            .iter()
-            .find(|stored| stored.id == id && stored.subject.context() == *context);
-        let response = match real.map(|stored| import(json!(stored.body))) {
-            None | Some(Err(RegistryError::Refused { .. })) => {
-                import(json!({"schema": PLACEHOLDER_SCHEMA}))
-            }
-            Some(response) => response,
-        };
+        let response = self.import(
+            &subject,
+            &json!({"schema": PLACEHOLDER_SCHEMA, "id": id, "version": 1}),
+        );
         note_refusal(&format!("reserving id {id}"), response)?;
         self.remove_placeholder(&subject)
     }

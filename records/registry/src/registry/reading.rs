@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Registry;
 use crate::definition::{Definition, Guid};
 use crate::error::Refusal;
-use crate::names::{ContextId, Id, Subject, SubjectVersion, Version};
+use crate::names::{ContextId, Id, PLACEHOLDER, Subject, SubjectVersion, Version};
 
 /// Which versions a request is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,7 +141,11 @@ impl Registry {
         let contexts_max = if may_be_lost { 1 } else { usize::MAX };
         let mut subjects = self.in_each_context(subject).take(contexts_max);
         let in_subject = subjects.find_map(|subject| self.newest_with(id, &subject));
-        let entry = in_subject.or_else(|| self.versions_with(&subject.id(id), Filter::All).next());
+        let entry = in_subject.or_else(|| {
+            // Consumers would cache a placeholder as the meaning of the id.
+            self.versions_with(&subject.id(id), Filter::All)
+                .find(|entry| entry.key.subject.name() != PLACEHOLDER)
+        });
         entry.ok_or(Refusal::SchemaNotFound)
     }
 

@@ -205,3 +205,14 @@ fn values_may_have_another_json_type_but_a_level_needs_its_name() {
         "#,
     );
 }
+
+#[test]
+fn the_placeholder_of_a_copy_is_not_the_meaning_of_its_id() {
+    Script::default().run(
+        r#"
+        POST /subjects/klamm-copy-placeholder/versions <int> => {"id": 1}
+        GET /schemas/ids/1 => !40403
+        GET /schemas/ids/1?subject=a => !40403
+        "#,
+    );
+}

@@ -340,3 +340,8 @@ proptest! {
         avro(r#""double""#).writes(&format!("{double:?}"), &bits.to_le_bytes());
     }
 }
+
+#[test]
+fn protobuf_field_names_may_differ_only_in_underscores() {
+    protobuf("int32 id = 1; int32 _id = 2;").keeps(r#"{"id":1,"_id":2}"#);
+}

@@ -3,6 +3,8 @@
 //! Registries accept files that import options for code generators without a reference. So imports and options are
 //! not checked here: each file sees all earlier ones, and keeps only what affects the bytes of values.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use klamm_languages::ReferencedText;
@@ -160,6 +162,7 @@ fn add(pool: &mut DescriptorPool, mut file: File) -> Result<(), String> {
 }
 
 fn strip_message(message: &mut DescriptorProto) {
+    rename_similar_fields(message);
     message.extension.clear();
     message.extension_range.clear();
     if let Some(options) = &mut message.options {
@@ -178,6 +181,19 @@ fn strip_message(message: &mut DescriptorProto) {
     }
     message.nested_type.iter_mut().for_each(strip_message);
     message.enum_type.iter_mut().for_each(strip_enum);
+}
+
+/// The linker refuses names such as `id` and `_id` in one message. A renamed field is still found by its name in JSON.
+fn rename_similar_fields(message: &mut DescriptorProto) {
+    let mut seen = BTreeSet::new();
+    for field in &mut message.field {
+        if !seen.insert(field.name().replace('_', "").to_ascii_lowercase()) {
+            field.json_name =
+                field
+                    .name
+                    .replace(format!("{}_number_{}", field.name(), field.number()));
+        }
+    }
 }
 
 fn strip_enum(declared: &mut EnumDescriptorProto) {

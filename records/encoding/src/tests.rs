@@ -136,6 +136,7 @@ fn avro_times_are_texts_or_numbers() {
         .keeps(r#""11:42:00.000001""#)
         .keeps("-1");
     avro(&logical("long", "timestamp-millis"))
+        .reads(r#""2026-11-25T11:00:00+0100""#, r#""2026-11-25T10:00:00Z""#)
         .reads(
             r#""2026-11-25T12:00:00.25+02:00""#,
             r#""2026-11-25T10:00:00.250Z""#,

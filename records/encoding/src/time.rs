@@ -1,6 +1,6 @@
 //! Parses dates and times.
 
-use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Timelike as _, Utc};
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, Timelike as _, Utc};
 
 use crate::json::Json;
 use crate::mismatch::Mismatch;
@@ -27,7 +27,7 @@ impl TimeForm {
     }
 
     fn parse(self, text: &str) -> Option<NaiveDateTime> {
-        let with_zone = || DateTime::parse_from_rfc3339(text).ok();
+        let with_zone = || text.parse::<DateTime<FixedOffset>>().ok();
         Some(match self {
             Self::Date => text.parse::<NaiveDate>().ok()?.and_time(NaiveTime::MIN),
             Self::TimeOfDay => DateTime::<Utc>::UNIX_EPOCH

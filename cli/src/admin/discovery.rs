@@ -153,6 +153,10 @@ fn reachable_port(entries: &[ConfigEntry], kind: PortKind, host: &str) -> Result
         (None, Some(url)) => Err(format!(
             "has its {name} at {url}, which only its own machine reaches: run the command there, or set {setting}"
         )),
+        // A broker that uses another registry does not offer its own, whose ids would mean other schemas.
+        (None, None) if kind == PortKind::Registry => Err(format!(
+            "has no {name}, or uses another registry: set {setting}, or name that registry"
+        )),
         (None, None) => Err(format!("has no {name}: set {setting}")),
     }
 }

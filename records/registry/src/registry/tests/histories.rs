@@ -175,5 +175,15 @@ proptest! {
             history.perform(step);
             history.check_meanings();
         }
+        let registry = &history.bed.registry;
+        let mut continued = registry.clone();
+        let mut fresh = crate::Registry::default();
+        for record in registry.rewritten() {
+            continued.apply(&record.key, record.value.as_deref()).unwrap();
+            fresh.apply(&record.key, record.value.as_deref()).unwrap();
+        }
+        assert_eq!(continued, *registry);
+        assert_eq!(fresh.versions, registry.versions);
+        assert_eq!(fresh.schemas, registry.schemas);
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use klamm_languages::{Format, SchemaKind};
-use klamm_registry::{Filter, Guid, Id, Registry, Subject, VersionEntry};
-use klamm_schema::{Reference, RegisteredSchema, SchemaId};
+use klamm_registry::{Guid, Id, Registry, Subject, VersionEntry};
+use klamm_schema::{Reference, RegisteredSchema, Relation, SchemaId};
 
 use crate::error::Unavailable;
 use crate::follower::Follower;
@@ -50,7 +50,8 @@ fn resolve(
     };
     // A GUID means the same in each context and registry.
     let is_number = matches!(id, SchemaId::Number(_));
-    if is_number && let Some(rival) = registry.rival_of(&entry, &registry.resolve_alias(subject)) {
+    let aliased = registry.resolve_alias(subject);
+    if is_number && let Some(rival) = registry.rival_of(&entry, &aliased) {
         return Err(Unavailable(format!(
             "the id {id} means different schemas in {} and {}: make {subject} an alias of the right subject",
             entry.key.subject, rival.key.subject
@@ -60,8 +61,11 @@ fn resolve(
         schema: text(registry, &entry),
         references: references(registry, &entry),
         kind: Some(entry.definition.kind),
-        unrelated_subject: (is_number && is_unrelated(registry, subject, &entry))
-            .then(|| entry.key.subject.to_string()),
+        relation: if is_number {
+            registry.relation(&entry.context_id(), &aliased)
+        } else {
+            Relation::SameTopic
+        },
     }))
 }
 
@@ -89,16 +93,6 @@ fn find(registry: &Registry, subject: &Subject, id: SchemaId) -> Option<VersionE
             .min_by_key(|entry| entry.key.subject != *subject),
         SchemaId::Glue(_) => None,
     }
-}
-
-/// Whether nothing shows that the producers of this subject's topic use this registry.
-fn is_unrelated(registry: &Registry, subject: &Subject, entry: &VersionEntry) -> bool {
-    let has_own_versions = registry
-        .versions(&registry.resolve_alias(subject), Filter::All)
-        .next()
-        .is_some();
-    let mut versions = registry.versions_with(&entry.context_id(), Filter::All);
-    !has_own_versions && versions.all(|version| version.key.subject.is_unrelated_to(subject))
 }
 
 fn references(registry: &Registry, entry: &VersionEntry) -> Vec<Reference> {

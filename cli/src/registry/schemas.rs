@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use klamm_languages::REFERENCES_MAX;
 use klamm_registry::{Reference, Subject};
-use klamm_schema::{RegisteredSchema, SchemaId, SchemaKind};
+use klamm_schema::{RegisteredSchema, Relation, SchemaId, SchemaKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -71,12 +71,12 @@ impl RegistryClient {
         let Some(response) = self.schema_by_id(id, subject)? else {
             return Ok(None);
         };
-        let unrelated = response
+        let relation = response
             .subject
             .as_ref()
-            .filter(|found| found.is_unrelated_to(&Subject::new(subject)));
+            .map(|found| found.relation_to(&Subject::new(subject)));
         Ok(Some(RegisteredSchema {
-            unrelated_subject: unrelated.map(Subject::to_string),
+            relation: relation.unwrap_or_default(),
             ..self.with_references(&response)?
         }))
     }
@@ -125,7 +125,7 @@ impl RegistryClient {
         Ok(RegisteredSchema {
             schema: self.text_for_values(response)?,
             references: references.list,
-            unrelated_subject: None,
+            relation: Relation::default(),
             kind: SchemaKind::from_name(&response.body.schema_type),
         })
     }

@@ -22,7 +22,7 @@ mod source;
 mod testing;
 
 pub use comparison::{Policy, Verdict};
-pub use klamm_schema::{SchemaId, SchemaKind};
+pub use klamm_schema::{Relation, SchemaId, SchemaKind};
 pub use problem::Problem;
 pub use record_type::RecordType;
 pub use schema::{Format, Schema};

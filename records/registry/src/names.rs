@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use klamm_languages::Relation;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Refusal;
@@ -48,16 +49,21 @@ impl Subject {
         &self.0[self.prefix().len()..]
     }
 
-    /// Whether this subject is named after a topic, and records for the subject `wanted` are unlikely to have its schemas.
+    /// How this subject relates to the records for `wanted`, such as `orders-value`.
     ///
-    /// A copy of a topic usually extends its name. So `orders-value` is related to `eu.orders-value` and `orders-replay-value`.
-    pub fn is_unrelated_to(&self, wanted: &Self) -> bool {
-        let Some((topic, part @ ("key" | "value"))) = self.name().rsplit_once('-') else {
-            return false;
-        };
+    /// A copy of a topic usually extends its name. So `orders-value` also belongs to `eu.orders` and to `orders-replay`.
+    pub fn relation_to(&self, wanted: &Self) -> Relation {
+        let (topic, part) = self.name().rsplit_once('-').unwrap_or_default();
         let (wanted_topic, wanted_part) = wanted.name().rsplit_once('-').unwrap_or_default();
         let delimited = |name: &str| format!("-{}-", name.replace(['.', '_'], "-"));
-        part != wanted_part || !delimited(wanted_topic).contains(&delimited(topic))
+        let has_topic = !topic.is_empty() && delimited(wanted_topic).contains(&delimited(topic));
+        match part {
+            "key" | "value" if !has_topic || part != wanted_part => {
+                Relation::OtherTopic(self.to_string())
+            }
+            _ if has_topic => Relation::SameTopic,
+            _ => Relation::NoTopic,
+        }
     }
 
     /// The context of this subject.
@@ -225,11 +231,16 @@ fn a_subject_has_a_context_and_a_name() {
 
 #[test]
 fn a_subject_is_related_to_copies_of_its_topic() {
-    let is_unrelated = |found, wanted| Subject::new(found).is_unrelated_to(&Subject::new(wanted));
-    assert!(is_unrelated("users-value", "orders-value"));
-    assert!(is_unrelated("orders-value", "orders-key"));
-    assert!(is_unrelated("orders-value", "borders-value"));
-    assert!(!is_unrelated(":.eu:orders-value", "orders-value"));
-    assert!(!is_unrelated("orders-value", "eu.orders_dlq-value"));
-    assert!(!is_unrelated("shop.Order", "orders-value"));
+    let relation = |found, wanted| Subject::new(found).relation_to(&Subject::new(wanted));
+    for wanted in ["users-value", "orders-key", "borders-value"] {
+        assert_eq!(
+            relation("orders-value", wanted),
+            Relation::OtherTopic("orders-value".to_owned())
+        );
+    }
+    for found in ["orders-value", ":.eu:orders-value", "orders-shop.Order"] {
+        assert_eq!(relation(found, "orders-value"), Relation::SameTopic);
+        assert_eq!(relation(found, "eu.orders_dlq-value"), Relation::SameTopic);
+    }
+    assert_eq!(relation("shop.Order", "orders-value"), Relation::NoTopic);
 }

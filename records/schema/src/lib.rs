@@ -37,5 +37,5 @@ pub use rules::{Edition, RowRules};
 pub use scalar::SHOWN_MICROS;
 pub use value::Value;
 pub use value_type::{
-    InvalidJsonSchema, JsonSchema, ParsedSchema, Reference, RegisteredSchema, ValueType,
+    InvalidJsonSchema, JsonSchema, ParsedSchema, Reference, RegisteredSchema, Relation, ValueType,
 };

@@ -27,9 +27,21 @@ pub struct RegisteredSchema {
     pub references: Vec<Reference>,
     /// The language, if the registry names it. Some texts are valid both in Avro and in JSON Schema.
     pub kind: Option<SchemaKind>,
-    /// The schema's subject, if that belongs to another topic than the record. The record's id may then be from another
-    /// registry, or no id at all.
-    pub unrelated_subject: Option<String>,
+    /// How likely it is that the record's id really means this schema.
+    pub relation: Relation,
+}
+
+/// How a schema's subject relates to the topic of a record, from the closest to the most distant. With a distant subject, the
+/// record's id may be from another registry, or no id at all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Relation {
+    /// The subject belongs to the topic, or the id needs no subject.
+    #[default]
+    SameTopic,
+    /// The subject names no topic, such as `shop.Order`.
+    NoTopic,
+    /// This subject belongs to another topic.
+    OtherTopic(String),
 }
 
 /// A schema that another one refers to.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use klamm_schema::{DecodedValue, Decoder, FramedValue, RegisteredSchema, SchemaId};
+use klamm_schema::{DecodedValue, Decoder, FramedValue, RegisteredSchema, Relation, SchemaId};
 
 /// A schema registry.
 pub trait Schemas: Send + Sync {
@@ -115,7 +115,7 @@ impl Registry {
                 self.known.pop_first();
             }
             let decoder = Decoder::new(&schema).map_err(|error| error.to_string());
-            let is_unrelated = schema.unrelated_subject.is_some();
+            let is_unrelated = schema.relation != Relation::SameTopic;
             self.known.insert(
                 id,
                 KnownSchema {
@@ -130,7 +130,7 @@ impl Registry {
         }
     }
 
-    /// Whether a schema that was just used for decoding belongs to another topic.
+    /// Whether a schema that was just used for decoding has no subject of this topic.
     pub(crate) fn is_unrelated(&self, id: SchemaId) -> bool {
         self.known
             .get(&id)

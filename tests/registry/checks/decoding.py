@@ -44,6 +44,8 @@ def test_a_key_that_may_be_an_integer_needs_a_subject_of_its_topic():
             return [json.loads(output).get("decoded_key") for output in outputs]
 
         assert decoded_keys() == [None, None]
+        register(site, "shop.Name", "string")
+        assert decoded_keys() == [None, None]
         register(site, "notes-key", "string")
         assert all("hi" in key for key in decoded_keys())
 

@@ -76,8 +76,8 @@ pub use definition::{
 pub use file::{NO_NANS_NOTE, TableFile, encoding, seal};
 pub use firehose::{FirehoseImport, NotFirehose};
 pub use klamm_schema::{
-    Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, RowRules, SchemaId,
-    SchemaKind,
+    Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, Relation, RowRules,
+    SchemaId, SchemaKind,
 };
 pub use layout::{TableFileName, day_of, hour_of};
 pub use partitioning::{DAY_ID, InvalidPartitioning, PartitionScheme, PartitionValue};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klamm_lake::{CatalogClient, CatalogReply, send_to_glue};
-use klamm_table::{Reference, RegisteredSchema, SchemaId, SchemaKind};
+use klamm_table::{Reference, RegisteredSchema, Relation, SchemaId, SchemaKind};
 use serde_json::{Value, json};
 
 /// The registries of one account and region. Nothing is cached here.
@@ -64,7 +64,7 @@ fn parse_reply(reply: &CatalogReply) -> Result<Option<RegisteredSchema>, GlueErr
         let kind = json["DataFormat"].as_str().and_then(SchemaKind::from_name);
         return Ok(Some(RegisteredSchema {
             schema: schema.to_owned(),
-            unrelated_subject: None,
+            relation: Relation::default(),
             kind,
             references: if kind == Some(SchemaKind::Protobuf) {
                 built_in_files()

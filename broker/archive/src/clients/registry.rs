@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use klamm_model::Instant;
 use klamm_settings::RegistryConfig;
-use klamm_table::{Reference, RegisteredSchema, SchemaId, SchemaKind};
+use klamm_table::{Reference, RegisteredSchema, Relation, SchemaId, SchemaKind};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::runtime::Handle;
@@ -198,16 +198,13 @@ impl Registry {
         now: Instant,
     ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
         let schema = self.schema(subject, id, now)?;
-        match schema
-            .as_ref()
-            .and_then(|schema| schema.unrelated_subject.clone())
-        {
-            Some(found) => Err(RegistryError::Unrelated {
+        match schema.as_ref().map(|schema| schema.relation.clone()) {
+            Some(Relation::OtherTopic(found)) => Err(RegistryError::Unrelated {
                 id,
                 found,
                 wanted: subject.to_owned(),
             }),
-            None => Ok(schema),
+            Some(Relation::SameTopic | Relation::NoTopic) | None => Ok(schema),
         }
     }
 
@@ -241,7 +238,7 @@ impl Registry {
                     schema: self.text(&path, &answer)?,
                     references: references.found,
                     // The operator has chosen this registry for all topics.
-                    unrelated_subject: None,
+                    relation: Relation::default(),
                     kind: answer["schemaType"]
                         .as_str()
                         .and_then(SchemaKind::from_name),
@@ -486,7 +483,7 @@ mod tests {
             let schema = registry.schema(SUBJECT, SchemaId::Number(1), Instant::START);
             let expected = RegisteredSchema {
                 schema: ORDER.to_owned(),
-                unrelated_subject: None,
+                relation: Relation::default(),
                 kind: Some(SchemaKind::Protobuf),
                 references: vec![Reference {
                     name: "id.proto".to_owned(),

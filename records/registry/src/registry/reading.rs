@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use klamm_languages::Relation;
+
 use super::Registry;
 use crate::definition::{Definition, Guid};
 use crate::error::Refusal;
@@ -158,6 +160,18 @@ impl Registry {
             .in_each_context(subject)
             .filter_map(|subject| self.newest_with(found.id, &subject));
         candidates.find(|candidate| candidate.guid != found.guid)
+    }
+
+    /// How the closest subject with this id relates to the records for `subject`.
+    pub fn relation(&self, id: &ContextId, subject: &Subject) -> Relation {
+        // Any version of its own shows that the topic's producers use this registry.
+        if self.versions(subject, Filter::All).next().is_some() {
+            return Relation::SameTopic;
+        }
+        let relations = self
+            .versions_with(id, Filter::All)
+            .map(|entry| entry.key.subject.relation_to(subject));
+        relations.min().unwrap_or_default()
     }
 
     /// The newest version of exactly this subject that has the id.

@@ -175,6 +175,11 @@ impl Schemas for Registries {
         Ok(schema.map(Arc::new))
     }
 
+    fn exists(&self) -> bool {
+        // Beside Glue, it is no failure if the cluster offers no registry.
+        self.glue.is_none() || self.client.lock().is_some()
+    }
+
     fn allows_unlimited_misses(&self) -> bool {
         true
     }

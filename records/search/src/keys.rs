@@ -41,16 +41,13 @@ impl KeyDecoder {
         };
         let framed = Self::frame(record).filter(|framed| !registry.lacks_glue_for(framed));
         let schema = framed.as_ref().map(FramedValue::id);
-        let is_in_header = framed.as_ref().is_some_and(FramedValue::has_id_in_header);
-        let decoded = framed.map(|framed| registry.decode(framed));
-        let json = decoded.and_then(Result::ok).map(|decoded| decoded.json);
-        let is_doubtful = !is_in_header && schema.is_some_and(|id| registry.is_unrelated(id));
-        let json = match (json, integer(key)) {
-            // The 64-bit integers from 2^24 begin like records with small ids, and some fit those schemas by chance. But the
-            // topic may also be a renamed copy, so either reading could be wrong.
-            (Some(_), Some(_)) if is_doubtful => None,
-            (Some(json), _) => Some(json),
+        // The 64-bit integers from 2^24 begin like records with an id.
+        let json = match (framed, integer(key)) {
             (None, number) => number.map(|number| number.to_string()),
+            (Some(framed), Some(number)) if !framed.has_id_in_header() => {
+                decode_or_number(registry, framed, number)
+            }
+            (Some(framed), _) => registry.decode(framed).ok().map(|decoded| decoded.json),
         };
         DecodedKey {
             has_failed: schema.is_some() && json.is_none(),
@@ -80,6 +77,22 @@ impl KeyDecoder {
             ..*record
         });
         framed.filter(has_possible_id)
+    }
+}
+
+/// Chooses between the two readings of a key; `None` if either could be wrong.
+fn decode_or_number(registry: &mut Registry, framed: FramedValue, number: i64) -> Option<String> {
+    let id = framed.id();
+    // Widely spread integers would need a request each.
+    if registry.is_probably_unknown(id) {
+        return Some(number.to_string());
+    }
+    match registry.decode(framed) {
+        // Some integers fit a schema by chance. But the topic may also be a renamed copy.
+        Ok(_) if registry.is_unrelated(id) => None,
+        Ok(decoded) => Some(decoded.json),
+        Err(_) if registry.has_failed() && registry.failure(id).is_some() => None,
+        Err(_) => Some(number.to_string()),
     }
 }
 

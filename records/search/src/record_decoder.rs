@@ -44,7 +44,7 @@ impl RecordDecoder {
         let value = self.values.decode(record);
         let key = self.keys.decode(record);
         let value_failure = || self.values.registry()?.failure(value.schema?);
-        // A 64-bit number can look like an id, and is decoded without a registry.
+        // A 64-bit number can look like an id, and is decoded if there is no registry.
         let key_failure = || {
             self.keys
                 .registry()?

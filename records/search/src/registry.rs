@@ -137,6 +137,11 @@ impl Registry {
             .is_some_and(|schema| schema.is_unrelated)
     }
 
+    /// Whether an id has no known schema, after many others were unknown.
+    pub(crate) fn is_probably_unknown(&self, id: SchemaId) -> bool {
+        self.likely_misses.len() >= LIKELY_MISSES_MAX && !self.known.contains_key(&id)
+    }
+
     fn request(&mut self, id: SchemaId, is_likely: bool) -> Result<Arc<RegisteredSchema>, String> {
         let unknown = || format!("the registry has no schema {id}");
         let failure = self.failure(id).map(str::to_owned);

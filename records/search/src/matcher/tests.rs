@@ -221,6 +221,8 @@ fn keys_of_four_or_eight_bytes_are_integers_unless_they_are_text() {
     check(&(-1_i32).to_be_bytes(), Some("-1"));
     // This one seems to have a schema id.
     check(&(1_i64 << 40).to_be_bytes(), Some("1099511627776"));
+    // The registry fails for the id 100, so this may be a key with a schema.
+    check(&(100_i64 << 24).to_be_bytes(), None);
     check("Köln!!!".as_bytes(), None);
     check(b"\0\0\x01", None);
     let long = record(4711_i64.to_be_bytes(), "v");

@@ -82,3 +82,11 @@ def test_a_table_does_not_guess_between_contexts():
         site.endpoint().request("PUT", "/config/orders-value", {"alias": ":.prod:orders-value"})
         site.wait_for_rows("orders", 2)
         assert Duck(site, store, "orders").rows("SELECT value FROM {table} ORDER BY 1") == [("a",), ("b",)]
+
+
+def test_a_copy_of_a_topic_does_not_get_a_schema_of_the_wrong_context():
+    with Testbed() as bed:
+        site = bed.site(1)
+        register(site, "shop.Name", "bytes")
+        create_with_record(site, "pay-replay", register(site, ":.eu:pay-value", "string") + b"\x02a")
+        assert "an alias" in site.try_klamm("table", "create", "pay-replay").stderr

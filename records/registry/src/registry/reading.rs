@@ -156,10 +156,19 @@ impl Registry {
         if found.key.subject == *subject {
             return None;
         }
-        let mut candidates = self
-            .in_each_context(subject)
-            .filter_map(|subject| self.newest_with(found.id, &subject));
-        candidates.find(|candidate| candidate.guid != found.guid)
+        let differs = |candidate: &VersionEntry| candidate.guid != found.guid;
+        let mut subjects = self.in_each_context(subject);
+        if self.relation(&found.context_id(), subject) == Relation::SameTopic {
+            return subjects
+                .find_map(|subject| self.newest_with(found.id, &subject).filter(differs));
+        }
+        // The topic may be a copy of one whose subject is in another context.
+        subjects
+            .flat_map(|subject| self.versions_with(&subject.id(found.id), Filter::All))
+            .find(|candidate| {
+                differs(candidate)
+                    && candidate.key.subject.relation_to(subject) == Relation::SameTopic
+            })
     }
 
     /// How the closest subject with this id relates to the records for `subject`.

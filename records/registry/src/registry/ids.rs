@@ -17,6 +17,8 @@ const CLOCK_START_SECONDS: i64 = 1_767_225_600;
 const SECONDS_PER_ID: i64 = 10;
 /// A wrong clock must not use up all ids.
 const CLOCK_ID_MAX: i64 = 1 << 30;
+/// The clock needs 115 days for this many ids.
+const CLOCK_PERIOD_IDS: i32 = 1_000_000;
 
 impl Registry {
     /// The highest id that may be in use in the subject's context.
@@ -27,17 +29,22 @@ impl Registry {
 
     /// Skips ids after the end of the log may have been lost. Records of other topics can still have the ids from there.
     pub fn skip_ids(&self) -> Decision<()> {
-        self.skip_ids_beyond(Id(0))
+        self.skip_ids_to(|least| least)
     }
 
     /// Like [`skip_ids`](Self::skip_ids), for a log whose earlier continuation may have been discarded, with its own skip. That
     /// happens when a standby is copied again after a drill. Only the clock remembers it, so the ids also rise with the time.
     pub fn skip_ids_by_clock(&self, unix_seconds: i64) -> Decision<()> {
         let elapsed = unix_seconds.saturating_sub(CLOCK_START_SECONDS);
-        self.skip_ids_beyond(Id((elapsed / SECONDS_PER_ID).clamp(0, CLOCK_ID_MAX) as i32))
+        let clock_id = (elapsed / SECONDS_PER_ID).clamp(0, CLOCK_ID_MAX) as i32;
+        // If the ids are ahead of the clock, it still determines their last six digits.
+        self.skip_ids_to(|least| {
+            clock_id.max(least.saturating_add((clock_id - least).rem_euclid(CLOCK_PERIOD_IDS)))
+        })
     }
 
-    fn skip_ids_beyond(&self, least: Id) -> Decision<()> {
+    /// `choose` gets the least safe value for a context's highest id, and may raise it.
+    fn skip_ids_to(&self, choose: impl Fn(i32) -> i32) -> Decision<()> {
         // The global context stands for those contexts that were lost entirely. Its record comes last, and so shows that
         // the others were written.
         let global = Subject::global_context();
@@ -48,7 +55,9 @@ impl Registry {
         let skip = |context| {
             Record::highest_id(
                 context,
-                Id(self.highest_id(context).0.saturating_add(SKIPPED_IDS)).max(least),
+                Id(choose(
+                    self.highest_id(context).0.saturating_add(SKIPPED_IDS),
+                )),
             )
         };
         Decision {
@@ -105,20 +114,27 @@ impl Registry {
 #[test]
 fn a_later_skip_by_the_clock_passes_the_ids_of_a_discarded_one() {
     const DAY_SECONDS: i64 = 86_400;
-    let highest_after_skip = |unix_seconds| {
+    let highest_after = |skip_times: &[i64]| {
         let mut registry = Registry::default();
-        for record in registry.skip_ids_by_clock(unix_seconds).records {
-            registry
-                .apply(&record.key, record.value.as_deref())
-                .unwrap();
+        for time in skip_times {
+            for record in registry.skip_ids_by_clock(*time).records {
+                registry
+                    .apply(&record.key, record.value.as_deref())
+                    .unwrap();
+            }
         }
         registry.highest_id(&Subject::new(":.any:a")).0
     };
     let drill = CLOCK_START_SECONDS + 365 * DAY_SECONDS;
     assert_eq!(
-        highest_after_skip(drill + DAY_SECONDS) - highest_after_skip(drill),
+        highest_after(&[drill + DAY_SECONDS]) - highest_after(&[drill]),
         8_640
     );
-    assert_eq!(highest_after_skip(0), SKIPPED_IDS);
-    assert_eq!(highest_after_skip(i64::MAX), 1 << 30);
+    let failover = drill - 60;
+    assert_eq!(
+        highest_after(&[failover, drill + 3_600]) - highest_after(&[failover, drill]),
+        360
+    );
+    assert!(highest_after(&[0]) >= SKIPPED_IDS);
+    assert_eq!(highest_after(&[i64::MAX]), 1 << 30);
 }

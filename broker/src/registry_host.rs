@@ -149,6 +149,10 @@ fn view(broker: &Broker) -> ClusterView {
             "the mirror {mirror} will copy _schemas once its source has it: make changes there, or exclude that topic from the mirror"
         ));
     }
+    // Mirrored records may have ids from a `_schemas` of which nothing has arrived.
+    if broker.mirrors.was_forced_without(SCHEMAS_TOPIC) {
+        view.forced_promotion_at = Some(Offset::ZERO);
+    }
     view
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use klamm_metadata::MirrorLink;
 use klamm_model::Offset;
 use klamm_protocol::{ErrorCode, OffsetSpec};
 
@@ -10,20 +11,35 @@ use super::{Mirrors, with_timeout};
 impl Mirrors {
     /// The name of a mirror that follows its source, and would copy a topic of this name if the source created one.
     pub(crate) fn expecting(&self, topic: &str) -> Option<String> {
-        let image = self.context.shard.image();
-        let running = self.running.borrow();
-        let mut selecting = running
-            .iter()
-            .filter(|(_, mirror)| mirror.compiled().selector.has_topic(topic));
         // A primary has a mirror of its standby, too, but follows no topic.
-        let follows = |name: &str| {
+        self.selecting(topic, |link| link.phase.is_mirror())
+    }
+
+    /// Whether a mirror was promoted by force without having found this topic, which its source may just have created.
+    pub(crate) fn was_forced_without(&self, topic: &str) -> bool {
+        let image = self.context.shard.image();
+        let is_linked = image
+            .topic(topic)
+            .is_some_and(|topic| image.link(topic.id).is_some());
+        !is_linked
+            && self
+                .selecting(topic, |link| link.is_forced && link.phase.takes_writes())
+                .is_some()
+    }
+
+    /// The name of a mirror whose patterns include this topic, and that has such a link for any topic.
+    fn selecting(&self, topic: &str, is_wanted: impl Fn(&MirrorLink) -> bool) -> Option<String> {
+        let image = self.context.shard.image();
+        let has_link = |name: &str| {
             image
                 .links()
-                .any(|(_, link)| link.mirror == name && link.phase.is_mirror())
+                .any(|(_, link)| link.mirror == name && is_wanted(link))
         };
-        selecting
-            .find(|(name, _)| follows(name))
-            .map(|(name, _)| name.clone())
+        let running = self.running.borrow();
+        let mirror = running
+            .values()
+            .find(|mirror| mirror.compiled().selector.has_topic(topic) && has_link(&mirror.name))?;
+        Some(mirror.name.clone())
     }
 
     /// Asks the source for the end of a topic's first partition. `None` if no mirror follows the topic, or the source lacks it.

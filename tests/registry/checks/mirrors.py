@@ -137,6 +137,20 @@ def test_a_forced_promotion_skips_ids():
             assert refusal(endpoint.label_of, lost).code == SCHEMA_NOT_FOUND
 
 
+def test_a_forced_promotion_skips_ids_if_the_mirror_has_not_found_any_schema():
+    with Testbed() as bed:
+        source = bed.site(1)
+        target = bed.site(1)
+        source.klamm("topic", "create", "events")
+        follow(target, source, "--topics", "events")
+        eventually("the topic is mirrored", lambda: "events" in target.metadata().topics)
+        source.kill()
+        promote(target, "--force", "--yes")
+        first = first_own_id(target)
+        assert first > SKIPPED_IDS, first
+        assert first_own_id(target, "next") == first + 1
+
+
 def follow(target, source, *options):
     target.klamm("mirror", "create", "old", "--from", source.addresses, "--topics", SCHEMAS, *options)
 

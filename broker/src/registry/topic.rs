@@ -38,9 +38,12 @@ const COMPACTED: Setting = setting("cleanup.policy", "compact");
 const SYNCED: Setting = setting("flush.messages", "1");
 const ARCHIVED: Setting = setting("remote.storage.enable", "true");
 /// All records stay on the disks, so that a broker can start while the archive is unreachable.
-const KEPT_LOCALLY: [Setting; 2] = [
+const KEPT_LOCALLY: [Setting; 4] = [
     setting("retention.ms", "-1"),
     setting("retention.bytes", "-1"),
+    // The same as above, whatever the defaults of the brokers are.
+    setting("local.retention.ms", "-2"),
+    setting("local.retention.bytes", "-2"),
 ];
 
 const fn setting(name: &'static str, value: &'static str) -> Setting {

@@ -3,7 +3,7 @@
 import shutil
 
 from confluent_kafka import OFFSET_END, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, ConfigResource
 
 from api import SCHEMA_NOT_FOUND, SKIPPED_IDS, refusal, when_available
 from exchange import Exchange
@@ -75,6 +75,16 @@ def test_recovered_schemas_are_served_while_the_archive_is_unreadable():
         for endpoint in site.endpoints():
             assert when_available(endpoint.label_of, kept) == "kept"
             assert when_available(endpoint.register, "events", "kept") == kept
+
+
+def test_the_default_local_retention_does_not_apply_to_schemas():
+    with Testbed() as bed:
+        site = bed.site(1, {"log.local.retention.ms": 1000, "log.local.retention.bytes": 1000})
+        site.endpoint().register("events", "kept")
+        admin = AdminClient(site.properties())
+        [described] = admin.describe_configs([ConfigResource("topic", SCHEMAS)]).values()
+        for unit in ["ms", "bytes"]:
+            assert [described.result()[f"{prefix}retention.{unit}"].value for prefix in ["", "local."]] == ["-1", "-2"]
 
 
 def wait_until_schemas_are_archived(site):

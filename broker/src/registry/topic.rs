@@ -86,7 +86,8 @@ pub(super) fn read_only_reason(image: &MetadataImage) -> Option<String> {
         ));
     }
     if is_fenced(image) {
-        return Some("another cluster has promoted its mirror of _schemas, and has fenced this topic: make changes there".to_owned());
+        return Some("_schemas is fenced, by its size limit or by an ACL that denies Write to User:*: if another cluster has \
+            promoted its mirror, make changes there, or else remove that ACL".to_owned());
     }
     // This registry uses only the first partition, so those that are added later do no harm.
     if topic.partitions.len() > 1 && !is_prepared(image) {

@@ -131,6 +131,7 @@ fn avro_scalars_are_never_cut_to_fit() {
 fn avro_times_are_texts_or_numbers() {
     avro(&logical("int", "date"))
         .reads("-1", r#""1969-12-31""#)
+        .refuses(r#""25-11-26""#, "expected a date")
         .refuses(r#""2026-02-30""#, "expected a date");
     avro(&logical("long", "time-micros"))
         .keeps(r#""11:42:00.000001""#)

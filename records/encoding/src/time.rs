@@ -27,6 +27,13 @@ impl TimeForm {
     }
 
     fn parse(self, text: &str) -> Option<NaiveDateTime> {
+        // The library would read `25-11-26` as a day of the year 25.
+        if text
+            .find('-')
+            .is_some_and(|digits| (1..4).contains(&digits))
+        {
+            return None;
+        }
         let with_zone = || text.parse::<DateTime<FixedOffset>>().ok();
         Some(match self {
             Self::Date => text.parse::<NaiveDate>().ok()?.and_time(NaiveTime::MIN),

@@ -1,4 +1,4 @@
-"""Validation loses and reorders nothing while librdkafka sends at full speed, schemas change, and a leader is killed."""
+"""Validation loses and reorders nothing at librdkafka's full speed, while schemas change and a leader is killed."""
 
 import collections
 import time

@@ -99,6 +99,10 @@ impl DecodedRecord<'_> {
 mod tests {
     use super::*;
     use crate::sample::{FAILING_IDS, ORDER, SampleSchemas, record};
+    use crate::{RegisteredSchema, SchemaId};
+
+    /// An integer whose bytes also begin like a record with an id for which requests fail.
+    const AMBIGUOUS_KEY: i64 = (FAILING_IDS.start as i64) << 24;
 
     #[test]
     fn only_a_failing_registry_is_an_error() {
@@ -111,8 +115,29 @@ mod tests {
         let failing = [&[0][..], &FAILING_IDS.start.to_be_bytes()].concat();
         assert!(has_problem(b"k", &failing).is_err());
         assert!(has_problem(&failing, ORDER).is_err());
-        let number = [&failing[..], &[0; 3]].concat();
-        assert_eq!(has_problem(&number, ORDER), Ok(false));
+        assert!(has_problem(&AMBIGUOUS_KEY.to_be_bytes(), ORDER).is_err());
         assert_eq!(has_problem(b"k", &ORDER[..6]), Ok(true));
+    }
+
+    #[test]
+    fn a_key_of_eight_bytes_is_an_integer_if_there_is_no_registry() {
+        struct NoRegistry;
+        impl Schemas for NoRegistry {
+            fn schema(
+                &self,
+                _: &str,
+                _: SchemaId,
+            ) -> Result<Option<Arc<RegisteredSchema>>, String> {
+                Err("there is no registry".to_owned())
+            }
+
+            fn exists(&self) -> bool {
+                false
+            }
+        }
+        let mut decoder = RecordDecoder::new("t", Arc::new(NoRegistry));
+        let record = record(AMBIGUOUS_KEY.to_be_bytes(), "v");
+        let decoded = decoder.decode(&record).unwrap();
+        assert_eq!(decoded.key(), Some(AMBIGUOUS_KEY.to_string().as_bytes()));
     }
 }

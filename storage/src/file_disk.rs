@@ -329,6 +329,29 @@ mod tests {
     }
 
     #[test]
+    fn released_pages_leave_the_process_and_keep_their_bytes() {
+        let directory = suite::temporary_directory("file-released");
+        let path = directory.path().join("f");
+        let resident_kib = || -> usize {
+            let mappings = std::fs::read_to_string("/proc/self/smaps").unwrap();
+            let (_, own) = mappings.split_once(path.to_str().unwrap()).unwrap();
+            let (_, size) = own.split_once("Rss:").unwrap();
+            size.split_whitespace().next().unwrap().parse().unwrap()
+        };
+        let bytes = vec![5; 1 << 20];
+        let file = FileDisk::new().open(&path, OpenMode::Create).unwrap();
+        file.write_at(&mut [IoSlice::new(&bytes)], 0).unwrap();
+        let mapping = file.map_read_only(bytes.len()).unwrap();
+        let slice = mapping.slice(0..bytes.len());
+        assert_eq!(slice, bytes);
+        assert!(resident_kib() > 0);
+
+        mapping.release(100..bytes.len());
+        assert_eq!(resident_kib(), 0);
+        assert_eq!(slice, bytes);
+    }
+
+    #[test]
     fn an_unreadable_page_is_an_error_and_not_a_signal() {
         let directory = suite::temporary_directory("file-sigbus");
         let file = FileDisk::new().open(&directory.path().join("f"), OpenMode::Create);

@@ -155,6 +155,11 @@ async fn read_replica(
                 chunk.next = read.next_offset;
                 // The log may cut or unmap its file while another thread applies the records.
                 chunk.batches = Bytes::copy_from_slice(&read.records);
+                // Each broker reads the whole log once. Its pages would double the resident memory of the schemas.
+                partition
+                    .driver_mut()
+                    .log_mut()
+                    .release_pages_of(from, &read.records);
             }
             Ok(None) => return Err(NO_LEADER.into()),
             Err(ReadError::Corrupt(damage)) if !partition.is_open_damage(&damage) => {

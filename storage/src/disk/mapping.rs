@@ -143,6 +143,15 @@ impl Mapping {
         }
     }
 
+    /// Removes a range from the resident memory of the process. Its pages stay in the page cache, and
+    /// can be read again. Panics beyond [`len`](Self::len).
+    pub(crate) fn release(&self, range: Range<usize>) {
+        self.assert_holds(&range);
+        if let MappingKind::Mapped(bytes) = &self.inner {
+            release_pages(&bytes[page_start(range.start)..range.end]);
+        }
+    }
+
     fn assert_holds(&self, range: &Range<usize>) {
         assert!(
             range.start <= range.end && range.end <= self.length,
@@ -229,6 +238,21 @@ fn populate_pages(bytes: &[u8]) -> io::Result<()> {
             Err(error) => return Err(error.into()),
         }
     }
+}
+
+/// Removes `bytes` from the page tables. They must start at a page boundary of a file's mapping.
+#[expect(unsafe_code, reason = "madvise takes an address")]
+fn release_pages(bytes: &[u8]) {
+    if bytes.is_empty() {
+        return;
+    }
+    let start = bytes.as_ptr().cast_mut().cast();
+    // SAFETY: the address is that of a page, and `bytes` borrows the mapping that contains the range.
+    // The advice would clear anonymous memory, but this mapping is shared with a file. So the next
+    // read finds the same bytes.
+    let released = unsafe { rustix::mm::madvise(start, bytes.len(), Advice::LinuxDontNeed) };
+    // After a failure, the pages stay until the kernel needs them.
+    released.ok();
 }
 
 struct Pages(ClosedBy<Mmap>);

@@ -1,4 +1,5 @@
-//! Tells where batches are in their file, so that the kernel can send them without a copy.
+//! Passes on batches that were read, and keeps them out of the resident memory: the kernel sends them from
+//! their file, or the reader copies them and releases their pages.
 
 use std::sync::{Arc, Weak};
 
@@ -27,5 +28,14 @@ impl Log {
         let position = written.position_of(batches)?;
         let file = Arc::downgrade(&self.open_for_reading(at)?);
         Some(FileRange { file, position })
+    }
+
+    /// Removes `batches`, which a read from `offset` has just returned, from the resident memory. They
+    /// stay valid, and in the page cache.
+    pub fn release_pages_of(&mut self, offset: Offset, batches: &[u8]) {
+        let at = self.segment_of(offset);
+        if let Ok(written) = self.written(at, WaitPolicy::Elsewhere) {
+            written.release(batches);
+        }
     }
 }

@@ -133,6 +133,17 @@ impl WrittenBytes {
         self.mapping.position_of(slice).map(|at| at as u64)
     }
 
+    /// Removes a [`slice`](Self::slice) of these bytes from the resident memory, and ignores any others.
+    pub(crate) fn release(&self, slice: &[u8]) {
+        /// A page fault also maps neighbouring pages, which an earlier call may already have released.
+        const NEIGHBOURS_BYTES: usize = 2 << 20;
+        if let Some(start) = self.mapping.position_of(slice) {
+            let end = start + slice.len();
+            self.mapping
+                .release(start.saturating_sub(NEIGHBOURS_BYTES)..end);
+        }
+    }
+
     /// Spares the check of a range that is known to be in memory.
     pub(crate) fn assume_resident(&self, start: u64, end: u64) {
         self.resident.set((start, end));

@@ -164,6 +164,7 @@ impl<'a> Rules<'a> {
             }
         }
         judge_removed_fields(reader, writer, comparison);
+        judge_moved_fields(reader, writer, comparison);
         judge_oneofs(reader, writer, comparison);
         Ok(())
     }
@@ -258,6 +259,27 @@ fn judge_removed_fields(
             comparison.refuse(
                 &path,
                 format_args!("the reader lacks this member of the oneof {oneof}"),
+            );
+        }
+    }
+}
+
+/// For the same reason, a field cannot leave a `oneof` that stays.
+fn judge_moved_fields(reader: &Message<'_>, writer: &Message<'_>, comparison: &mut Comparison<'_>) {
+    let read_oneofs: BTreeSet<_> = reader
+        .fields
+        .values()
+        .filter_map(|field| reader.oneof_name(field))
+        .collect();
+    for (number, written) in &writer.fields {
+        if let Some(read) = reader.fields.get(number)
+            && let Some(oneof) = writer.oneof_name(written)
+            && read_oneofs.contains(oneof)
+            && reader.oneof_name(read) != Some(oneof)
+        {
+            comparison.refuse(
+                &writer.path.child(written.name()),
+                format_args!("the reader has this field outside the oneof {oneof}"),
             );
         }
     }

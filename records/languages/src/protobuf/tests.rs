@@ -289,7 +289,8 @@ fn changes_are_judged_in_both_directions() {
     check("oneof o { int32 a = 1; }", "oneof renamed { int32 a = 1; int32 b = 2; }", "", "#/M/b");
     check("oneof o { int32 a = 1; }", "oneof o { int32 b = 2; }", "#/M/a", "#/M/b");
     check("int32 a = 1; int32 b = 2;", "oneof o { int32 a = 1; int32 b = 2; }", "#/M/o", "");
-    check("oneof o { int32 a = 1; } oneof p { int32 b = 2; }", "oneof o { int32 a = 1; int32 b = 2; }", "#/M/o", "");
+    check("oneof o { int32 a = 1; } oneof p { int32 b = 2; }", "oneof o { int32 a = 1; int32 b = 2; }", "#/M/o", "#/M/b");
+    check("oneof o { int32 a = 1; int32 b = 2; }", "oneof o { int32 a = 1; } int32 b = 2;", "#/M/b", "#/M/o");
     PROTOBUF.check_change(&proto2(""), &proto2("required int32 a = 1;"), "#/M/a", "#/M/a");
     PROTOBUF.check_change(&proto2("optional M a = 1;"), &proto2("required M a = 1;"), "#/M/a?", "");
     PROTOBUF.check_change("package a;", "package b;", "#", "#");

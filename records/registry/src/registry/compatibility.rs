@@ -1,6 +1,6 @@
 //! Compares a schema with the earlier versions that the subject's level selects.
 
-use klamm_languages::{Problem, Schema, Strictness, Verdict};
+use klamm_languages::{Problem, Schema, SchemaKind, Strictness, Verdict};
 
 use super::lookup::Candidate;
 use super::{Filter, Proposal, Registry, VersionEntry};
@@ -40,7 +40,8 @@ impl Registry {
             Strictness::Stored
         };
         // This parses the printed text, so no text is stored that could not be read again.
-        let new = self.parse(&candidate.subject, &candidate.definition, strictness)?;
+        let new = self.parse(&candidate.subject, &candidate.definition, strictness);
+        let new = new.map_err(|refusal| self.with_advice(refusal, candidate))?;
         candidate.full_contract.check()?;
         let is_in_group = |entry: &&VersionEntry| {
             let has_same_value = |key| {
@@ -76,6 +77,26 @@ impl Registry {
             }
         }
         Ok(verdict)
+    }
+
+    /// Older registries accept invalid names and defaults in Avro, so a subject that was moved from one can need them.
+    fn with_advice(&self, refusal: Refusal, candidate: &Candidate) -> Refusal {
+        let Candidate {
+            subject,
+            definition,
+            ..
+        } = candidate;
+        match refusal {
+            Refusal::InvalidSchema(reason)
+                if definition.kind == SchemaKind::Avro
+                    && self.parse(subject, definition, Strictness::Stored).is_ok() =>
+            {
+                Refusal::InvalidSchema(format!(
+                    "{reason}; to allow that, set validateNewSchemas to false in the configuration"
+                ))
+            }
+            refusal => refusal,
+        }
     }
 
     fn parse_for_comparison(&self, entry: &VersionEntry) -> Result<Schema, Refusal> {

@@ -221,6 +221,15 @@ fn a_descriptor_and_a_normalized_file_find_their_text() {
 }
 
 #[test]
+fn the_refusal_of_an_invalid_name_says_how_to_allow_it() {
+    let bed = Bed::default();
+    let refusal = |text| bed.registry.check(&avro("a", text), None).unwrap_err();
+    let hyphen = refusal("{'type':'fixed','name':'my-db.F','size':1}");
+    assert!(hyphen.to_string().contains("validateNewSchemas"));
+    assert!(!refusal("'text'").to_string().contains("validateNewSchemas"));
+}
+
+#[test]
 fn a_guid_is_not_given_to_two_languages() {
     let mut bed = Bed::default();
     let text = "{'type':'string','title':'both'}";

@@ -160,7 +160,10 @@ impl Contract {
 
     /// Adds the contract to a GUID, in Confluent's order.
     pub(crate) fn hash(&self, hasher: &mut Md5) {
+        /// Precedes each part that is present, even an empty one.
+        const PRESENT: [u8; 1] = [1];
         if let Some(metadata) = &self.metadata {
+            hasher.update(PRESENT);
             for (path, tags) in &metadata.tags {
                 hasher.update(path);
                 tags.iter().for_each(|tag| hasher.update(tag));
@@ -168,8 +171,9 @@ impl Contract {
             hash_map(&metadata.properties, hasher);
             metadata.sensitive.iter().for_each(|key| hasher.update(key));
         }
-        self.rules().for_each(|rule| rule.hash(hasher));
         if let Some(rule_set) = &self.rule_set {
+            hasher.update(PRESENT);
+            self.rules().for_each(|rule| rule.hash(hasher));
             hasher.update(rule_set.enable_at.as_deref().unwrap_or_default());
         }
     }

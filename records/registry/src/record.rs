@@ -184,8 +184,7 @@ impl SchemaValue {
             contract: Contract {
                 metadata: self.metadata,
                 rule_set: self.rule_set,
-            }
-            .without_empty_parts(),
+            },
         }
     }
 }

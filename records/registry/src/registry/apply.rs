@@ -95,6 +95,9 @@ impl Registry {
         let id = key.subject.id(value.id);
         let stored_guid = value.stored_guid();
         let mut definition = value.into_definition();
+        // Another registry may have stored empty metadata or rules. They count for its GUID, and for nothing else.
+        let guid = stored_guid.unwrap_or_else(|| definition.guid());
+        definition.contract = definition.contract.without_empty_parts();
         // The first schema stays, because consumers have cached it.
         if let Some(stored) = self.schemas.get(&id)
             && !stored.definition.has_same_schema(&definition)
@@ -107,7 +110,6 @@ impl Registry {
         self.remove_version(&key);
         self.raise_highest_id(id.context.clone(), id.id);
         let stored = self.schemas.entry(id.clone()).or_insert_with(|| {
-            let guid = stored_guid.unwrap_or_else(|| definition.guid());
             add_to_index(&mut self.ids_by_guid, guid, id.clone());
             for reference in &definition.references {
                 add_to_index(

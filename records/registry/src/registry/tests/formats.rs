@@ -116,10 +116,21 @@ fn a_guid_is_the_stored_one_or_the_md5_of_all_parts() {
         [Ok(1), Ok(2)]
     );
     let registry = bed.compacted(bed.log.len()).registry;
-    // printf '"int"nf\0\0\0\2pathABkvkrTRANSFORMWRITECELx>1\1' | md5sum
+    // printf '"int"nf\0\0\0\2\1pathABkvk\1rTRANSFORMWRITECELx>1\1' | md5sum
     assert_eq!(
-        registry.ids_with(Guid(0xb76bd2a7f50603208f17e60e590a7575))[0].id,
+        registry.ids_with(Guid(0x0fce74b3d81fe12f1c471c14224986ce))[0].id,
         Id(1)
     );
     assert_eq!(registry.ids_with(Guid(7))[0].id, Id(2));
+}
+
+#[test]
+fn empty_metadata_of_another_registry_counts_for_the_guid() {
+    let bed = replayed(
+        "{'keytype':'SCHEMA','subject':'a','version':1,'magic':1} \
+            {'subject':'a','version':1,'id':1,'schema':'[]','metadata':{}}",
+    );
+    // printf '[]\1' | md5sum
+    let guid = Guid(0xc4b799f94e56d9d16f920384bdf28df3);
+    assert_eq!(bed.registry.ids_with(guid)[0].id, Id(1));
 }

@@ -4,6 +4,7 @@
 //! printed and parsed again, so both forms pass the same checks.
 
 mod builtin;
+mod bytes_defaults;
 mod compatibility;
 mod descriptor;
 mod imports;
@@ -16,6 +17,7 @@ mod options;
 mod print;
 mod record_types;
 mod text;
+mod tokens;
 mod visit;
 
 use base64::Engine as _;

@@ -11,7 +11,7 @@ use prost_reflect::{
 use prost_types::UninterpretedOption;
 use prost_types::uninterpreted_option::NamePart;
 
-use super::irregular_packages::is_name_character;
+use super::tokens::is_name_character;
 use super::{File, names, oneof_of, options, root_of, text, visit};
 use crate::problem::Problem;
 use crate::source::is_identifier;

@@ -3,16 +3,12 @@
 //! Kafka Connect names packages after servers and tables, and Confluent's registry accepts that. The parser does not, so it
 //! gets a text in which these names are escaped.
 
+use super::tokens::{self, Token, is_name_character};
 use super::{File, visit};
 
 /// A text that already has one of these is not escaped, so escaping can be undone.
 const HYPHEN: &str = "__klamm_hyphen__";
 const BEFORE_DIGIT: &str = "__klamm_digit__";
-
-/// Whether a character can be part of a package or of a type's full name.
-pub(super) fn is_name_character(character: char) -> bool {
-    character.is_ascii_alphanumeric() || "_-.".contains(character)
-}
 
 /// Escapes the package, and the types of fields. Lines keep their numbers. `None` if nothing needs escaping.
 pub(super) fn escape(text: &str) -> Option<String> {
@@ -21,10 +17,7 @@ pub(super) fn escape(text: &str) -> Option<String> {
     }
     let mut escaped = String::with_capacity(text.len());
     let mut previous = "";
-    let mut rest = text;
-    while !rest.is_empty() {
-        let token = &rest[..token_length(rest)];
-        rest = &rest[token.len()..];
+    for Token { text: token, rest } in tokens::of(text) {
         if token.starts_with(is_name_character) && (previous == "package" || is_type(token, rest)) {
             escaped.push_str(&escape_name(token));
         } else {
@@ -63,30 +56,4 @@ fn is_type(word: &str, rest: &str) -> bool {
     word.contains('.')
         && after_name.len() < at_name.len()
         && after_name.trim_start().starts_with('=')
-}
-
-/// The length of the word, string, comment or other character with which `text` begins.
-fn token_length(text: &str) -> usize {
-    let first = text.chars().next().expect("the text is not empty");
-    let length = match first {
-        '/' if text.starts_with("//") => text.find('\n'),
-        '/' if text.starts_with("/*") => text[2..].find("*/").map(|inner| inner + "/**/".len()),
-        '"' | '\'' => string_length(text, first),
-        _ if is_name_character(first) => text.find(|character| !is_name_character(character)),
-        _ => Some(first.len_utf8()),
-    };
-    length.unwrap_or(text.len())
-}
-
-fn string_length(text: &str, quote: char) -> Option<usize> {
-    let mut characters = text.char_indices().skip(1);
-    while let Some((position, character)) = characters.next() {
-        if character == quote {
-            return Some(position + 1);
-        }
-        if character == '\\' {
-            characters.next();
-        }
-    }
-    None
 }

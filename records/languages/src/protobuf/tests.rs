@@ -176,6 +176,17 @@ fn a_package_may_have_hyphens_and_leading_digits() {
 }
 
 #[test]
+fn the_default_of_bytes_may_lack_its_quotes() {
+    let text = proto2(
+        "optional bytes a = 1 [default = x1]; optional int32 bytes = 2 [default = 5];
+        optional bytes c = 3 [default = 'y']; oneof o { bytes d = 4 [default = 7]; }",
+    );
+    for expected in ["= 'x1']", "= 5]", "= 'y']", "= '7']"] {
+        check_all_forms(&text, expected);
+    }
+}
+
+#[test]
 fn field_names_may_differ_only_in_underscores() {
     for [first, second] in [
         ["id", "_id"],

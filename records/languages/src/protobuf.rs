@@ -5,6 +5,7 @@
 
 mod builtin;
 mod bytes_defaults;
+mod client_forms;
 mod compatibility;
 mod descriptor;
 mod imports;
@@ -35,6 +36,8 @@ const OWN_NAME: &str = "default";
 #[derive(Debug)]
 pub(crate) struct ProtobufSchema {
     own: LinkedFile,
+    /// Whether the file was sent as a descriptor instead of a text.
+    is_descriptor: bool,
     /// The referenced files, with full names.
     imported: Vec<File>,
 }
@@ -57,7 +60,11 @@ impl ProtobufSchema {
         let own = linker.add(OWN_NAME, source.text)?;
         match own.descriptor {
             Err(problem) if strictness == Strictness::New => Err(problem),
-            _ => Ok(Self { own, imported }),
+            _ => Ok(Self {
+                own,
+                is_descriptor: link::descriptor_in(source.text).is_some(),
+                imported,
+            }),
         }
     }
 

@@ -75,6 +75,24 @@ impl Schema {
         }
     }
 
+    /// Whether Confluent's registry would store this schema in this format as `stored`, which lacks some of its parts.
+    pub fn is_reduced_to(&self, stored: &Self, format: Format) -> bool {
+        match (&self.0, &stored.0) {
+            (Language::Protobuf(own), Language::Protobuf(stored)) => {
+                own.is_reduced_to(stored, format)
+            }
+            _ => false,
+        }
+    }
+
+    /// The schema that a client's records follow if the client asks for normalization; `None` if that is this one.
+    pub fn text_for_normalizing_client(&self) -> Option<String> {
+        match &self.0 {
+            Language::Protobuf(schema) => schema.text_for_normalizing_client(),
+            Language::Avro(_) | Language::Json(_) => None,
+        }
+    }
+
     /// The types of records that have a name. A type appears once for each way to select it.
     pub fn record_types(&self) -> Vec<RecordType> {
         let name = match &self.0 {

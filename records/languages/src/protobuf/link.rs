@@ -40,8 +40,7 @@ impl Linker {
 
     /// Adds a text or a descriptor in base 64, after the files that it imports.
     pub(super) fn add(&mut self, name: &str, content: &str) -> Result<LinkedFile, Problem> {
-        // A text with any statement has a `;` or a `{`, which base 64 lacks.
-        let Ok(bytes) = BASE64_STANDARD.decode(content.trim()) else {
+        let Some(bytes) = descriptor_in(content) else {
             return self.add_text(name, content);
         };
         // The options are declared in the file itself or in its imports, so a first pass has to learn them.
@@ -130,6 +129,12 @@ impl Linker {
             });
         });
     }
+}
+
+/// Decodes a descriptor in base 64; `None` for a text.
+pub(super) fn descriptor_in(content: &str) -> Option<Vec<u8>> {
+    // A text with any statement has a `;` or a `{`, which base 64 lacks.
+    BASE64_STANDARD.decode(content.trim()).ok()
 }
 
 /// Translates the location of an error. It alternates between the number of a list in the descriptor, and a position in

@@ -88,7 +88,14 @@ impl Registry {
             definition.references.sort();
             definition.references.dedup();
         }
-        let schema = self.parse(&subject, &definition, Strictness::Stored)?;
+        let mut schema = self.parse(&subject, &definition, Strictness::Stored)?;
+        // Only the request counts here: a client does not know whether the subject's configuration normalizes.
+        if proposal.normalize
+            && let Some(text) = schema.text_for_normalizing_client()
+        {
+            definition.text = text;
+            schema = self.parse(&subject, &definition, Strictness::Stored)?;
+        }
         definition.text = schema.print(format)?;
         let previous = latest
             .map(|latest| latest.contract.clone().without_version())
@@ -139,6 +146,7 @@ impl Registry {
                 || stored
                     .print(candidate.format)
                     .is_ok_and(|text| text == wanted.text)
+                || candidate.schema.is_reduced_to(&stored, candidate.format)
         })
     }
 }

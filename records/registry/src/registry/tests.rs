@@ -3,6 +3,7 @@
 mod accepting;
 mod formats;
 mod histories;
+mod protobuf;
 mod requests;
 
 use std::collections::BTreeMap;

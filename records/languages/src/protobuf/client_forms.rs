@@ -1,0 +1,57 @@
+//! The forms in which serializers send a file, and in which Confluent's registry stores them.
+//!
+//! A record names its message by position. Generated code has a nested message for each map, the *entry*, which a text with
+//! `map<…>` lacks. So the messages that follow a map have two positions:
+//!
+//! | client | sends | counts entries |
+//! |---|---|---|
+//! | Python, Node | a descriptor | always |
+//! | Java | a text with entries | unless it asks for normalization |
+
+use super::{File, ProtobufSchema, normalize, options, print, visit};
+use crate::schema::Format;
+
+impl ProtobufSchema {
+    /// The text with the positions that a client uses if it asks for normalization; `None` if they are unchanged.
+    pub(crate) fn text_for_normalizing_client(&self) -> Option<String> {
+        if self.is_descriptor {
+            return None;
+        }
+        let mut file = self.own.written.clone();
+        move_entries_last(&mut file);
+        (file != self.own.written).then(|| print::file(&file))
+    }
+
+    /// Whether Confluent's registry stores this file as `stored`. It drops parts that Klamm keeps, and its clients have to
+    /// find their schemas after a move.
+    pub(crate) fn is_reduced_to(&self, stored: &Self, format: Format) -> bool {
+        let mut own = self.own.resolved.clone();
+        let mut stored = stored.own.resolved.clone();
+        if self.is_descriptor {
+            remove_custom_options(&mut own);
+        }
+        if format == Format::Normalized {
+            // Not in the stored file: Java would find one whose entries count.
+            move_entries_last(&mut own);
+            normalize::file(&mut own);
+            normalize::file(&mut stored);
+        }
+        print::file(&own) == print::file(&stored)
+    }
+}
+
+fn move_entries_last(file: &mut File) {
+    visit::messages(file, |_, message| {
+        message.nested_type.sort_by_key(options::is_map_entry)
+    });
+}
+
+/// Keeps the standard options and those of `confluent/meta.proto`.
+fn remove_custom_options(file: &mut File) {
+    visit::options(file, |list| {
+        list.options.retain(|option| {
+            let first = option.name.first();
+            first.is_none_or(|part| !part.is_extension || part.name_part.starts_with("confluent."))
+        });
+    });
+}

@@ -6,14 +6,17 @@
 //! Invariant: requests never see a partly loaded log. A new copy is built beside the old one, and then replaces it.
 
 use std::cell::{Cell, RefCell};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join;
+use futures_util::{Stream, StreamExt, stream};
 use klamm_data_plane::background::Background;
 use klamm_data_plane::counters::Counters;
+use klamm_data_plane::peer::SchemasChunk;
 use klamm_model::Offset;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, Notify, Semaphore, oneshot};
@@ -36,6 +39,8 @@ const MIRROR_TIME: Duration = Duration::from_secs(3);
 const READERS_MAX: usize = 2;
 /// One more than for requests, so that records can always be applied.
 pub(crate) const THREADS_MAX: usize = READERS_MAX + 1;
+/// The chunks that are parsed at the same time. Parsing one takes twice as long as applying it.
+const PARSED_AT_ONCE: usize = 2;
 
 type SharedState = Arc<RwLock<LogState>>;
 
@@ -204,8 +209,8 @@ impl Follower {
 
     async fn load(&self, source: ReadSource) -> Result<SharedState, Unavailable> {
         let state = SharedState::default();
-        if let Some(first) = self.read_chunk(source, Offset::ZERO).await? {
-            self.apply(&state, first).await;
+        if let Some(first) = self.host.read(source, Offset::ZERO).await? {
+            self.apply(&state, self.parse(first).await?).await;
             if !self.read_to_end(&state, source).await? {
                 return Err("_schemas was replaced while it was read".into());
             }
@@ -220,8 +225,9 @@ impl Follower {
         source: ReadSource,
     ) -> Result<bool, Unavailable> {
         let from = state.read().next_offset();
-        let mut next = self.read_chunk(source, from).await?;
-        while let Some(chunk) = next {
+        let mut chunks = pin!(self.chunks(source, from));
+        let mut next = chunks.next().await;
+        while let Some(chunk) = next.transpose()? {
             if !state.read().is_continued_by(&chunk) {
                 return Ok(false);
             }
@@ -229,28 +235,42 @@ impl Follower {
                 self.apply(state, chunk).await;
                 return Ok(true);
             }
-            // Parsing takes about as long as applying. The records are applied even if the next read fails.
-            let reading = self.read_chunk(source, chunk.next.offset);
-            let ((), read) = join(self.apply(state, chunk), reading).await;
-            next = read?;
+            // The stream reads ahead only while it is polled.
+            ((), next) = join(self.apply(state, chunk), chunks.next()).await;
         }
         Ok(state.read().end.is_none())
     }
 
-    async fn read_chunk(
+    /// The log from an offset. The stream ends with the log, after an error, or if there is no topic.
+    fn chunks(
         &self,
         source: ReadSource,
         from: Offset,
-    ) -> Result<Option<ParsedChunk>, Unavailable> {
-        let parsed = match self.host.read(source, from).await? {
-            None => return Ok(None),
-            // Most reads find nothing new, and need no other thread.
-            Some(chunk) if chunk.batches.is_empty() => ParsedChunk::new(chunk),
-            Some(chunk) => self.background.run(|| ParsedChunk::new(chunk)).await,
+    ) -> impl Stream<Item = Result<ParsedChunk, Unavailable>> {
+        let reads = stream::try_unfold(Some(from), move |from| async move {
+            let Some(from) = from else {
+                return Ok(None);
+            };
+            let chunk = self.host.read(source, from).await?;
+            Ok::<_, Unavailable>(chunk.map(|chunk| {
+                let next = (chunk.next < chunk.end).then_some(chunk.next);
+                (chunk, next)
+            }))
+        });
+        // Unlike `try_buffered`, this passes on the earlier chunks before the error of a read.
+        reads
+            .map(move |read| async move { self.parse(read?).await })
+            .buffered(PARSED_AT_ONCE)
+    }
+
+    async fn parse(&self, chunk: SchemasChunk) -> Result<ParsedChunk, Unavailable> {
+        // Most reads find nothing new, and need no other thread.
+        let parsed = if chunk.batches.is_empty() {
+            ParsedChunk::new(chunk)
+        } else {
+            self.background.run(|| ParsedChunk::new(chunk)).await
         };
-        parsed
-            .map(Some)
-            .map_err(|error| Unavailable(format!("a batch of _schemas is damaged: {error}")))
+        parsed.map_err(|error| Unavailable(format!("a batch of _schemas is damaged: {error}")))
     }
 
     async fn apply(&self, state: &SharedState, chunk: ParsedChunk) {

@@ -3,9 +3,9 @@
 //! ```text
 //! {"keytype":"SCHEMA","subject":"a","version":1,"magic":1}   {"subject":"a","version":1,"id":7,"schema":"…","deleted":false}
 //! {"keytype":"CONFIG","subject":"a","magic":0}               {"subject":"a","compatibilityLevel":"FULL"}
-//! {"keytype":"KLAMM_HIGHEST_ID","subject":":.c:","magic":0}  {"id":7}
+//! {"keytype":"NOOP","klammHighestId":":.c:","magic":0}       {"id":7}
 //! ```
-//! Compaction compares keys as bytes, so their members have Confluent's order. Confluent's registry skips the last type.
+//! Compaction compares keys as bytes, so their members have Confluent's order. Other registries ignore the last record.
 
 mod parsed;
 
@@ -64,9 +64,16 @@ pub(crate) enum Key {
         tenant: String,
         context: String,
     },
-    /// No id of the context up to the one in the value is assigned again.
+    /// Means nothing to other registries. Confluent's stops at a key type that it does not know, so Klamm extends this one.
+    #[serde(rename_all = "camelCase")]
+    Noop {
+        /// No id of this context up to the one in the value is assigned again.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        klamm_highest_id: Option<Subject>,
+    },
+    /// The key for the highest id in format version 15. It is only read.
     KlammHighestId(ScopeKey),
-    /// Such as `NOOP`.
+    /// Such as `ASSOC`.
     #[serde(other)]
     Other,
 }
@@ -197,7 +204,7 @@ pub(crate) struct ModeValue {
     pub(crate) mode: Mode,
 }
 
-/// The value for [`Key::KlammHighestId`].
+/// The value for the highest id of a context.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct HighestIdValue {
     pub(crate) id: Id,
@@ -238,7 +245,10 @@ impl Record {
     }
 
     pub(crate) fn highest_id(context: &Subject, id: Id) -> Self {
-        Self::new(&Key::KlammHighestId(context.into()), &HighestIdValue { id })
+        let key = Key::Noop {
+            klamm_highest_id: Some(context.clone()),
+        };
+        Self::new(&key, &HighestIdValue { id })
     }
 
     /// For records with content from a request.

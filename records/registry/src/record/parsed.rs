@@ -74,6 +74,10 @@ impl Change {
             ),
             Key::ClearSubject(scope) => Self::RemoveDeleted(scope.subject),
             Key::Context { context, .. } => Self::Context(Subject::of_context(&context)),
+            Key::Noop { klamm_highest_id } => match klamm_highest_id {
+                Some(context) => Self::HighestId(context, id()?),
+                None => Self::Nothing,
+            },
             Key::KlammHighestId(scope) => Self::HighestId(scope.subject, id()?),
             Key::Other => Self::Nothing,
         })

@@ -79,7 +79,11 @@ impl Registry {
             Key::Context { context, .. } => {
                 self.contexts.remove(&Subject::of_context(context));
             }
-            Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::KlammHighestId(_) | Key::Other => {}
+            Key::DeleteSubject(_)
+            | Key::ClearSubject(_)
+            | Key::Noop { .. }
+            | Key::KlammHighestId(_)
+            | Key::Other => {}
         }
     }
 

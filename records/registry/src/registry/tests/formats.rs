@@ -39,11 +39,22 @@ fn records_have_the_keys_of_confluent() {
             {'subject':':.c:a','version':1,'id':1,'schemaType':'JSON','schema':'{}','deleted':false}
          {'keytype':'CONFIG','magic':0} {'compatibilityLevel':'FULL'}
          {'keytype':'DELETE_SUBJECT','subject':':.c:a','magic':0} {'subject':':.c:a','version':1}
-         {'keytype':'KLAMM_HIGHEST_ID','subject':':.c:','magic':0} {'id':1}
+         {'keytype':'NOOP','klammHighestId':':.c:','magic':0} {'id':1}
          {'keytype':'SCHEMA','subject':':.c:a','version':1,'magic':1}
          {'keytype':'MODE','subject':':.c:','magic':0} {'subject':':.c:','mode':'IMPORT'}",
     );
     assert_eq!(bed.log, expected);
+}
+
+#[test]
+fn both_keys_for_the_highest_id_are_read() {
+    for key in [
+        "{'keytype':'NOOP','klammHighestId':'','magic':0}",
+        "{'keytype':'KLAMM_HIGHEST_ID','magic':0}",
+    ] {
+        let mut bed = replayed(&format!("{key} {{'id':7}}"));
+        assert_eq!(bed.register(&avro("a", "'int'")), "v1 id8");
+    }
 }
 
 #[test]

@@ -75,13 +75,11 @@ impl Schema {
         }
     }
 
-    /// Whether Confluent's registry would store this schema in this format as `stored`, which lacks some of its parts.
-    pub fn is_reduced_to(&self, stored: &Self, format: Format) -> bool {
-        match (&self.0, &stored.0) {
-            (Language::Protobuf(own), Language::Protobuf(stored)) => {
-                own.is_reduced_to(stored, format)
-            }
-            _ => false,
+    /// The text that Confluent's registry stores for this schema in this format; `None` unless that lacks some of its parts.
+    pub fn reduced_text(&self, format: Format) -> Option<String> {
+        match &self.0 {
+            Language::Protobuf(schema) => schema.reduced_text(format),
+            Language::Avro(_) | Language::Json(_) => None,
         }
     }
 

@@ -8,7 +8,7 @@
 //! | Python, Node | a descriptor | always |
 //! | Java | a text with entries | unless it asks for normalization |
 
-use super::{File, ProtobufSchema, normalize, options, print, visit};
+use super::{File, ProtobufSchema, options, print, visit};
 use crate::schema::Format;
 
 impl ProtobufSchema {
@@ -22,21 +22,16 @@ impl ProtobufSchema {
         (file != self.own.written).then(|| print::file(&file))
     }
 
-    /// Whether Confluent's registry stores this file as `stored`. It drops parts that Klamm keeps, and its clients have to
-    /// find their schemas after a move.
-    pub(crate) fn is_reduced_to(&self, stored: &Self, format: Format) -> bool {
-        let mut own = self.own.resolved.clone();
-        let mut stored = stored.own.resolved.clone();
+    /// The text that Confluent's registry stores for this file; `None` unless that lacks some of its parts.
+    pub(crate) fn reduced_text(&self, format: Format) -> Option<String> {
+        let mut file = self.own.written.clone();
         if self.is_descriptor {
-            remove_custom_options(&mut own);
+            remove_custom_options(&mut file);
         }
         if format == Format::Normalized {
-            // Not in the stored file: Java would find one whose entries count.
-            move_entries_last(&mut own);
-            normalize::file(&mut own);
-            normalize::file(&mut stored);
+            move_entries_last(&mut file);
         }
-        print::file(&own) == print::file(&stored)
+        (file != self.own.written).then(|| print::file(&file))
     }
 }
 

@@ -121,14 +121,41 @@ impl Registry {
         let has_a_contract = |entry: &&VersionEntry| {
             has_contract(entry, &candidate.full_contract) || has_contract(entry, contract)
         };
-        let mut versions = versions.iter().filter(has_a_contract);
+        let versions = versions.iter().filter(has_a_contract);
+        let equivalent_to = |candidate: &Candidate| {
+            versions
+                .clone()
+                .find(|entry| self.is_equivalent(candidate, entry))
+        };
         // Most requests have the stored text, and need nothing else parsed.
         let identical = versions
             .clone()
             .find(|entry| entry.definition.has_same_schema(&candidate.definition));
+        // The reduced form comes next. Java may have added a complete version of an imported file, but the schemas of this
+        // client reference the reduced one.
         identical
-            .or_else(|| versions.find(|entry| self.is_equivalent(candidate, entry)))
+            .or_else(|| equivalent_to(&self.reduced(candidate)?))
+            .or_else(|| equivalent_to(candidate))
             .cloned()
+    }
+
+    /// The candidate as Confluent's registry stores it, if that differs. Clients have to find such versions after a move.
+    fn reduced(&self, candidate: &Candidate) -> Option<Candidate> {
+        let mut definition = Definition {
+            text: candidate.schema.reduced_text(candidate.format)?,
+            ..candidate.definition.clone()
+        };
+        let schema = self
+            .parse(&candidate.subject, &definition, Strictness::Stored)
+            .ok()?;
+        definition.text = schema.print(candidate.format).ok()?;
+        Some(Candidate {
+            subject: candidate.subject.clone(),
+            definition,
+            full_contract: candidate.full_contract.clone(),
+            schema,
+            format: candidate.format,
+        })
     }
 
     fn is_equivalent(&self, candidate: &Candidate, entry: &VersionEntry) -> bool {
@@ -146,7 +173,6 @@ impl Registry {
                 || stored
                     .print(candidate.format)
                     .is_ok_and(|text| text == wanted.text)
-                || candidate.schema.is_reduced_to(&stored, candidate.format)
         })
     }
 }

@@ -77,6 +77,9 @@ fn a_descriptor_finds_the_text_from_which_confluent_has_dropped_custom_options()
     let custom = with_options(", (pii) = true");
     assert_eq!(bed.look_up(&descriptor(&custom)), "v1 id1");
     assert_eq!(bed.look_up(&file(&custom)), "40403");
+    // A text that spells the option differently, as Java's does.
+    bed.register(&file(&with_options(", (.pii) = true")));
+    assert_eq!(bed.look_up(&descriptor(&custom)), "v1 id1");
     let tagged = with_options(", (confluent.field_meta).tags = 'PII'");
     assert_eq!(bed.look_up(&descriptor(&tagged)), "40403");
 }

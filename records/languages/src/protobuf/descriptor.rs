@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use prost_reflect::{
-    DescriptorPool, DynamicMessage, EnumValueDescriptor, Kind, ReflectMessage as _, Value,
+    DescriptorPool, DynamicMessage, EnumValueDescriptor, Kind, MapKey, ReflectMessage as _, Value,
 };
 use prost_types::UninterpretedOption;
 use prost_types::uninterpreted_option::NamePart;
@@ -216,34 +216,50 @@ fn literal(value: &Value, kind: &Kind) -> String {
             None => number.to_string(),
         },
         Value::Message(message) => message_literal(message),
-        Value::List(elements) => format!(
-            "[{}]",
-            joined(elements.iter().map(|element| literal(element, kind)))
-        ),
+        Value::List(_) | Value::Map(_) => format!("[{}]", elements_of(value, kind).join(", ")),
+    }
+}
+
+/// The literals of the elements of a list or a map. Any other value is its only element.
+fn elements_of(value: &Value, kind: &Kind) -> Vec<String> {
+    match value {
+        Value::List(elements) => elements
+            .iter()
+            .map(|element| literal(element, kind))
+            .collect(),
         Value::Map(entries) => {
             let value_kind = map_value_kind(kind);
-            let entries = BTreeMap::from_iter(entries)
+            let entry_literal = |(key, value): (&MapKey, &Value)| {
+                let key = literal(&key.clone().into(), kind);
+                format!("{{ key: {key}, value: {} }}", literal(value, &value_kind))
+            };
+            BTreeMap::from_iter(entries)
                 .into_iter()
-                .map(|(key, value)| {
-                    let key = literal(&key.clone().into(), kind);
-                    format!("{{ key: {key}, value: {} }}", literal(value, &value_kind))
-                });
-            format!("[{}]", joined(entries))
+                .map(entry_literal)
+                .collect()
         }
+        _ => vec![literal(value, kind)],
     }
 }
 
 fn message_literal(message: &DynamicMessage) -> String {
-    let members = members_of(message).map(|Member { name, kind, value }| match name.is_extension {
-        true => format!("[{}]: {}", name.name_part, literal(value, &kind)),
-        false => format!("{}: {}", name.name_part, literal(value, &kind)),
-    });
-    match joined(members) {
-        members if members.is_empty() => "{ }".to_owned(),
-        members => format!("{{ {members} }}"),
+    // KafkaJS's parser fails at a list of messages in brackets, so the member is repeated instead. Confluent's own options
+    // keep the form that its registry gives them.
+    let is_custom = message.descriptor().package_name() != "confluent";
+    let mut members = Vec::new();
+    for Member { name, kind, value } in members_of(message) {
+        let name = match name.is_extension {
+            true => format!("[{}]", name.name_part),
+            false => name.name_part,
+        };
+        let literals = match kind {
+            Kind::Message(_) if is_custom => elements_of(value, &kind),
+            _ => vec![literal(value, &kind)],
+        };
+        members.extend(literals.iter().map(|literal| format!("{name}: {literal}")));
     }
-}
-
-fn joined(parts: impl Iterator<Item = String>) -> String {
-    parts.collect::<Vec<_>>().join(", ")
+    match members.is_empty() {
+        true => "{ }".to_owned(),
+        false => format!("{{ {} }}", members.join(", ")),
+    }
 }

@@ -149,6 +149,19 @@ fn built_in_options_need_no_import() {
 }
 
 #[test]
+fn a_list_of_messages_in_a_custom_option_is_printed_without_brackets() {
+    let text = "import 'google/protobuf/descriptor.proto';
+        message O { repeated O rules = 1; repeated int32 numbers = 2; map<int32, O> named = 3; }
+        extend google.protobuf.FileOptions { optional O o = 5000; }
+        option (o) = { rules: [{ numbers: 1 }, {}], named: [{ key: 2, value: {} }, { key: 1, value: {} }] };";
+    let descriptor = PROTOBUF.print(text, Format::Serialized);
+    let printed = PROTOBUF.print(&descriptor, Format::Canonical);
+    let expected = "{ rules: { numbers: [1] }, rules: { }, named: { key: 1, value: { } }, named: { key: 2, value: { } } }";
+    assert!(printed.contains(expected), "{printed}");
+    assert!(PROTOBUF.are_equivalent(text, &printed));
+}
+
+#[test]
 fn a_part_of_the_package_does_not_hide_a_full_name() {
     for dot in ["", "."] {
         let text = format!(

@@ -5,8 +5,11 @@
 //!
 //! | client | sends | counts entries |
 //! |---|---|---|
-//! | Python, Node | a descriptor | always |
 //! | Java | a text with entries | unless it asks for normalization |
+//! | Python | a descriptor | always |
+//! | Node | a descriptor | never |
+//!
+//! A descriptor does not say which client has sent it. Its entries always count, so Node's records can name a wrong message.
 
 use super::{File, ProtobufSchema, options, print, visit};
 use crate::schema::Format;

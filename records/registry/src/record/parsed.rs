@@ -39,6 +39,8 @@ impl ParsedRecord {
     /// Parses a record. Only an unreadable key fails here; an unreadable value fails when it is applied.
     pub fn new(key_bytes: &[u8], value: Option<&[u8]>) -> Result<Self, SkippedRecord> {
         let key: Key = from_slice(key_bytes)?;
+        // Karapace deletes an entry with an empty value.
+        let value = value.filter(|value| !value.is_empty());
         let is_spelled_differently = key != Key::Other && key.encode() != key_bytes;
         Ok(Self {
             other_spelling: is_spelled_differently.then(|| key_bytes.to_vec()),

@@ -78,6 +78,16 @@ fn entries_with_other_keys_stay_deleted_after_compaction() {
 }
 
 #[test]
+fn an_empty_value_is_a_tombstone() {
+    let mut bed = replayed("{'keytype':'CONFIG','magic':0} {'compatibilityLevel':'NONE'}");
+    bed.append(Record {
+        key: bed.log[0].key.clone(),
+        value: Some(Vec::new()),
+    });
+    assert_eq!(bed.registry, Registry::default());
+}
+
+#[test]
 fn clearing_removes_only_soft_deleted_versions() {
     let bed = replayed(
         "{'keytype':'SCHEMA','subject':'a','version':1,'magic':1} {'subject':'a','version':1,'id':1,'schema':'1'}

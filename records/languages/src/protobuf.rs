@@ -4,7 +4,6 @@
 //! printed and parsed again, so both forms pass the same checks.
 
 mod builtin;
-mod bytes_defaults;
 mod client_forms;
 mod compatibility;
 mod descriptor;
@@ -12,6 +11,7 @@ mod imports;
 mod irregular_packages;
 mod lenient;
 mod link;
+mod misprints;
 mod names;
 mod normalize;
 mod options;

@@ -200,6 +200,20 @@ fn the_default_of_bytes_may_lack_its_quotes() {
 }
 
 #[test]
+fn the_texts_that_karapace_prints_for_descriptors_are_accepted() {
+    let text = "option optimize_for = 2; message M { reserved 2, 5 to 7, \"a\", 'b'; optional int32 optimize_for = 1; }";
+    for expected in [
+        "CODE_SIZE",
+        "reserved 5 to 7;",
+        "reserved 'a';",
+        "reserved 'b';",
+        "optimize_for = 1;",
+    ] {
+        check_all_forms(text, expected);
+    }
+}
+
+#[test]
 fn field_names_may_differ_only_in_underscores() {
     for [first, second] in [
         ["id", "_id"],

@@ -3,7 +3,7 @@
 use prost_types::DescriptorProto;
 use prost_types::field_descriptor_proto::Type;
 
-use super::{File, bytes_defaults, irregular_packages, options, root_of, visit};
+use super::{File, irregular_packages, misprints, options, root_of, visit};
 use crate::problem::{Path, Problem};
 use crate::source::{check_name_length, without_byte_order_mark};
 
@@ -14,7 +14,7 @@ const DEPTH_MAX: usize = 32;
 pub(super) const NO_EDITIONS: &str = "editions are not supported: use proto2 or proto3";
 
 pub(super) fn parse(name: &str, text: &str) -> Result<File, Problem> {
-    let text = &bytes_defaults::quote(without_byte_order_mark(text));
+    let text = &misprints::correct(without_byte_order_mark(text));
     let escaped = irregular_packages::escape(text);
     let text = escaped.as_deref().unwrap_or(text);
     let mut file = protox_parse::parse(name, text).map_err(|error| {

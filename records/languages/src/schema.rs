@@ -75,11 +75,11 @@ impl Schema {
         }
     }
 
-    /// The text that Confluent's registry stores for this schema in this format; `None` unless that lacks some of its parts.
-    pub fn reduced_text(&self, format: Format) -> Option<String> {
+    /// The texts that other registries store for this schema in this format, if they lack some of its parts.
+    pub fn reduced_texts(&self, format: Format) -> Vec<String> {
         match &self.0 {
-            Language::Protobuf(schema) => schema.reduced_text(format),
-            Language::Avro(_) | Language::Json(_) => None,
+            Language::Protobuf(schema) => schema.reduced_texts(format),
+            Language::Avro(_) | Language::Json(_) => Vec::new(),
         }
     }
 

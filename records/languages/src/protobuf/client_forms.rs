@@ -1,4 +1,4 @@
-//! The forms in which serializers send a file, and in which Confluent's registry stores them.
+//! The forms in which serializers send a file, and in which other registries store them.
 //!
 //! A record names its message by position. Generated code has a nested message for each map, the *entry*, which a text with
 //! `map<…>` lacks. So the messages that follow a map have two positions:
@@ -25,17 +25,29 @@ impl ProtobufSchema {
         (file != self.own.written).then(|| print::file(&file))
     }
 
-    /// The text that Confluent's registry stores for this file; `None` unless that lacks some of its parts.
-    pub(crate) fn reduced_text(&self, format: Format) -> Option<String> {
-        let mut file = self.own.written.clone();
+    /// The texts that other registries store for this file, if they lack some of its parts.
+    pub(crate) fn reduced_texts(&self, format: Format) -> Vec<String> {
+        let mut at_confluent = self.own.written.clone();
+        let mut at_karapace = self.own.written.clone();
         if self.is_descriptor {
-            remove_custom_options(&mut file);
+            remove_custom_options(&mut at_confluent);
+            // Karapace drops more options, but a client that adds tags for a rule has to get a new version.
+            remove_custom_options(&mut at_karapace);
+            unmark_entries(&mut at_karapace);
         }
         if format == Format::Normalized {
-            move_entries_last(&mut file);
+            move_entries_last(&mut at_confluent);
         }
-        (file != self.own.written).then(|| print::file(&file))
+        let mut files = vec![at_confluent, at_karapace];
+        files.dedup();
+        files.retain(|file| *file != self.own.written);
+        files.iter().map(print::file).collect()
     }
+}
+
+fn unmark_entries(file: &mut File) {
+    let mark = options::map_entry();
+    visit::options(file, |list| list.options.retain(|option| *option != mark));
 }
 
 fn move_entries_last(file: &mut File) {

@@ -184,9 +184,9 @@ impl<'a> Rules<'a> {
         let Some((reader, writer)) = reader.zip(writer) else {
             return Ok(read.type_name() == written.type_name());
         };
-        // An entry is named after its field, which may be renamed.
-        let is_match = reader.is_map_entry == writer.is_map_entry
-            && (reader.is_map_entry || reader.local_name == writer.local_name);
+        // An entry is named after its field, which may be renamed. Karapace stores entries as ordinary messages.
+        let is_match =
+            (reader.is_map_entry && writer.is_map_entry) || reader.local_name == writer.local_name;
         if is_match {
             comparison.require(
                 Part::Message(read.type_name()),

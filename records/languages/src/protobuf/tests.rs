@@ -314,6 +314,7 @@ fn changes_are_judged_in_both_directions() {
     let check = |old, new, backward, forward| PROTOBUF.check_change(&proto3(old), &proto3(new), backward, forward);
     check("", "int32 a = 1; optional int32 b = 2; map<int32, M> c = 3;", "", "");
     check("int32 a = 1;", "optional int32 renamed = 1;", "", "");
+    check("repeated AEntry a = 1; message AEntry { int32 key = 1; M value = 2; }", "map<int32, M> a = 1;", "", "");
     check("map<int32, M> a = 1;", "map<int64, M> renamed = 1;", "", "");
     check("map<int32, M> a = 1;", "map<string, M> a = 1;", "#/M/AEntry/key", "#/M/AEntry/key");
     check("optional int32 a = 1;", "repeated int32 a = 1;", "#/M/a", "#/M/a");

@@ -131,18 +131,24 @@ impl Registry {
         let identical = versions
             .clone()
             .find(|entry| entry.definition.has_same_schema(&candidate.definition));
-        // The reduced form comes next. Java may have added a complete version of an imported file, but the schemas of this
-        // client reference the reduced one.
+        // After a move, clients have to find what the other registry has stored. That comes next: Java may have added a
+        // complete version of an imported file, but the schemas of this client reference the reduced one.
+        let find_reduced = || {
+            let texts = candidate.schema.reduced_texts(candidate.format);
+            texts
+                .into_iter()
+                .find_map(|text| equivalent_to(&self.with_text(candidate, text)?))
+        };
         identical
-            .or_else(|| equivalent_to(&self.reduced(candidate)?))
+            .or_else(find_reduced)
             .or_else(|| equivalent_to(candidate))
             .cloned()
     }
 
-    /// The candidate as Confluent's registry stores it, if that differs. Clients have to find such versions after a move.
-    fn reduced(&self, candidate: &Candidate) -> Option<Candidate> {
+    /// The candidate with another text; `None` if that is invalid.
+    fn with_text(&self, candidate: &Candidate, text: String) -> Option<Candidate> {
         let mut definition = Definition {
-            text: candidate.schema.reduced_text(candidate.format)?,
+            text,
             ..candidate.definition.clone()
         };
         let schema = self

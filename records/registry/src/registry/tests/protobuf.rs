@@ -64,6 +64,14 @@ fn generated_code_finds_a_file_with_a_map_only_with_normalization() {
 }
 
 #[test]
+fn a_descriptor_finds_the_text_in_which_karapace_has_not_marked_entries() {
+    let mut bed = Bed::default();
+    bed.register(&file(&WITH_ENTRY.replace("option map_entry = true;", "")));
+    assert_eq!(bed.look_up(&descriptor(WITH_ENTRY)), "v1 id1");
+    assert_eq!(bed.look_up(&normalized(descriptor(WITH_ENTRY))), "v1 id1");
+}
+
+#[test]
 fn a_descriptor_finds_the_text_from_which_confluent_has_dropped_custom_options() {
     let with_options = |options: &str| {
         format!(

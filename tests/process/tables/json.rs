@@ -136,8 +136,8 @@ fn invalid_table_settings_are_refused() {
     let unknown = r#"{"properties": {"id": {"type": "int"}}}"#;
     let wrong = create(&[("klamm.table.value.schema", unknown)]);
     assert!(wrong.contains("unknown=\"int\""), "{wrong}");
-    let wrong = create(&[("klamm.table.value.format", "avro")]);
-    assert!(wrong.contains("klamm.schema.registry.url"), "{wrong}");
+    let wrong = create(&[("klamm.table.value.format", "xml")]);
+    assert!(wrong.contains("klamm.table.value.format"), "{wrong}");
     let wrong = create(&[("klamm.table.prefix", "a/!{nothing}/")]);
     assert!(wrong.contains("there is no expression"), "{wrong}");
 }

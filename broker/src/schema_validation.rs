@@ -25,9 +25,6 @@ use self::scan::{IdSet, Part, PartScan, Scope};
 
 /// How long a request may wait for the registry. All later requests of its connection wait too.
 const LOOKUP_TIME: Duration = Duration::from_secs(1);
-/// Each id may need its schema parsed. Small reads let the registry serve others in between, and their results are kept
-/// even if the request runs out of time.
-const IDS_PER_READ: usize = 16;
 /// Bounds the sets of deleted topics while the registry does not change.
 const SETS_MAX: usize = 20_000;
 
@@ -129,19 +126,18 @@ impl SchemaValidation {
         scope: &Scope,
         lookup: &mut Lookup,
     ) -> Result<(), Unavailable> {
-        let wanted = Vec::from_iter(lookup.wanted.iter().copied());
-        for ids in wanted.chunks(IDS_PER_READ).map(<[_]>::to_vec) {
+        let mut ids = Vec::from_iter(lookup.wanted.iter().copied());
+        while !ids.is_empty() {
             let rule = scope.rule();
             let generation = registry.generation();
             let answers = registry.read(Freshness::Known, move |registry| {
-                let answers = ids
-                    .into_iter()
-                    .map(|id| (id, registry.acceptance(id, &rule)));
-                BTreeMap::from_iter(answers.filter(|(_, acceptance)| !acceptance.is_empty()))
+                registry.acceptances(ids, &rule)
             });
             let answers = answers.await?;
-            self.keep(registry, generation, scope, &answers);
-            for (id, acceptance) in answers {
+            ids = answers.remaining;
+            // After each read, so that a request that runs out of time still helps its retry.
+            self.keep(registry, generation, scope, &answers.accepted);
+            for (id, acceptance) in answers.accepted {
                 if acceptance.is_total() {
                     lookup.wanted.remove(&id);
                 }

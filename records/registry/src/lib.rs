@@ -24,6 +24,6 @@ pub use klamm_languages::SchemaId;
 pub use names::{ContextId, Id, PLACEHOLDER, Subject, SubjectVersion, Version};
 pub use record::{ParsedRecord, Record, SkippedRecord};
 pub use registry::{
-    Acceptance, Decision, Deletion, Filter, Force, Proposal, ReferencedSchema, Registration,
-    Registry, SubjectRule, VersionEntry,
+    Acceptance, Acceptances, Decision, Deletion, Filter, Force, Proposal, ReferencedSchema,
+    Registration, Registry, SubjectRule, VersionEntry,
 };

@@ -25,7 +25,7 @@ use crate::config::{Config, Mode};
 use crate::definition::{Definition, Guid};
 use crate::names::{ContextId, Id, Subject, SubjectVersion};
 use crate::record::{Key, Record};
-pub use accepting::{Acceptance, SubjectRule};
+pub use accepting::{Acceptance, Acceptances, SubjectRule};
 pub use deleting::Deletion;
 pub use lookup::Proposal;
 pub use parsing::ReferencedSchema;

@@ -3,6 +3,7 @@
 //! The question is asked for one id at a time. To list all accepted ids for subjects that are named after records, every
 //! schema would have to be parsed.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use klamm_languages::SchemaId;
@@ -10,6 +11,9 @@ use klamm_languages::SchemaId;
 use super::{Filter, Registry, VersionEntry};
 use crate::definition::Guid;
 use crate::names::{Id, Subject};
+
+/// The registered ids that one call of [`Registry::acceptances`] judges. Each may need its schema parsed.
+const REGISTERED_IDS_PER_CALL: usize = 16;
 
 /// The subject under which a record's schema must be registered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,9 +59,43 @@ impl Acceptance {
     }
 }
 
+/// The answers for the first ids of a list.
+#[derive(Debug)]
+pub struct Acceptances {
+    /// The ids with which at least some records are accepted.
+    pub accepted: BTreeMap<SchemaId, Acceptance>,
+    /// The ids that were not judged yet.
+    pub remaining: Vec<SchemaId>,
+}
+
 impl Registry {
+    /// Judges as many ids as a short call allows, so that the registry can serve others in between.
+    ///
+    /// Ids without a schema are cheap, and do not count. A batch of bytes that only look like ids can have a thousand,
+    /// and on a busy machine its request would run out of time if it had to pass between threads for every few.
+    pub fn acceptances(&self, ids: Vec<SchemaId>, rule: &SubjectRule) -> Acceptances {
+        let mut ids = ids.into_iter();
+        let mut accepted = BTreeMap::new();
+        let mut registered_count = 0;
+        while registered_count < REGISTERED_IDS_PER_CALL
+            && let Some(id) = ids.next()
+        {
+            if self.first_version(id).is_some() {
+                registered_count += 1;
+            }
+            let acceptance = self.acceptance(id, rule);
+            if !acceptance.is_empty() {
+                accepted.insert(id, acceptance);
+            }
+        }
+        Acceptances {
+            accepted,
+            remaining: ids.collect(),
+        }
+    }
+
     /// Which records with this id follow the rule. Deleted versions do not count, and aliases are followed.
-    pub fn acceptance(&self, id: SchemaId, rule: &SubjectRule) -> Acceptance {
+    pub(super) fn acceptance(&self, id: SchemaId, rule: &SubjectRule) -> Acceptance {
         let selectors = match rule {
             SubjectRule::Fixed(subject) => self.live_version(subject, id).map(|_| vec![Vec::new()]),
             SubjectRule::RecordNameAfter(prefix) => self.registered_selectors(prefix, id),
@@ -67,13 +105,17 @@ impl Registry {
         }
     }
 
-    fn registered_selectors(&self, prefix: &str, id: SchemaId) -> Option<Vec<Vec<u8>>> {
+    fn first_version(&self, id: SchemaId) -> Option<VersionEntry> {
         let context_id = match id {
             SchemaId::Number(number) => Subject::default().id(Id(number)),
             SchemaId::Guid(guid) => self.ids_with(Guid(guid)).first()?.clone(),
             SchemaId::Glue(_) => return None,
         };
-        let entry = self.versions_with(&context_id, Filter::All).next()?;
+        self.versions_with(&context_id, Filter::All).next()
+    }
+
+    fn registered_selectors(&self, prefix: &str, id: SchemaId) -> Option<Vec<Vec<u8>>> {
+        let entry = self.first_version(id)?;
         let mut types = self.parse_stored(&entry).ok()?.record_types();
         // An alias can lead to a context in which the same number means another schema.
         types.retain(|record_type| {

@@ -45,6 +45,21 @@ fn an_id_or_guid_counts_only_under_the_subject_of_the_rule_and_until_it_is_delet
 }
 
 #[test]
+fn one_call_judges_all_unknown_ids_but_only_a_few_registered_ones() {
+    let mut bed = Bed::default();
+    for number in 1..=20 {
+        let text = format!("{{'type':'record','name':'R{number}','fields':[]}}");
+        bed.register(&avro(&format!("R{number}"), &text));
+    }
+    let unknown = (1_000..2_000).map(SchemaId::Number);
+    let registered = (1..=20).map(SchemaId::Number);
+    let ids = unknown.chain(registered).collect();
+    let answers = bed.registry.acceptances(ids, &by_record_name(""));
+    assert_eq!(answers.accepted.len(), 16);
+    assert_eq!(answers.remaining, [17, 18, 19, 20].map(SchemaId::Number));
+}
+
+#[test]
 fn an_alias_leads_to_another_context() {
     let mut bed = Bed::default();
     bed.register(&avro(":.c:t-value", ORDER));

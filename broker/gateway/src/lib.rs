@@ -1,8 +1,8 @@
 //! The broker's HTTP server: the web console, the API behind it (`docs/http-api.md`), and the port of the schema
 //! registry.
 //!
-//! Start with [`start`], then `api`. The gateway has a thread of its own, with a lower priority than
-//! the data plane. It is a Kafka client of its cluster that acts for the user of each request
+//! Start with [`start`], then `api`. The gateway has a thread of its own.
+//! It is a Kafka client of its cluster that acts for the user of each request
 //! ([`klamm_client::UserClient`]), so ACLs, quotas and the audit log apply as for any client.
 //! Everything else that it needs from its broker is in the trait [`Host`].
 //!

@@ -105,12 +105,14 @@ pub struct Port {
     pub tls: Option<Arc<TlsListener>>,
 }
 
-/// Starts the thread, which runs until the process ends.
+/// Starts the thread, which runs until the process ends. It has normal priority, because producers wait for the
+/// registry's port. Searches and other slow work run on threads of low priority.
 pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .thread_name("klamm-search")
         .max_blocking_threads(SEARCH_THREADS)
+        .on_thread_start(background::lower_priority)
         .build()?;
     let register = |listeners: Vec<TcpListener>| {
         let _runtime = runtime.enter();
@@ -121,8 +123,6 @@ pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
     let registry_listeners = register(config.registry_port.listeners)?;
     let thread = std::thread::Builder::new().name("klamm-gateway".to_owned());
     thread.spawn(move || {
-        // The threads that this one starts inherit its priority.
-        background::lower_priority();
         let host: Rc<dyn Host> = host.into();
         let gateway = Rc::new(Gateway {
             pool: Rc::new(Pool::new(host.clone(), CLIENT_ID, IDLE_CONNECTIONS_MAX)),

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use klamm_data_plane::background::{self, Background};
+use klamm_data_plane::background::Background;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
@@ -167,7 +167,7 @@ impl RegistryHandle {
 }
 
 impl Inbox {
-    /// Starts the thread, which runs until the process ends.
+    /// Starts the thread, which runs until the process ends. It has normal priority, because producers wait for it.
     pub fn start(self, host: impl Host + Send + 'static) -> io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
@@ -176,11 +176,7 @@ impl Inbox {
             .max_blocking_threads(THREADS_MAX)
             .build()?;
         let thread = std::thread::Builder::new().name(THREAD_NAME.to_owned());
-        thread.spawn(move || {
-            // The threads that this one starts inherit its priority.
-            background::lower_priority();
-            LocalSet::new().block_on(&runtime, self.run(Rc::new(host)));
-        })?;
+        thread.spawn(move || LocalSet::new().block_on(&runtime, self.run(Rc::new(host))))?;
         Ok(())
     }
 

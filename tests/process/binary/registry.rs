@@ -1,5 +1,8 @@
 //! The schema registry's port and topic, on one broker. `tests/registry` has the real clients.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::{
     FindCoordinatorRequest, GroupId, JoinGroupRequest, LeaveGroupRequest,
@@ -195,4 +198,27 @@ fn commands_do_not_discover_the_built_in_registry_beside_an_external_one() {
     };
     assert!(lists_schemas(&other));
     assert!(!lists_schemas(&broker));
+}
+
+#[test]
+fn the_threads_that_producers_wait_for_have_the_priority_of_the_data_plane() {
+    let dir = TempDir::new();
+    let broker = Broker::start(&dir, &[CONSOLE, REGISTRY]);
+    assert_eq!(register(&registry_of(&broker), "int")["id"], 1);
+    let process = format!("/proc/{}", broker.process.id());
+    let stat_of = |folder: &Path| std::fs::read_to_string(folder.join("stat")).ok();
+    // The nice value is field 19, and the thread's name is field 2.
+    let nice_in = |stat: &str| Some(stat.rsplit_once(") ")?.1.split(' ').nth(16)?.to_owned());
+    let normal = nice_in(&stat_of(process.as_ref()).unwrap()).unwrap();
+    let threads = std::fs::read_dir(format!("{process}/task")).unwrap();
+    let stats = Vec::from_iter(
+        threads
+            .flatten()
+            .filter_map(|thread| stat_of(&thread.path())),
+    );
+    for name in ["(klamm-gateway)", "(klamm-registry)"] {
+        let named = stats.iter().filter(|stat| stat.contains(name));
+        let values = BTreeSet::from_iter(named.filter_map(|stat| nice_in(stat)));
+        assert_eq!(values, BTreeSet::from([normal.clone()]), "{name}");
+    }
 }

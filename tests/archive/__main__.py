@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-from runner import install, suite
+from runner import suite
 
 HERE = Path(__file__).parent
 
@@ -25,11 +25,12 @@ def main():
     arguments.add_argument("--store", default="versitygw", choices=["versitygw", "minio"], help="the S3 server")
     arguments.add_argument("--write-release", metavar="NAME", help="write the data of this build to tests/released")
     given = arguments.parse_args()
-    install.enter_python(HERE / "requirements.txt")
+    definitions = suite.select(suite.discover(HERE), given)
+    suite.prepare([HERE / "requirements.txt"], given)
     if given.write_release:
         write_release(given.write_release)
     else:
-        suite.execute([as_test(definition, given) for definition in suite.discover(HERE)], given)
+        suite.execute([as_test(definition, given) for definition in definitions], given)
 
 
 def as_test(definition, given):

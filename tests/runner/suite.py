@@ -43,10 +43,9 @@ class Definition(NamedTuple):
 def main(description: str, *folders: Path, jobs: int = 1) -> NoReturn:
     """Runs the functions `test_*` of the files in these folders, with the packages of their `requirements.txt`."""
     given = parser(description, jobs).parse_args()
-    if requirements := [file for folder in folders for file in folder.glob("requirements.txt")]:
-        enter_python(*requirements)
+    definitions = select([definition for folder in folders for definition in discover(folder)], given)
+    prepare([file for folder in folders for file in folder.glob("requirements.txt")], given)
     sys.path[:0] = map(str, folders)
-    definitions = [definition for folder in folders for definition in discover(folder)]
     execute([Test(definition.name, definition.load()) for definition in definitions], given)
 
 
@@ -66,20 +65,34 @@ def parser(description: str, jobs: int = 1) -> argparse.ArgumentParser:
     )
     arguments.add_argument("names", nargs="*", metavar="NAME", help="the name of a test, or a part of several names")
     arguments.add_argument("--list", action="store_true", help="list the tests")
+    arguments.add_argument("--install", action="store_true", help="only install the suite's Python packages")
     arguments.add_argument("--skip", action="append", metavar="NAME", help="leave out the tests that this name selects")
     arguments.add_argument("--jobs", type=int, default=jobs, metavar="N", help=f"run N tests at a time ({jobs})")
     return arguments
 
 
-def execute(tests: list[Test], given: argparse.Namespace) -> NoReturn:
-    """Lists or runs the tests that the arguments of `parser` select, and exits."""
-    tests = _select(tests, given.names) if given.names else tests
+def select(tests: list[Definition], given: argparse.Namespace) -> list[Definition]:
+    """Returns the tests that the arguments of `parser` select. With `--list`, prints them and exits."""
+    tests = _matching(tests, given.names) if given.names else tests
     if given.skip:
-        skipped = _select(tests, given.skip)
+        skipped = _matching(tests, given.skip)
         tests = [test for test in tests if test not in skipped]
     if given.list:
         print(*(test.name for test in tests), sep="\n")
         sys.exit(0)
+    return tests
+
+
+def prepare(requirements: list[Path], given: argparse.Namespace) -> None:
+    """Continues in a Python that has the packages of these files. With `--install`, exits after that."""
+    if requirements:
+        enter_python(*requirements)
+    if given.install:
+        sys.exit(0)
+
+
+def execute(tests: list[Test], given: argparse.Namespace) -> NoReturn:
+    """Runs the tests, and exits."""
     if given.jobs < 1:
         _refuse("--jobs has to be at least 1")
     # Cleans up as after Ctrl-C.
@@ -103,14 +116,15 @@ def _scratch_root() -> tempfile.TemporaryDirectory[str]:
     return tempfile.TemporaryDirectory(prefix="klamm-")
 
 
-def _select(tests: list[Test], words: list[str]) -> list[Test]:
-    """A whole name selects only its test, even if it is also a part of longer names."""
-    selected: list[Test] = []
+def _matching(tests: list[Definition], words: list[str]) -> list[Definition]:
+    """The whole name of a test or a file selects only that, even if it is also a part of longer names."""
+    selected: list[Definition] = []
     for word in words:
         similar = [test for test in tests if word.lower() in test.name.lower()]
         if not similar:
             _refuse(f"no test has {word} in its name; --list shows all")
-        selected += [test for test in similar if len(test.name) == len(word)] or similar
+        exact = [test for test in similar if word.lower() in [test.name.lower(), test.name.partition(".")[0] + "."]]
+        selected += exact or similar
     return list(dict.fromkeys(selected))
 
 

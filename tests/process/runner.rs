@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 use crate::needs;
 
 const USAGE: &str = "usage: cargo test --workspace --test process -- \
-    [--list] [--exact] [--test-threads N] [--skip FILTER]… [FILTER]…";
+    [--list] [--all] [--exact] [--test-threads N] [--skip FILTER]… [FILTER]…";
 const SUITES: [&str; 4] = ["binary", "cluster", "tables", "wire"];
 /// Tests that install programs or need the whole machine. They run only if a filter begins with
-/// their entry.
+/// their entry, or with `--all`.
 const ON_REQUEST: [&str; 6] = [
     "binary::cluster::costs",
     "binary::cluster::soak",
@@ -146,6 +146,7 @@ fn run_one(test: &Test) -> Verdict {
 struct Options {
     filters: Vec<String>,
     skips: Vec<String>,
+    all: bool,
     exact: bool,
     list: bool,
     threads: Option<usize>,
@@ -161,6 +162,7 @@ impl Options {
             };
             let value = || attached.or_else(|| arguments.next());
             match name {
+                "--all" => options.all = true,
                 "--exact" => options.exact = true,
                 "--list" => options.list = true,
                 "--skip" => options.skips.push(value()?),
@@ -191,7 +193,8 @@ impl Options {
             }
         };
         let mut filters = self.filters.iter().filter(matches);
-        let is_wanted = match ON_REQUEST.iter().rfind(|entry| name.starts_with(*entry)) {
+        let on_request = ON_REQUEST.iter().rfind(|entry| name.starts_with(*entry));
+        let is_wanted = match on_request.filter(|_| !self.all) {
             Some(entry) => filters.any(|filter| filter.starts_with(entry)),
             None => self.filters.is_empty() || filters.next().is_some(),
         };
@@ -214,6 +217,7 @@ fn long_tests_run_only_if_they_are_named() {
     };
     check("", &[0, 3]);
     check("::", &[0, 3]);
+    check("--all", &[0, 1, 2, 3]);
     check("--skip=wire --test-threads 2", &[0]);
     check("cluster", &[1]);
     check("cluster::upgrade wire", &[2, 3]);

@@ -25,6 +25,7 @@ use std::time::{Duration, Instant};
 
 use klamm_protocol::APIS;
 use klamm_simulation::Seeds;
+use klamm_test_support::run_seed;
 use parking_lot::Mutex;
 
 use self::sequences::{SEQUENCES, Sequence};
@@ -48,7 +49,7 @@ pub(crate) const PARTS: [Part; 2] = crate::permissions::PARTS;
 const SEEDS: Seeds = Seeds {
     one: "COMPARISON_SEED",
     many: "COMPARISON_SEEDS",
-    ordinary: 4,
+    ordinary: 3,
 };
 
 /// Number of sequences that run at the same time. They mostly wait.
@@ -214,7 +215,9 @@ impl Sides {
     /// Runs each sequence with each seed. The outcomes are in the order of their seeds.
     fn outcomes(&self, sequences: &[&'static Sequence]) -> Vec<Outcome> {
         let with_seed = |seed| sequences.iter().map(move |sequence| (*sequence, seed));
-        let jobs = Mutex::new(SEEDS.asked().flat_map(with_seed));
+        // The fixed seeds show every intended difference. One more varies with the product.
+        let varying = run_seed().filter(|seed| !SEEDS.is_one() && !SEEDS.asked().contains(seed));
+        let jobs = Mutex::new(SEEDS.asked().chain(varying).flat_map(with_seed));
         let next = || jobs.lock().next();
         let work = || {
             let jobs = std::iter::from_fn(next);

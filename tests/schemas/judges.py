@@ -8,7 +8,7 @@ from typing import Any
 from runner.install import digest, once
 from runner.programs import ROOT, need, run
 
-SEED = int(os.environ.get("KLAMM_SEED", "1"))
+SEED = int(os.environ.get("SEED", "1"))
 PAIRS = int(os.environ.get("KLAMM_SCHEMA_PAIRS", "5000"))
 
 _JAVA = Path(__file__).resolve().parent / "java"
@@ -16,7 +16,7 @@ _JAVA = Path(__file__).resolve().parent / "java"
 
 def ask_klamm(pairs: list[dict[str, Any]]) -> list[Any]:
     program = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/judge-schemas"
-    assert program.is_file(), f"there is no {program}: run `cargo ci build`"
+    assert program.is_file(), f"there is no {program}: run `cargo ci build`, then use `cargo ci exec`"
     return _ask([program], pairs)
 
 

@@ -141,8 +141,9 @@ pub(crate) fn number(name: &str) -> Option<u64> {
     )
 }
 
-/// Returns `KLAMM_SEED`, or else a different seed for each run.
+/// Returns `KLAMM_SEED` or `SEED`, or else a different seed for each run.
 pub(crate) fn seed() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    number("KLAMM_SEED").unwrap_or_else(|| since.expect("it is after 1970").as_secs())
+    let given = number("KLAMM_SEED").or_else(crate::support::run_seed);
+    given.unwrap_or_else(|| since.expect("it is after 1970").as_secs())
 }

@@ -38,7 +38,7 @@ RELAYED_SHARE_MIN = 0.2
 
 def test_a_storm_with_a_faulty_store_loses_nothing():
     need("nft")
-    seed = int(os.environ.get("KLAMM_SEED", time.time_ns() % 1_000_000))
+    seed = int(os.environ.get("KLAMM_SEED") or os.environ.get("SEED") or time.time_ns() % 1_000_000)
     disruptions = int(os.environ.get("KLAMM_FAULTS", "14"))
     print(f"KLAMM_SEED={seed} KLAMM_FAULTS={disruptions}", flush=True)
     with Region() as region:

@@ -36,6 +36,12 @@ pub fn release_binary() -> PathBuf {
     }
 }
 
+/// The variable `SEED`, with which `cargo ci` lets tests try other cases whenever the product changes.
+pub fn run_seed() -> Option<u64> {
+    let text = std::env::var("SEED").ok()?;
+    Some(text.parse().expect("SEED is a number"))
+}
+
 /// A directory that is removed when the test ends.
 pub struct TempDir(PathBuf);
 

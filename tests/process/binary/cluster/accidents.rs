@@ -1,11 +1,13 @@
 //! [Every accident to every file](crate::binary::accidents) of one of three brokers, at the worst moment:
 //! one of the others lacks the last records, and the third is away.
 //!
-//! No acknowledged record may be lost. `KLAMM_ACCIDENTS=all` runs all cases instead of a few.
+//! No acknowledged record may be lost. By default only a few cases run, two of which `SEED` chooses.
+//! `KLAMM_ACCIDENTS=all` runs all of them, and a value such as `Deleted` those with this accident.
 
 use std::ops::Range;
 use std::time::Duration;
 
+use klamm_simulation::Random;
 use rustix::process::Signal;
 
 use super::Cluster;
@@ -17,7 +19,7 @@ use crate::binary::metadata_log::{OFTEN, churn};
 use crate::broker::{Broker, read};
 use crate::process::Process;
 use crate::requests::texts;
-use crate::support::eventually;
+use crate::support::{eventually, run_seed};
 
 const VICTIM: usize = 0;
 const BEHIND: usize = 1;
@@ -127,24 +129,35 @@ impl StoppedCluster {
 fn no_accident_to_the_files_of_one_broker_loses_a_record() {
     let mut prepared = StoppedCluster::new();
     let mut cases = prepared.all_cases();
-    if std::env::var_os("KLAMM_ACCIDENTS").is_none() {
-        let is_log = |case: &&Case| {
-            case.path.starts_with("t-0") && case.path.extension() == Some("log".as_ref())
-        };
-        let shortened = cases
-            .iter()
-            .filter(is_log)
-            .rfind(|case| case.accident == Accident::Shortened);
-        let shortened = shortened.expect("the partition has a segment").clone();
-        cases = vec![
-            Case::of("t-0", Accident::Deleted),
-            Case::of("", Accident::Older),
-            shortened,
-        ];
+    match std::env::var("KLAMM_ACCIDENTS").as_deref() {
+        Ok("all") => {}
+        Ok(name) => cases.retain(|case| format!("{:?}", case.accident) == name),
+        Err(_) => cases = few_of(&cases),
     }
+    assert!(!cases.is_empty(), "KLAMM_ACCIDENTS names no accident");
     for case in cases {
         prepared.check(&case);
     }
+}
+
+/// Three fixed cases, and two that vary.
+fn few_of(cases: &[Case]) -> Vec<Case> {
+    let is_log = |case: &&Case| {
+        case.path.starts_with("t-0") && case.path.extension() == Some("log".as_ref())
+    };
+    let shortened = cases
+        .iter()
+        .filter(is_log)
+        .rfind(|case| case.accident == Accident::Shortened);
+    let mut random = Random::new(run_seed().unwrap_or(0));
+    let mut draw = || cases[random.place(cases)].clone();
+    vec![
+        Case::of("t-0", Accident::Deleted),
+        Case::of("", Accident::Older),
+        shortened.expect("the partition has a segment").clone(),
+        draw(),
+        draw(),
+    ]
 }
 
 #[test]

@@ -218,10 +218,15 @@ fn build(commit: &str) -> PathBuf {
     let found = found.expect("git can be started");
     assert!(found.status.success(), "there is no commit {commit}");
     let hash = String::from_utf8_lossy(&found.stdout).trim().to_owned();
-    let tree = root.join("target/upgrade").join(&hash);
+    let folder = root.join("target/upgrade").join(&hash);
+    let binary = folder.join("klamm");
+    if binary.exists() {
+        return binary;
+    }
+    let tree = folder.join("sources");
     std::fs::create_dir_all(&tree).expect("a directory can be made");
     // Unlike `git worktree`, this leaves nothing behind in the repository after `cargo clean`. The
-    // files get the time of the commit, so a second run compiles nothing.
+    // files get the time of the commit, so a build that was interrupted continues.
     let archive = tree.join("sources.tar");
     succeed(git(&["archive", &hash, "--output"]).arg(&archive));
     succeed(
@@ -241,7 +246,10 @@ fn build(commit: &str) -> PathBuf {
         "target",
     ]);
     succeed(cargo.current_dir(&tree));
-    tree.join("target/debug/klamm")
+    // Only the binary is kept, because its build takes gigabytes.
+    std::fs::rename(tree.join("target/debug/klamm"), &binary).expect("the binary can be moved");
+    std::fs::remove_dir_all(&tree).expect("the build can be deleted");
+    binary
 }
 
 fn succeed(command: &mut Command) {

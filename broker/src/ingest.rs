@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use klamm_control_plane::controller::requests;
 use klamm_data_plane::counters::ingest::Protocol;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_data_plane::peer::{Answer, Request};
@@ -23,7 +24,6 @@ use klamm_settings::{INGEST_LISTENER, MQTT_LISTENER};
 use crate::access::{AuditedRequest, Auditor, Rights};
 use crate::broker::Broker;
 use crate::broker::data_plane_handle::STOPPING;
-use crate::controller::requests;
 use crate::gateway::BrokerHost;
 
 impl Host for BrokerHost {

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use klamm_control_plane::controller::snapshots;
 use klamm_data_plane::background;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::partition::holders::METADATA_GROUP;
@@ -27,7 +28,6 @@ use klamm_storage::{CopyError, DiskError, LogCopy};
 use tokio::sync::{Semaphore, oneshot};
 
 use self::bulk::{Pull, PullError, Source, pull};
-use crate::controller::snapshots;
 
 /// Limit for large copies that are received at the same time, and for small ones.
 const COPIES_MAX: usize = 2;

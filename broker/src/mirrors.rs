@@ -51,6 +51,8 @@ use std::time::Duration;
 use klamm_admin_api::mirror::SourceSecrets;
 use klamm_archive::Archiver;
 use klamm_archive::job::Job;
+use klamm_control_plane::controller::Controller;
+use klamm_control_plane::coordinator::Coordinators;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
@@ -63,8 +65,6 @@ use klamm_model::TopicId;
 use tokio::sync::{Mutex, Notify};
 
 pub(crate) use self::changes::MirrorError;
-use crate::controller::Controller;
-use crate::coordinator::Coordinators;
 
 /// The mirrors of the cluster, on this broker.
 pub(crate) struct Mirrors {

@@ -22,6 +22,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_archive::Archiver;
+use klamm_control_plane::controller::Controller;
 use klamm_data_plane::shard::Shard;
 use klamm_model::Instant;
 use klamm_operations::{MoveCounts, Query, Response, Round, Snapshot, Supervisor, removed_broker};
@@ -29,7 +30,6 @@ use tokio::sync::{Mutex, Notify};
 
 pub(crate) use self::certificates::CertificateState;
 use self::lag::LagCache;
-use crate::controller::Controller;
 use crate::log_copies::Copies;
 use crate::repairs::Repairs;
 

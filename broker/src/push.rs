@@ -16,6 +16,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_admin_api::push::PushProgress;
+use klamm_control_plane::controller::Controller;
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_data_plane::peer::{AdminRequest, Request};
@@ -25,7 +26,6 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use self::worker_configs::WorkerConfigs;
-use crate::controller::Controller;
 
 /// The pause before a process that has ended is started again.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);

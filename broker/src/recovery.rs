@@ -53,6 +53,9 @@ use klamm_admin_api::to_json;
 use klamm_archive::job::{self, Job, JobStartError};
 use klamm_archive::opening::{OpenError, described, open_store};
 use klamm_archive::{Archiver, OpenArchive};
+use klamm_control_plane::controller::requests::skip_used_producer_ids;
+use klamm_control_plane::controller::{Controller, PRODUCER_IDS_SKIPPED};
+use klamm_control_plane::coordinator::Coordinators;
 use klamm_coordinator::GroupError;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::lost_cluster::{self as waiting, RecoveryGuard, has_begun};
@@ -72,9 +75,6 @@ use self::restore::{RefusedTopic, Scope};
 use self::rows::UnfinishedFiles;
 use self::snapshot::Snapshots;
 use self::survey::{Survey, deleted_topics, listed_topics, survey, survey_deleted};
-use crate::controller::requests::skip_used_producer_ids;
-use crate::controller::{Controller, PRODUCER_IDS_SKIPPED};
-use crate::coordinator::Coordinators;
 
 /// The writer of recovery snapshots, and the recovery that is running, if any.
 pub(crate) struct Recovery {

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use klamm_admin_api::replay::{self as api, Replay, ReplayProgress};
 use klamm_admin_api::to_json;
+use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks::{self, AbortOnDrop};
 use klamm_metadata::controller::Decision;
@@ -30,7 +31,6 @@ use tokio::sync::watch;
 
 use self::process::{Launch, Process, ProcessResult};
 pub(crate) use self::topics::ReplayTopics;
-use crate::controller::{self, Controller};
 use crate::jobs;
 
 /// Returns the command line arguments that run a replay, or why the request is invalid. Receives

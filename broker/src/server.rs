@@ -30,6 +30,8 @@ pub use klamm_archive::http_client::{
     CatalogConnector, ResponseFuture, WebAnswer, WebClient, WebRequest,
 };
 pub use klamm_archive::{BucketOpener, OpeningBucket};
+use klamm_control_plane::controller;
+pub use klamm_control_plane::controller::LoadError;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::health::{self, Health, Phase};
@@ -64,8 +66,6 @@ use crate::admin;
 use crate::admin_channel::AdminChannel;
 use crate::broker::data_plane_handle::{self, DataPlaneHandle, Question};
 use crate::broker::{Broker, follow};
-use crate::controller;
-pub use crate::controller::LoadError;
 use crate::gateway::BrokerHost;
 use crate::recovery::{lost_cluster, old_disks};
 use crate::registry_host::{self, RegistryHost};

@@ -29,6 +29,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_archive::Archiver;
+use klamm_control_plane::controller::Controller;
+use klamm_control_plane::coordinator::Coordinators;
 use klamm_coordinator::record::modern::Partition as PartitionKey;
 use klamm_coordinator::share_partition::ShareRules;
 use klamm_coordinator::{GroupId, MemberId};
@@ -42,8 +44,6 @@ use klamm_protocol::ErrorCode;
 
 pub(crate) use self::queue::{Delivery, Queue, StoreNumber};
 pub(crate) use self::session::{CLOSING_EPOCH, FetchWaiter, OPENING_EPOCH, Session};
-use crate::controller::Controller;
-use crate::coordinator::Coordinators;
 
 /// An error for a member.
 pub(crate) struct ShareError {

@@ -8,6 +8,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_archive::{Archiver, worker};
+use klamm_control_plane::controller::{Controller, change, snapshots};
+use klamm_control_plane::coordinator::transactions::settling;
 use klamm_data_plane::counters::history;
 use klamm_data_plane::shard::{
     Shard, clocks, disks, hosting, in_sync, links, log_starts, withdrawal,
@@ -18,8 +20,6 @@ use klamm_model::Backoff;
 
 use crate::broker::Broker;
 use crate::cleaner;
-use crate::controller::{Controller, change, snapshots};
-use crate::coordinator::transactions::settling;
 use crate::operations::{outages, rounds};
 use crate::recovery::snapshot;
 use crate::registry;

@@ -13,6 +13,7 @@ type Layer = &'static [(&'static str, &'static str)];
 /// The sources of each layered crate, with its layers from the top down.
 const CRATES: &[(&str, &[Layer])] = &[
     ("broker/src/", BROKER),
+    ("broker/control-plane/src/", CONTROL_PLANE),
     (ARCHIVE_SOURCES, ARCHIVE),
     ("broker/data-plane/src/", DATA_PLANE),
 ];
@@ -60,16 +61,8 @@ const BROKER: &[Layer] = &[
         ("sharing", "hands out records to share groups"),
         ("zone_traffic", "measures the traffic between zones"),
     ],
-    &[(
-        "coordinator",
-        "consumer groups, their offsets, and transactions",
-    )],
+    &[("cleaner", "log compaction")],
     &[
-        ("cleaner", "log compaction"),
-        ("controller", "metadata changes, and what follows from them"),
-    ],
-    &[
-        ("appending", "appends to a partition on any broker"),
         ("jobs", "starts processes that are clients of the cluster"),
         (
             "admin_channel",
@@ -77,6 +70,17 @@ const BROKER: &[Layer] = &[
         ),
         ("closer", "closes files on a thread of its own"),
         ("relay_store", "the objects of the relay"),
+    ],
+];
+
+const CONTROL_PLANE: &[Layer] = &[
+    &[(
+        "coordinator",
+        "consumer groups, their offsets, and transactions",
+    )],
+    &[
+        ("appending", "appends to a partition on any broker"),
+        ("controller", "metadata changes, and what follows from them"),
     ],
 ];
 

@@ -1,6 +1,7 @@
 //! The log of the process, written to standard error as text or JSON. Its level can be changed at
 //! runtime.
 
+mod json;
 mod loggers;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use self::json::JsonLines;
 pub use self::loggers::LoggerError;
 use crate::{DiagnosticsConfig, LogFormat, SettingsConflict, checked_log_level};
 
@@ -53,7 +55,11 @@ pub fn prepare(config: &DiagnosticsConfig) -> (Box<dyn Layer<Registry> + Send + 
     let (filter, handle) = reload::Layer::new(loggers::filter(filter));
     let output = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let output = match config.log_format {
-        LogFormat::Json => output.json().with_filter(filter).boxed(),
+        LogFormat::Json => output
+            .json()
+            .map_event_format(JsonLines)
+            .with_filter(filter)
+            .boxed(),
         LogFormat::Text => {
             let coloured = std::io::stderr().is_terminal();
             output

@@ -3,6 +3,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_control_plane::controller::Changes;
+use klamm_control_plane::controller::LoadError;
+use klamm_control_plane::coordinator::concerns_groups;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Address;
 use klamm_data_plane::shard::Shard;
@@ -12,9 +15,6 @@ use klamm_metadata::{MetadataImage, MetadataRecord, ResourceKind};
 use klamm_model::{BrokerId, Principal, ScramMechanism, TopicId};
 
 use super::Broker;
-use crate::controller::LoadError;
-use crate::controller::load::Changes;
-use crate::coordinator::concerns_groups;
 use crate::recovery::{old_replicas, snapshot};
 use crate::registry;
 

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use klamm_control_plane::controller::requests::NO_CONTROLLER;
 use klamm_data_plane::channel::{Channel, Writer};
 use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::net::ReplySlot;
@@ -20,7 +21,6 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use crate::access::Client;
-use crate::controller::requests::NO_CONTROLLER;
 
 /// How long to look for a controller before the client has to retry.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);

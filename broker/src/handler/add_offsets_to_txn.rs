@@ -1,14 +1,14 @@
 //! AddOffsetsToTxn: adds the offsets of a group to a transaction, for clients before KIP-890.
 
+use klamm_control_plane::controller::internal_topics;
+use klamm_control_plane::coordinator::offsets_partition;
+use klamm_control_plane::coordinator::transactions::error_of;
 use klamm_coordinator::transactions::{Enlist, Request, TransactionError, TransactionVersion};
 use klamm_data_plane::tasks;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
 
-use crate::controller::internal_topics;
-use crate::coordinator::offsets_partition;
-use crate::coordinator::transactions::error_of;
 use crate::handler::call::Call;
 use crate::handler::transactions::{self, FencedFrom};
 

@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use klamm_control_plane::coordinator::Coordinators;
 use klamm_coordinator::transactions::{
     Enlist, Producer, Reply, Request, TransactionError, TransactionVersion,
 };
@@ -19,7 +20,6 @@ use klamm_protocol::messages::add_partitions_to_txn_response::{
 };
 use tokio::sync::oneshot;
 
-use crate::coordinator::Coordinators;
 use crate::handler::call::Call;
 use crate::handler::transactions::{self, FencedFrom};
 

@@ -1,5 +1,6 @@
 //! AlterClientQuotas (KIP-546): sets and removes quotas of users and client-ids.
 
+use klamm_control_plane::controller::change;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::{AlterQuotasReply, QuotaAlteration, QuotaOp};
 use klamm_protocol::RefusableRequest;
@@ -11,7 +12,6 @@ use klamm_protocol::messages::text_of;
 
 use super::refusal;
 use crate::access::Rights;
-use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: AlterClientQuotasRequest) {

@@ -1,6 +1,7 @@
 //! AlterConfigs (KIP-133): replaces all settings of a resource; those that the request omits return
 //! to their defaults. Superseded by IncrementalAlterConfigs, but still in use.
 
+use klamm_control_plane::controller::change;
 use klamm_metadata::controller::AlterResource;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
@@ -11,7 +12,6 @@ use klamm_protocol::messages::text_of;
 
 use super::refusal::AlterOutcome;
 use super::{broker_loggers, permissions, refusal};
-use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: AlterConfigsRequest) {

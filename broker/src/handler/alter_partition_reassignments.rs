@@ -1,6 +1,7 @@
 //! AlterPartitionReassignments (KIP-455): starts and cancels reassignments of partitions to
 //! brokers.
 
+use klamm_control_plane::controller::change_topics;
 use klamm_metadata::Refusal;
 use klamm_metadata::controller::Reassignment;
 use klamm_model::BrokerId;
@@ -14,7 +15,6 @@ use klamm_protocol::messages::alter_partition_reassignments_response::{
 
 use super::refusal;
 use crate::broker::Broker;
-use crate::controller::change_topics;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: AlterPartitionReassignmentsRequest) {

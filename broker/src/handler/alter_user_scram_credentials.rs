@@ -3,6 +3,7 @@
 //!
 //! Unlike in Kafka, the last administrator cannot be deleted, and a deleted user keeps no delegation token.
 
+use klamm_control_plane::controller::change;
 use klamm_identity::scram::credential::{UnacceptableCredential, from_salted_password};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::{ScramDeletion, ScramUpsertion};
@@ -19,7 +20,6 @@ use klamm_protocol::{ErrorCode, RefusableRequest};
 
 use super::refusal;
 use crate::access::administrators;
-use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: AlterUserScramCredentialsRequest) {

@@ -1,5 +1,6 @@
 //! CreateAcls (KIP-140): allows and denies clients operations on resources.
 
+use klamm_control_plane::controller::change;
 use klamm_metadata::Refusal;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::NewAcl;
@@ -8,7 +9,6 @@ use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsReque
 use klamm_protocol::messages::create_acls_response::{AclCreationResult, CreateAclsResponse};
 
 use super::{authorizer, refusal};
-use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: CreateAclsRequest) {

@@ -1,5 +1,7 @@
 //! CreatePartitions (KIP-195): adds partitions to existing topics.
 
+use klamm_control_plane::controller::change_topics;
+use klamm_control_plane::controller::requests::await_leaders;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::NewPartitions;
 use klamm_model::BrokerId;
@@ -12,8 +14,6 @@ use klamm_protocol::messages::create_partitions_response::{
 use klamm_protocol::messages::{TopicName, text_of};
 
 use super::{permissions, refusal};
-use crate::controller::change_topics;
-use crate::controller::requests::await_leaders;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: CreatePartitionsRequest) {

@@ -1,5 +1,8 @@
 //! CreateTopics (KIP-4): creates topics with their partitions and settings.
 
+use klamm_control_plane::controller::requests::{await_founders, await_leaders};
+use klamm_control_plane::controller::warnings::of_two_replicas;
+use klamm_control_plane::controller::{Controller, change_topics};
 use klamm_data_plane::shard::lost_cluster;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::{CreateReply, CreatedTopic, METADATA_TOPIC};
@@ -14,9 +17,6 @@ use klamm_protocol::messages::{TopicName, text_of, uuid_of};
 
 use super::{permissions, refusal};
 use crate::access::Rights;
-use crate::controller::requests::{await_founders, await_leaders};
-use crate::controller::warnings::of_two_replicas;
-use crate::controller::{Controller, change_topics};
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: CreateTopicsRequest) {

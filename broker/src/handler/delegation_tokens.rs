@@ -6,6 +6,7 @@
 
 use std::rc::Rc;
 
+use klamm_control_plane::controller::change;
 use klamm_data_plane::net::session::Session;
 use klamm_metadata::acl::{Operation, Resource, ResourceType};
 use klamm_metadata::controller::{NewDelegationToken, TokenLifetimes};
@@ -28,7 +29,6 @@ use klamm_settings::SecurityConfig;
 
 use crate::access::Rights;
 use crate::broker::Broker;
-use crate::controller::change;
 use crate::handler::call::Call;
 
 /// The timestamp in responses with an error.

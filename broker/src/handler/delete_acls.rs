@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use klamm_control_plane::controller::change;
 use klamm_metadata::Refusal;
 use klamm_metadata::acl::{Acl, AclFilter, Operation, Resource};
 use klamm_protocol::RefusableRequest;
@@ -12,7 +13,6 @@ use klamm_protocol::messages::delete_acls_response::{
 use klamm_protocol::messages::{StrBytes, text_of};
 
 use super::{authorizer, refusal};
-use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: DeleteAclsRequest) {

@@ -1,5 +1,6 @@
 //! DeleteTopics: deletes topics by name or by id (KIP-516).
 
+use klamm_control_plane::controller::change_topics;
 use klamm_metadata::Refusal;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::{DeletedTopic, DeletionRights, TopicRef};
@@ -13,7 +14,6 @@ use klamm_protocol::messages::{TopicName, text_of, topic_id_of, uuid_of};
 
 use super::refusal;
 use crate::access::Rights;
-use crate::controller::change_topics;
 use crate::handler::call::Call;
 
 /// The first version in which topics may be named by id.

@@ -1,5 +1,6 @@
 //! DescribeQuorum: the replicas of the cluster's metadata (KIP-836).
 
+use klamm_control_plane::controller::requests::NO_CONTROLLER;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::controller::{METADATA_PARTITION, METADATA_TOPIC};
 use klamm_model::Offset;
@@ -11,7 +12,6 @@ use klamm_protocol::messages::describe_quorum_response::{
 use klamm_protocol::messages::{BrokerId, describe_quorum_request, text_of, uuid_of};
 use klamm_replication::ReplicaId;
 
-use crate::controller::requests::NO_CONTROLLER;
 use crate::handler::call::Call;
 
 /// The first version that names the voters' disks and addresses (KIP-853).

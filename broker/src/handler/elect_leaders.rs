@@ -10,6 +10,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::controller::{Controller, requests};
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::leaders::TopicLeaders;
@@ -27,7 +28,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::refusal;
 use crate::broker::Broker;
-use crate::controller::{Controller, requests};
 use crate::handler::call::Call;
 
 /// Election type: the preferred replica becomes leader.

@@ -1,5 +1,7 @@
 //! FindCoordinator: the broker that coordinates a group or a transactional id.
 
+use klamm_control_plane::controller::internal_topics;
+use klamm_control_plane::coordinator;
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_data_plane::shard::lost_cluster;
@@ -12,8 +14,6 @@ use klamm_protocol::messages::{BrokerId, StrBytes, text_of};
 
 use super::cluster::{self, BrokerAddress};
 use super::succession;
-use crate::controller::internal_topics;
-use crate::coordinator;
 use crate::handler::call::Call;
 
 /// Key type of all groups, including share groups.

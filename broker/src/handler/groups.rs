@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use klamm_control_plane::coordinator;
 use klamm_coordinator::record::modern::Partition;
 use klamm_coordinator::reply::Refusal;
 use klamm_coordinator::request::MemberHeartbeat;
@@ -21,7 +22,6 @@ use klamm_protocol::messages::{StrBytes, text_of};
 
 use super::call::Call;
 use super::succession;
-use crate::coordinator;
 use crate::mirrors::groups::Purpose;
 
 /// An error code, with its message if there is one.

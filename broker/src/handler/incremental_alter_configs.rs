@@ -1,6 +1,7 @@
 //! IncrementalAlterConfigs (KIP-339): sets or deletes single settings, and adds values to lists or
 //! removes them.
 
+use klamm_control_plane::controller::change;
 use klamm_metadata::controller::{AlterResource, ConfigChange};
 use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::incremental_alter_configs_response::{
@@ -8,7 +9,6 @@ use klamm_protocol::messages::incremental_alter_configs_response::{
 };
 
 use super::{broker_loggers, permissions, refusal};
-use crate::controller::change;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: IncrementalAlterConfigsRequest) {

@@ -4,6 +4,7 @@ mod asked;
 
 use std::sync::Arc;
 
+use klamm_control_plane::controller::requests::auto_create;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::leaders::TopicLeaders;
 use klamm_data_plane::shard::lost_cluster;
@@ -20,7 +21,6 @@ use klamm_protocol::messages::{self, BrokerId, text_of, topic_id_of, uuid_of};
 
 use self::asked::{AskedTopic, MetadataQuery, name_of, unknown_id};
 use super::{cluster, succession};
-use crate::controller::requests::auto_create;
 use crate::handler::call::Call;
 
 /// The first version in which topics may be requested by id. The few versions before it have the

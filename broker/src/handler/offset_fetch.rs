@@ -4,6 +4,7 @@
 //! from version 8 for many groups; from version 10 with topics by id.
 
 use futures_util::future::join_all;
+use klamm_control_plane::coordinator::topic_ids;
 use klamm_coordinator::reply::{FetchedOffset, FetchedTopic};
 use klamm_coordinator::request::{FetchTopic, OffsetFetch};
 use klamm_coordinator::{Epoch, GroupError};
@@ -19,7 +20,6 @@ use klamm_protocol::messages::offset_fetch_response::{
 };
 use klamm_protocol::messages::{StrBytes, TopicName, text_of, topic_id_of, uuid_of};
 
-use crate::coordinator::topic_ids;
 use crate::handler::call::Call;
 use crate::handler::{groups, own_tools};
 use crate::mirrors::groups::Purpose;

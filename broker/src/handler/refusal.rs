@@ -1,12 +1,11 @@
 //! Error codes and texts for requests that the controller refuses.
 
+use klamm_control_plane::controller::Controller;
+use klamm_control_plane::controller::requests::NO_CONTROLLER;
 use klamm_metadata::controller::{AlterReply, AlterResource};
 use klamm_metadata::{Refusal, ResourceKind};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{StrBytes, text_of};
-
-use crate::controller::Controller;
-use crate::controller::requests::NO_CONTROLLER;
 
 /// The error code of a refusal, and the text that tools show.
 pub(crate) fn told(refusal: &Refusal) -> (i16, Option<StrBytes>) {

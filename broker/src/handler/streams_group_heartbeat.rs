@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_control_plane::controller::requests::create_topic;
 use klamm_coordinator::reply::{StreamsMembership, StreamsStatusCode};
 use klamm_coordinator::request::StreamsHeartbeat;
 use klamm_coordinator::streams::{
@@ -20,7 +21,6 @@ use klamm_protocol::messages::streams::{
 use klamm_protocol::messages::{StrBytes, text_of};
 
 use super::groups::{self, Failure};
-use crate::controller::requests::create_topic;
 use crate::handler::call::Call;
 
 /// Kafka's defaults for what members report about their state, and when.

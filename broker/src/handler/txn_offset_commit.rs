@@ -1,5 +1,7 @@
 //! TxnOffsetCommit: stores a group's offsets as part of a transaction (KIP-98, KIP-447).
 
+use klamm_control_plane::coordinator::offsets_partition;
+use klamm_control_plane::coordinator::transactions::Enlistments;
 use klamm_coordinator::reply::TopicResult;
 use klamm_coordinator::request::{OffsetCommit, TxnOffsetCommit};
 use klamm_coordinator::transactions::{TransactionError, TransactionVersion};
@@ -10,8 +12,6 @@ use klamm_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
 use super::groups;
 use super::offset_commit::{self, PermittedCommit};
-use crate::coordinator::offsets_partition;
-use crate::coordinator::transactions::Enlistments;
 use crate::handler::call::Call;
 use crate::handler::transactions::{self, EnlistErrors};
 use crate::mirrors::groups::Purpose;

@@ -1,13 +1,13 @@
 //! UnregisterBroker (KIP-500): removes a broker from the cluster forever.
 
+use klamm_control_plane::controller::Controller;
+use klamm_control_plane::controller::requests;
 use klamm_data_plane::peer;
 use klamm_model::BrokerId;
 use klamm_protocol::messages::text_of;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm_protocol::messages::unregister_broker_response::UnregisterBrokerResponse;
 
-use crate::controller::Controller;
-use crate::controller::requests;
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: &UnregisterBrokerRequest) {

@@ -1,6 +1,7 @@
 //! UpdateFeatures (KIP-584): changes feature levels, for `kafka-features.sh upgrade` and
 //! `downgrade`.
 
+use klamm_control_plane::controller::change;
 use klamm_metadata::controller::FeatureUpdate;
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use klamm_protocol::messages::update_features_response::{
@@ -8,7 +9,6 @@ use klamm_protocol::messages::update_features_response::{
 };
 
 use super::refusal;
-use crate::controller::change;
 use crate::handler::call::Call;
 
 /// The last version whose response has a result for each feature.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use klamm_control_plane::controller;
 use klamm_metadata::controller::{Decision, LinkChange};
 use klamm_metadata::image::{ConfigResource, SUCCESSOR_SETTING};
 use klamm_metadata::{
@@ -12,7 +13,6 @@ use klamm_mirror::fence::RecordedFence;
 use klamm_protocol::ErrorCode;
 
 use super::{Context, LinkedTopic, Mirror};
-use crate::controller;
 
 /// Why a command was refused.
 #[derive(Debug, thiserror::Error)]

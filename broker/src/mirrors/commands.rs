@@ -11,12 +11,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_admin_api::mirror::{MirrorChange, MirrorCommand};
+use klamm_control_plane::controller::internal_topics::ensure_offsets_topic;
 use klamm_data_plane::entropy;
 use klamm_metadata::{MirrorLink, MirrorPhase};
 use klamm_model::Timestamp;
 
 use super::{LinkedTopic, Mirror, MirrorError, Mirrors, groups, topic_names};
-use crate::controller::internal_topics::ensure_offsets_topic;
 
 /// How long a check at the source may take.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(2);

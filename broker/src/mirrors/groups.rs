@@ -27,6 +27,8 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
+use klamm_control_plane::controller::internal_topics::ensure_offsets_topic;
+use klamm_control_plane::coordinator::place_of;
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{Fence, GroupHome};
@@ -41,8 +43,6 @@ use self::deciding::{SourceAnswer, decide_and_apply};
 pub(super) use self::local::offsets_in;
 use super::rounds::Rounds;
 use super::{Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};
-use crate::controller::internal_topics::ensure_offsets_topic;
-use crate::coordinator::place_of;
 
 /// How often offsets are copied.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::controller::catching_up::catch_up;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::peer::Group;
@@ -21,7 +22,6 @@ use klamm_protocol::ErrorCode;
 
 use super::fetching::{self, Fetchers};
 use super::{Mirror, exporting, wait_for_wakeup};
-use crate::controller::catching_up::catch_up;
 
 /// The first pause after a failure. It doubles up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_millis(25);

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use klamm_admin_api::UnreachableBroker;
 use klamm_admin_api::mirror::Mirrors as Statuses;
+use klamm_control_plane::controller::requests::await_known;
 use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::tasks;
@@ -26,7 +27,6 @@ use serde::de::DeserializeOwned;
 
 use super::leading::{self, LedPartition};
 use super::{Mirror, MirrorError, Mirrors, exporting, groups};
-use crate::controller::requests::await_known;
 
 /// How long a broker may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_control_plane::controller::catching_up::catch_up;
+use klamm_control_plane::controller::removal::{self, Guard};
+use klamm_control_plane::controller::requests::{self, ControllerRefusal};
+use klamm_control_plane::controller::{change_topics, unclean};
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_metadata::{Decision, MetadataRecord};
 use klamm_operations::{
@@ -15,10 +19,6 @@ use serde_json::Value;
 
 use super::reports::{self, Reports};
 use super::{Operations, snapshot};
-use crate::controller::catching_up::catch_up;
-use crate::controller::removal::{self, Guard};
-use crate::controller::requests::{self, ControllerRefusal};
-use crate::controller::{change_topics, unclean};
 
 /// How long a command may take. This leaves time for the response before the admin port closes
 /// the connection.

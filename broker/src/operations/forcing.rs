@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::controller::{Controller, forced, requests, unclean};
 use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_data_plane::shard::Shard;
@@ -17,7 +18,6 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Operations, reports, snapshot};
-use crate::controller::{Controller, forced, requests, unclean};
 use crate::recovery::{Recovery, old_replicas};
 
 /// How long the response waits for the elections of partitions. They continue afterwards.

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::coordinator::{Coordinators, topic_ids};
 use klamm_coordinator::GroupOffsets;
 use klamm_model::{Instant, PartitionIndex};
 use klamm_operations::PartitionKey;
 
 use super::{Operations, reports};
-use crate::coordinator::{Coordinators, topic_ids};
 
 /// The number of records that a group has yet to read in a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

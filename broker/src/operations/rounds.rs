@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::controller::catching_up::catch_up;
+use klamm_control_plane::controller::change_topics;
+use klamm_control_plane::controller::removal::{self, Guard};
 use klamm_metadata::{Decision, Duty, MetadataImage, MetadataRecord};
 use klamm_model::{BrokerId, Instant};
 use klamm_operations::{Goal, MoveCounts, Round, Snapshot, Supervisor, words};
 use klamm_protocol::ErrorCode;
 
 use super::{Operations, commands, reports, snapshot};
-use crate::controller::catching_up::catch_up;
-use crate::controller::change_topics;
-use crate::controller::removal::{self, Guard};
 
 /// The pause between two rounds while replicas move.
 const BUSY_PAUSE: Duration = Duration::from_millis(500);

@@ -2,15 +2,15 @@
 
 use klamm_archive::location;
 use klamm_archive::table::iceberg::{committer, rebuilding};
+use klamm_control_plane::appending;
+use klamm_control_plane::controller;
 use klamm_data_plane::partition::WHOLE_LOG;
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
 use klamm_data_plane::shard::{clocks, links, log_starts};
 use klamm_protocol::ErrorCode;
 
-use crate::appending;
 use crate::broker::Broker;
-use crate::controller;
 use crate::operations::{commands, reports};
 use crate::recovery::old_replicas;
 use crate::registry::{self, other_registries, reading, topic};

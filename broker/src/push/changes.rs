@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::entropy;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{MetadataImage, PUSH_OPTIONS_LEVEL, PushImage, Refusal};
@@ -11,7 +12,6 @@ use klamm_push::{Credentials, Definition, MASK, Options, masked, new_secret};
 
 use super::credentials::{self, CredentialsError};
 use super::dead_letter_topics;
-use crate::controller::{self, Controller};
 use crate::jobs;
 
 /// How long a replaced secret still signs.

@@ -2,12 +2,11 @@
 
 use std::rc::Rc;
 
+use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::opening::topic_config;
 use klamm_metadata::ResourceKind;
 use klamm_metadata::controller::{AlterOperation, AlterResource, ConfigChange};
 use klamm_push::Options;
-
-use crate::controller::{self, Controller};
 
 const SIZE_LIMIT: &str = "max.message.bytes";
 /// Room for the headers, which quote 1 KiB of a response, and for records of devices, which may exceed their

@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
+use klamm_control_plane::controller;
 use klamm_metadata::MetadataImage;
 use klamm_metadata::controller::NewAcl;
 use klamm_protocol::ErrorCode;
 use serde_json::{Value, json};
 
 use super::Recovery;
-use crate::controller;
 
 /// The maximum number of ACLs that one metadata change restores.
 const ACLS_PER_CHANGE: usize = 1_000;

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use klamm_admin_api::recovery::ArchiveLocation;
 use klamm_archive::opening::{described, start_archive};
 use klamm_archive::{OpenArchive, location};
+use klamm_control_plane::controller;
 use klamm_data_plane::shard::lost_cluster::{Obstacle, has_begun, obstacle};
 use klamm_metadata::{Decision, MetadataRecord, SNAPSHOTS_LEVEL};
 use klamm_model::TopicId;
@@ -22,7 +23,6 @@ use klamm_tiering::{ObjectStore, layout, raise_generation};
 use serde_json::Value;
 
 use super::{Recovery, RecoveryError, old_disks, snapshot};
-use crate::controller;
 
 /// Writes the claim if this is the controller, and the claim is missing or due to be renewed.
 pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &OpenArchive) {

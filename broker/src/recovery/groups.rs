@@ -7,6 +7,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::controller;
+use klamm_control_plane::controller::internal_topics::{self, Extent};
+use klamm_control_plane::controller::requests::await_leaders;
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::request::{CommitPartition, CommitTopic, OffsetCommit};
 use klamm_coordinator::{GroupError, Reply, Request};
@@ -19,9 +22,6 @@ use super::Recovery;
 use super::RecoveryError;
 use super::offsets;
 use super::survey::{Survey, SurveyedTopic};
-use crate::controller;
-use crate::controller::internal_topics::{self, Extent};
-use crate::controller::requests::await_leaders;
 
 /// How long a coordinator may take to load its log, which is new, or to sync it.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);

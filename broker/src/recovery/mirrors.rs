@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use klamm_control_plane::controller;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{
     Controller as Decider, LinkedPartition, MetadataImage, MetadataRecord, MirrorLink, MirrorPhase,
@@ -14,7 +15,6 @@ use serde_json::{Map, Value, json};
 
 use super::Recovery;
 use super::survey::SurveyedTopic;
-use crate::controller;
 
 pub(super) fn to_json(image: &MetadataImage) -> Value {
     let mirrors = image.mirrors().filter_map(|(name, stored)| {

@@ -14,6 +14,7 @@ use klamm_admin_api::recovery::RecoveryReport;
 use klamm_archive::location::{self, WrongLocation};
 use klamm_archive::opening::OpenError;
 use klamm_archive::reconciling::is_given_up;
+use klamm_control_plane::controller::{self, PRODUCER_IDS_SKIPPED};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::lost_cluster::{Obstacle, obstacle};
 use klamm_metadata::Decision;
@@ -27,7 +28,6 @@ use super::restore::RefusedTopic;
 use super::rows::UnfinishedFiles;
 use super::survey::{CONCURRENT_LOOKUPS_MAX, SurveyedTopic};
 use super::{Recovery, RecoveryError, claim, connect_store, old_replicas, restore};
-use crate::controller::{self, PRODUCER_IDS_SKIPPED};
 
 /// How long the start waits for the archive's first response. Producers must not depend on the archive.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use klamm_control_plane::controller;
 use klamm_data_plane::entropy;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{Decision, PushImage};
@@ -19,7 +20,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::Recovery;
-use crate::controller;
 
 const NEEDS_SECRET: &str = "recovered without its signing secret: `klamm push rotate` prints a new one; then `klamm push resume`";
 const NEEDS_CREDENTIALS: &str = "recovered without its secrets: give its URL and credentials to `klamm push create --replace`, \

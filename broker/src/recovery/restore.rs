@@ -5,6 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_control_plane::controller;
+use klamm_control_plane::controller::requests::await_leaders;
 use klamm_data_plane::tasks;
 use klamm_metadata::NewTopic;
 use klamm_metadata::controller::NewPartitions;
@@ -17,8 +19,6 @@ use tokio::task::JoinSet;
 
 use super::survey::{CONCURRENT_LOOKUPS_MAX, SurveyedPartition, SurveyedTopic};
 use super::{Recovery, RecoveryError, replicas};
-use crate::controller;
-use crate::controller::requests::await_leaders;
 
 /// Leader epochs that a restored partition skips. The old leaders may have had later epochs than
 /// the archive shows, and clients that are still running ignore lower ones.

@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use klamm_control_plane::controller;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::ResourceKind;
 use klamm_metadata::controller::{AlterResource, EntityParts, QuotaAlteration, QuotaOp};
@@ -11,7 +12,6 @@ use klamm_protocol::ErrorCode;
 use serde_json::{Map, Value, json};
 
 use super::{Recovery, acls, mirrors, push, users};
-use crate::controller;
 
 /// Key of a quota's entity, in the form that AlterClientQuotas uses: a part without a name means
 /// the default entity.

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use klamm_archive::completeness::Moment;
 use klamm_archive::table::record_prefixes;
 use klamm_archive::{Archiver, OpenArchive, worker};
+use klamm_control_plane::coordinator::{offsets_partition, topic_ids};
 use klamm_coordinator::GroupOffsets;
 use klamm_coordinator::request::OffsetFetch;
 use klamm_data_plane::opening::topic_config;
@@ -28,7 +29,6 @@ use super::history::History;
 use super::offsets::SHARE_GROUP_TAG;
 use super::{Recovery, RecoveryError};
 use super::{claim, deleted, mirrors, settings};
-use crate::coordinator::{offsets_partition, topic_ids};
 
 /// Version of the objects written by this module.
 pub(super) const VERSION: u64 = 1;

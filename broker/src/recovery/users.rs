@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_admin_api::recovery::UsersState;
+use klamm_control_plane::controller;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::{Decision, MetadataRecord};
 use klamm_model::ScramMechanism;
@@ -17,7 +18,6 @@ use serde_json::Value;
 
 use super::Recovery;
 use super::snapshot::TOPICS_BYTES_MAX;
-use crate::controller;
 
 /// How long the founding of a cluster waits for the archive.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);

@@ -3,12 +3,11 @@
 
 use std::time::Duration;
 
+use klamm_control_plane::coordinator::Coordinators;
 use klamm_coordinator::GroupState;
 use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
 use klamm_data_plane::shard::Shard;
 use klamm_registry_service::Unavailable;
-
-use crate::coordinator::Coordinators;
 
 const PROTOCOL: &str = "sr";
 /// How long a broker may take. One that hangs loses its groups to others anyway.

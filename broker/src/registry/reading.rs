@@ -6,6 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_archive::Archiver;
 use klamm_archive::reading::{self, ArchiveFetch};
+use klamm_control_plane::controller::Controller;
+use klamm_control_plane::controller::catching_up::catch_up;
+use klamm_control_plane::controller::confirming::still_leads;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Request, SchemasChunk, SchemasRequest};
 use klamm_data_plane::shard::lost_cluster;
@@ -14,9 +17,6 @@ use klamm_registry_service::{ReadSource, Unavailable};
 use klamm_storage::ReadError;
 
 use super::{NO_LEADER, group, led_partition, remote_leader};
-use crate::controller::Controller;
-use crate::controller::catching_up::catch_up;
-use crate::controller::confirming::still_leads;
 
 /// The size of one read. It shares a connection with replication, and lookups wait while it is applied.
 const READ_BYTES: usize = 256 << 10;

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::controller::{Controller, change, requests};
 use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::acl::{Acl, Host, Operation, PatternType, Permission, ResourceType};
@@ -19,7 +20,6 @@ use klamm_registry_service::Unavailable;
 use klamm_settings::{ArchivePlace, SCHEMAS_TOPIC};
 
 use super::PARTITION;
-use crate::controller::{Controller, change, requests};
 
 /// How often the controller looks for a new archive or a third broker.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -21,6 +21,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::controller::requests::ControllerRefusal;
 use klamm_data_plane::channel::{Channel, Listener, Stream};
 use klamm_data_plane::entropy;
 use klamm_data_plane::log_dirs::Owner;
@@ -39,7 +40,6 @@ use klamm_settings::ClusterConfig;
 use tokio::time::Instant;
 
 use super::seeking;
-use crate::controller::requests::ControllerRefusal;
 
 /// Pause between two searches.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_control_plane::controller::requests;
 use klamm_data_plane::entropy;
 use klamm_data_plane::peer::Request;
 use klamm_identity::initial_users;
@@ -17,7 +18,6 @@ use klamm_metadata::MetadataRecord;
 use klamm_model::ScramMechanism;
 
 use crate::broker::Broker;
-use crate::controller::requests;
 
 const FILE: &str = "reset-users";
 /// How often to look for the file.

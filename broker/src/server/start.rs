@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use klamm_archive::Archiver;
 use klamm_archive::table::TABLE_CHECKS;
+use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::channel::Listener;
 use klamm_data_plane::channel::ReceiveBuffers;
 use klamm_data_plane::clock::Clock;
@@ -50,7 +51,6 @@ use super::{ServeError, identity, limits, listeners, open_files, seeking};
 use crate::accounts::Accounts;
 use crate::broker::{Broker, events};
 use crate::cleaner::Cleaner;
-use crate::controller::{self, Controller};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
 use crate::push::PushSupervisor;

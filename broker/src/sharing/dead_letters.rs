@@ -7,6 +7,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_control_plane::appending::append;
+use klamm_control_plane::controller::requests;
 use klamm_coordinator::share_partition::{PendingDeadLetters, RecordState};
 use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::peer::Group;
@@ -15,8 +17,6 @@ use klamm_model::record_batch::{BatchBuilder, Record};
 use klamm_model::{Backoff, Offset, PartitionIndex, RecordBatch};
 
 use super::{Queue, WRITE_TIMEOUT, read};
-use crate::appending::append;
-use crate::controller::requests;
 
 /// Limits for the letters of one batch.
 const LETTERS_MAX: i64 = 500;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use klamm_control_plane::coordinator::place_of;
 use klamm_coordinator::request::ShareAction;
 use klamm_coordinator::share_partition::SharePartitionState;
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC, Reply, Request};
@@ -10,7 +11,6 @@ use klamm_protocol::ErrorCode;
 use tokio::sync::oneshot;
 
 use super::{Queue, ShareQueues, WRITE_TIMEOUT};
-use crate::coordinator::place_of;
 
 /// The pause before the next attempt, unless a leader becomes known earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

@@ -7,13 +7,12 @@
 
 use std::rc::Rc;
 
+use klamm_control_plane::controller::{Controller, requests};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Request;
 use klamm_data_plane::shard::{Shard, leadership};
 use klamm_data_plane::tasks;
 use klamm_partition::assignment::{LeaderView, Step};
-
-use crate::controller::{Controller, requests};
 
 /// How many partitions hand over their leadership at the same time: each is without a leader for a
 /// moment.

@@ -413,7 +413,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "offsets-wait-for-a-majority",
         loses: "committed offsets and assignments are confirmed although only the leader has them",
-        file: "broker/src/coordinator/groups.rs",
+        file: "broker/control-plane/src/coordinator/groups.rs",
         guard: "when: AckWhen::Visible,",
         without: "when: AckWhen::Written,",
         noticed_by: Simulation::Whole,
@@ -533,7 +533,7 @@ pub(crate) const GUARDS: &[Guard] = &[
     Guard {
         name: "draining-broker-learns",
         loses: "a draining broker gets no metadata, so it serves partitions that have left it",
-        file: "broker/src/controller/duties.rs",
+        file: "broker/control-plane/src/controller/duties.rs",
         guard: "let learners = registered.iter()",
         without: "let learners = registered.iter().filter(|broker| !broker.is_draining)",
         noticed_by: Simulation::Operated,

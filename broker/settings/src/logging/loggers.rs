@@ -71,6 +71,13 @@ const ALIASES: &[(&str, &str)] = &[
     ("klamm_settings", "klamm_broker"),
 ];
 
+/// Crates that are parts of the broker, each with its module path in `klamm_broker`. Levels and the log's lines use
+/// that path, so operators need not know how the broker is divided.
+#[rustfmt::skip]
+const PARTS: &[(&str, &str)] = &[
+    ("klamm_control_plane", "klamm_broker"),
+];
+
 /// Log4j's levels. Klamm logs nothing at FATAL, so that level is the same as OFF.
 const LEVELS: &[(&str, LevelFilter)] = &[
     ("OFF", LevelFilter::OFF),
@@ -105,8 +112,21 @@ pub enum LoggerError {
 
 /// The filter for the log's lines, for a parsed `klamm.log.level`.
 pub(super) fn filter(targets: Targets) -> Targets {
+    // The parts come second, because some of their modules have aliases.
+    with_aliases(with_aliases(targets, ALIASES), PARTS)
+}
+
+/// The path in `klamm_broker` of a module in one of the [`PARTS`]; `None` for other modules.
+pub(super) fn path_in_broker(module: &str) -> Option<String> {
+    let (name, inner) = module.split_at(module.find("::").unwrap_or(module.len()));
+    let (_, path) = PARTS.iter().find(|(part, _)| *part == name)?;
+    Some(format!("{path}{inner}"))
+}
+
+/// Gives each name, and the modules in it, the levels of its logger.
+fn with_aliases(targets: Targets, aliases: &[(&str, &str)]) -> Targets {
     let mut levels = Vec::new();
-    for &(name, logger) in ALIASES {
+    for &(name, logger) in aliases {
         levels.push((name.to_owned(), filter_of(&targets, logger)));
         for (target, level) in &targets {
             if let Some(module) = target.strip_prefix(logger)
@@ -311,5 +331,33 @@ mod tests {
         let both = "info,klamm_broker=error,klamm_partition=trace";
         check(both, driver, Level::TRACE, true);
         check(both, "klamm_broker::net", Level::WARN, false);
+    }
+
+    #[test]
+    fn parts_of_the_broker_belong_to_its_loggers() {
+        let check = |module: &str, path: &str, logger: &str| {
+            assert_eq!(path_in_broker(module).as_deref(), Some(path));
+            let is_logged = |log_level: &str| {
+                let filter = filter(log_level.parse().expect(log_level));
+                filter.would_enable(module, &Level::DEBUG)
+            };
+            assert!(!is_logged("info,klamm_broker::net=debug"), "{module}");
+            for name in ["klamm", "klamm_broker", logger, path] {
+                assert!(is_logged(&format!("info,{name}=debug")), "{name}");
+                assert!(!is_logged(&format!("debug,{name}=info")), "{name}");
+            }
+        };
+        check(
+            "klamm_control_plane::controller::duties",
+            "klamm_broker::controller::duties",
+            "klamm_broker::controller",
+        );
+        check(
+            "klamm_control_plane::coordinator",
+            "klamm_broker::coordinator",
+            "klamm_broker::coordinator",
+        );
+        // Lines of other crates keep their module path.
+        assert_eq!(path_in_broker("klamm_storage::log"), None);
     }
 }

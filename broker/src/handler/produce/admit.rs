@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_archive::pressure::{self, Pressure};
+use klamm_control_plane::coordinator::transactions::Enlistments;
 use klamm_coordinator::transactions::{TransactionError, TransactionVersion};
 use klamm_data_plane::net::connection::Connection;
 use klamm_data_plane::partition::errors;
@@ -23,7 +24,6 @@ use super::transaction::Transaction;
 use super::validation::{Validator, Verdict};
 use super::{Acks, mirrored};
 use crate::broker::Broker;
-use crate::coordinator::transactions::Enlistments;
 use crate::handler::call::Call;
 
 /// A replica counts for `min.insync.replicas` if the leader has heard from it within this time.

@@ -1,6 +1,8 @@
 //! A leader's part of a `resync`: saves the records that the source lacks in `TOPIC.unmirrored`, before the topic
 //! is deleted.
 
+use klamm_control_plane::appending::append;
+use klamm_control_plane::controller::requests::create_topic;
 use klamm_data_plane::peer::Group;
 use klamm_metadata::image::RELAY_LEVEL;
 use klamm_metadata::topic_config::RELAY_SETTING;
@@ -11,8 +13,6 @@ use klamm_model::{Offset, PartitionIndex};
 use klamm_protocol::OffsetSpec;
 
 use super::Export;
-use crate::appending::append;
-use crate::controller::requests::create_topic;
 use crate::mirrors::leading::CopyError;
 use crate::mirrors::reading::{Isolation, Reader, Side};
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use klamm_control_plane::coordinator::topic_ids;
 use klamm_coordinator::request::{
     CommitPartition, CommitTopic, OffsetCommit, OffsetDelete, OffsetFetch, ShareAction,
 };
@@ -10,7 +11,6 @@ use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets, PartitionSet};
 use klamm_mirror::report::GroupOffsets;
 use tokio::sync::oneshot;
 
-use crate::coordinator::topic_ids;
 use crate::mirrors::Context;
 
 /// The state of a group here. Fails if this broker is not its coordinator.

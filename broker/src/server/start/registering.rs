@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use klamm_control_plane::controller::{self, Changes, Controller, forced};
 use klamm_data_plane::entropy;
 use klamm_data_plane::health::{Health, Phase};
 use klamm_data_plane::peer::{Address, Request};
@@ -14,7 +15,6 @@ use klamm_settings::InitialUsersError;
 use klamm_storage::LogDirError;
 
 use crate::broker::{Broker, follow};
-use crate::controller::{self, Controller, forced, load::Changes};
 use crate::recovery::users;
 use crate::server::{ServeError, seeking};
 

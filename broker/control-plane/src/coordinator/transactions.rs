@@ -3,7 +3,7 @@
 mod enlisting;
 mod markers;
 mod marking;
-pub(crate) mod settling;
+pub mod settling;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -30,16 +30,17 @@ use super::served_log::{CoordinatorHandle, now};
 use super::served_topic::{ServedTopic, place_of};
 use crate::controller::Controller;
 
-pub(crate) use self::enlisting::{Enlistments, error_of};
+pub use self::enlisting::{Enlistments, Resume, error_of};
 use self::markers::Markers;
 use self::settling::TransactionWatch;
 
 /// The coordinators of transactions on this broker.
-pub(crate) struct Transactions {
+pub struct Transactions {
     shard: Rc<Shard>,
     pub(super) served: ServedTopic<TransactionCoordinator>,
     pub(crate) enlisting: Rc<Enlistments>,
-    pub(crate) markers: Rc<Markers>,
+    /// Writes markers to the partitions that this broker leads.
+    pub markers: Rc<Markers>,
     controller: Rc<Controller>,
     settling: TransactionWatch,
 }
@@ -85,7 +86,7 @@ impl Transactions {
 
     /// Hands a request to the coordinator of its transactional id. `respond` is called once, now or
     /// later.
-    pub(crate) fn request(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
+    pub fn request(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
         if request.transactional_id().is_empty() {
             return respond(request.refused(TransactionError::InvalidRequest));
         }
@@ -119,7 +120,7 @@ impl Transactions {
     }
 
     /// Adds a partition that another broker leads to a transaction.
-    pub(crate) async fn enlist_for(&self, asked: peer::Enlist) -> Result<(), TransactionError> {
+    pub async fn enlist_for(&self, asked: peer::Enlist) -> Result<(), TransactionError> {
         let topic = TopicName::new(&asked.topic);
         let topic = topic.map_err(|_| TransactionError::UnknownTopicOrPartition)?;
         let request = Request::Enlist(Enlist {
@@ -148,10 +149,7 @@ impl Transactions {
 
     /// Ends a transaction in a partition that has lost its marker. Refused with
     /// TRANSACTIONAL_ID_NOT_FOUND if none of the given coordinators knows the producer.
-    pub(crate) async fn settle_for(
-        &self,
-        asked: peer::SettleRequest,
-    ) -> Result<(), TransactionError> {
+    pub async fn settle_for(&self, asked: peer::SettleRequest) -> Result<(), TransactionError> {
         let topic = TopicName::new(&asked.topic);
         let topic = topic.map_err(|_| TransactionError::UnknownTopicOrPartition)?;
         let (producer_id, epoch) = asked.producer;
@@ -183,7 +181,7 @@ impl Transactions {
     }
 
     /// Calls `read` with the coordinator of a transactional id.
-    pub(crate) fn read<T>(
+    pub fn read<T>(
         &self,
         transactional_id: &str,
         read: impl FnOnce(&TransactionCoordinator) -> T,
@@ -195,10 +193,7 @@ impl Transactions {
 
     /// Calls `visit` with the state and the start of each transaction that this broker coordinates.
     /// Other tasks run in between.
-    pub(crate) async fn for_each(
-        &self,
-        mut visit: impl FnMut(TransactionState, Option<Timestamp>),
-    ) {
+    pub async fn for_each(&self, mut visit: impl FnMut(TransactionState, Option<Timestamp>)) {
         for served in self.served.all() {
             served.peek(|coordinator| {
                 let states = coordinator.states();
@@ -209,7 +204,7 @@ impl Transactions {
     }
 
     /// Calls `read` with all coordinators on this broker. One that is still loading causes an error.
-    pub(crate) fn read_all<T>(
+    pub fn read_all<T>(
         &self,
         read: impl Fn(&TransactionCoordinator) -> T,
     ) -> Result<Vec<T>, TransactionError> {

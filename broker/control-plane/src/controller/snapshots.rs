@@ -43,7 +43,7 @@ impl Snapshots {
 }
 
 /// Writes a snapshot if one is due, and drops the segments before the last one.
-pub(crate) fn tend(controller: &Rc<Controller>) {
+pub fn tend(controller: &Rc<Controller>) {
     let has_work = is_due(controller) || obsolete_before(controller).is_some();
     if !has_work || controller.snapshots.is_busy.replace(true) {
         return;
@@ -138,13 +138,13 @@ async fn drop_history(controller: &Controller) {
 }
 
 /// The answer to [`Request::MetadataStart`].
-pub(crate) fn start_of_log(shard: &Shard) -> Answer {
+pub fn start_of_log(shard: &Shard) -> Answer {
     let manifest = shard.metadata().driver().log().manifest_of_start();
     Answer::Document(Bytes::from(manifest.encode()))
 }
 
 /// Starts this broker's metadata log again where that of the controller begins.
-pub(crate) async fn skip_to_start_of(shard: &Rc<Shard>, controller: BrokerId) {
+pub async fn skip_to_start_of(shard: &Rc<Shard>, controller: BrokerId) {
     // The controller asks again if this fails.
     let Some(Answer::Document(bytes)) = shard.peers.ask(controller, &Request::MetadataStart).await
     else {

@@ -12,7 +12,7 @@ use super::requests::{decide, refused};
 
 /// What a removal has to leave intact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Guard {
+pub enum Guard {
     /// Every partition keeps a majority of replicas that are in sync.
     Majorities,
     /// Nothing: the operator has accepted the loss.
@@ -21,7 +21,7 @@ pub(crate) enum Guard {
 
 /// Removes a broker, on the controller. If it votes on the metadata, another broker takes over its
 /// vote first: otherwise, decisions that depend on its vote would be lost with it.
-pub(crate) async fn unregister(
+pub async fn unregister(
     controller: &Rc<Controller>,
     broker: BrokerId,
     guard: Guard,

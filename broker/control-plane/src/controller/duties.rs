@@ -16,7 +16,7 @@ use super::{Controller, begin_change, forced};
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Performs the duties whenever this broker is the controller, until the process ends.
-pub(crate) async fn perform_duties(controller: Rc<Controller>) {
+pub async fn perform_duties(controller: Rc<Controller>) {
     loop {
         if controller.shard.is_controller() {
             if forced::is_unfinished(&controller) {

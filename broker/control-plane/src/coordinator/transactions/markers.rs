@@ -20,7 +20,7 @@ use crate::coordinator::served_log::ServedLog;
 use crate::coordinator::served_topic::ServedTopic;
 
 /// The writer of transaction markers.
-pub(crate) struct Markers {
+pub struct Markers {
     pub(super) shard: Rc<Shard>,
     pub(super) enlisting: Rc<Enlistments>,
     pub(super) groups: Rc<ServedTopic<GroupCoordinator>>,
@@ -28,7 +28,7 @@ pub(crate) struct Markers {
 
 impl Markers {
     /// Ends a transaction in a partition for its coordinator, on this broker or another.
-    pub(crate) async fn write_for(&self, mark: &Mark) -> Result<(), ErrorCode> {
+    pub async fn write_for(&self, mark: &Mark) -> Result<(), ErrorCode> {
         let partition = self.shard.hosted(mark.group);
         let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
         self.write(&partition, mark.producer, mark.marker, mark.epoch)
@@ -36,7 +36,7 @@ impl Markers {
     }
 
     /// Ends a producer's transaction in a partition, and waits until the marker is visible.
-    pub(crate) async fn write(
+    pub async fn write(
         &self,
         partition: &Rc<Partition>,
         (id, producer_epoch): (ProducerId, ProducerEpoch),

@@ -29,7 +29,7 @@ use super::{Controller, PRODUCER_IDS_SKIPPED, commit, unclean};
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The states of the metadata's replicas on the brokers that answer, including this one.
-pub(crate) async fn replica_reports(controller: &Controller) -> BTreeMap<BrokerId, HoldingReport> {
+pub async fn replica_reports(controller: &Controller) -> BTreeMap<BrokerId, HoldingReport> {
     let shard = &controller.shard;
     let request = Request::ReportLog(METADATA_GROUP);
     let asking = shard
@@ -48,7 +48,7 @@ pub(crate) async fn replica_reports(controller: &Controller) -> BTreeMap<BrokerI
 
 /// Returns `true` if these members can have a controller with the voters that `is_present`. A voter that
 /// may have lost entries counts only if all are present.
-pub(crate) fn can_have_controller(
+pub fn can_have_controller(
     members: &Members,
     is_present: impl Fn(BrokerId) -> bool,
     reports: &BTreeMap<BrokerId, HoldingReport>,
@@ -66,7 +66,7 @@ pub(crate) fn can_have_controller(
 }
 
 /// Like [`can_have_controller`], with the voters that this broker knows and reaches.
-pub(crate) async fn expects_controller(controller: &Controller) -> bool {
+pub async fn expects_controller(controller: &Controller) -> bool {
     let shard = &controller.shard;
     let is_reached = |broker| shard.peers.is_reached_both_ways(broker);
     let are_all_reached = shard.metadata_voters().into_iter().all(is_reached);
@@ -82,7 +82,7 @@ pub(crate) async fn expects_controller(controller: &Controller) -> bool {
 }
 
 /// Carries out the first step, unless the voters can elect a controller after all.
-pub(crate) async fn continue_alone(controller: &Rc<Controller>, followers: &[BrokerId]) -> Answer {
+pub async fn continue_alone(controller: &Rc<Controller>, followers: &[BrokerId]) -> Answer {
     let shard = &controller.shard;
     let refused = |reason: String| Answer::Refused {
         code: ErrorCode::ElectionNotNeeded.code(),
@@ -100,13 +100,13 @@ pub(crate) async fn continue_alone(controller: &Rc<Controller>, followers: &[Bro
 }
 
 /// Whether the second step is still to come. Until then, the members must stay as they are.
-pub(crate) fn is_unfinished(controller: &Controller) -> bool {
+pub fn is_unfinished(controller: &Controller) -> bool {
     let driver = controller.partition.driver();
     driver.members().unclean_elections > 0 && is_just_forced(driver.log())
 }
 
 /// Whether this broker's image has the results of both steps of this many forced elections.
-pub(crate) fn is_applied(controller: &Controller, elections: u64) -> bool {
+pub fn is_applied(controller: &Controller, elections: u64) -> bool {
     let driver = controller.partition.driver();
     driver.members().unclean_elections >= elections
         && !is_unfinished(controller)

@@ -14,7 +14,7 @@ use super::served_log::ServedLog;
 
 /// The id of a coordinators' topic, and the partition whose coordinator is responsible for `key`;
 /// `None` if the topic does not exist.
-pub(crate) fn place_of(shard: &Shard, topic: &str, key: &str) -> Option<(TopicId, PartitionIndex)> {
+pub fn place_of(shard: &Shard, topic: &str, key: &str) -> Option<(TopicId, PartitionIndex)> {
     let image = shard.image();
     let topic = image.topic(topic)?;
     let count = i32::try_from(topic.partitions.len()).ok()?;

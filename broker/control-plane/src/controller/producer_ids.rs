@@ -16,7 +16,7 @@ use super::requests;
 
 /// The unused ids of this broker's block.
 #[derive(Debug, Default)]
-pub(crate) struct ProducerIds {
+pub struct ProducerIds {
     rest: RefCell<Range<i64>>,
     refilling: Mutex<()>,
     /// The number of failed requests for a block.
@@ -26,7 +26,7 @@ pub(crate) struct ProducerIds {
 impl ProducerIds {
     /// Returns the next id. Requests a new block from the controller when the old one is used up;
     /// `None` if there is none at the moment.
-    pub(crate) async fn next(&self, controller: &Rc<Controller>) -> Option<ProducerId> {
+    pub async fn next(&self, controller: &Rc<Controller>) -> Option<ProducerId> {
         // Since the first mirror, ids come from a range that no other cluster uses.
         let is_shared = self.rest.borrow().start < OWN_PRODUCER_IDS_FROM.0;
         if is_shared && controller.shard.image().next_producer_id() >= OWN_PRODUCER_IDS_FROM {
@@ -64,7 +64,7 @@ impl ProducerIds {
 }
 
 /// How many ids to skip after metadata changes were lost. The lost changes cannot have assigned more ids than this.
-pub(crate) const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
+pub const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
 
 /// One of the 2^52 blocks in the upper half of all ids, which no controller reaches. Among ten thousand
 /// such blocks, two are the same with a chance of one in 90 million.

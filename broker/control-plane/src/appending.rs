@@ -13,7 +13,7 @@ use klamm_protocol::ErrorCode;
 const TIME: Duration = Duration::from_secs(5);
 
 /// Returns when the batch is visible. After an error, it may or may not be in the log.
-pub(crate) async fn append(shard: &Shard, target: Group, batch: Bytes) -> Result<(), ErrorCode> {
+pub async fn append(shard: &Shard, target: Group, batch: Bytes) -> Result<(), ErrorCode> {
     let appending = async {
         let Some(leader) = shard
             .peers
@@ -40,11 +40,7 @@ pub(crate) async fn append(shard: &Shard, target: Group, batch: Bytes) -> Result
 }
 
 /// Appends to a partition that this broker leads.
-pub(crate) async fn append_here(
-    shard: &Shard,
-    target: Group,
-    mut batch: Bytes,
-) -> Result<(), ErrorCode> {
+pub async fn append_here(shard: &Shard, target: Group, mut batch: Bytes) -> Result<(), ErrorCode> {
     let partition = shard.hosted(target).ok_or(ErrorCode::NotLeaderOrFollower)?;
     let batch = RecordBatch::parse(&mut batch).map_err(|_| ErrorCode::CorruptMessage)?;
     shard

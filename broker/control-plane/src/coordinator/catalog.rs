@@ -47,7 +47,7 @@ impl Catalogs {
 }
 
 /// Whether a record that follows `before` may change what groups read, or their settings.
-pub(crate) fn concerns_groups(record: &MetadataRecord, before: &MetadataImage) -> bool {
+pub fn concerns_groups(record: &MetadataRecord, before: &MetadataImage) -> bool {
     match record {
         MetadataRecord::Partition { topic, index, .. } => {
             let topic = before.topic_by_id(*topic);

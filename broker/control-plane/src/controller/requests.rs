@@ -25,7 +25,7 @@ use super::removal::{Guard, unregister};
 /// How long to look for a controller.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The message for clients and operators if no broker can decide.
-pub(crate) const NO_CONTROLLER: &str =
+pub const NO_CONTROLLER: &str =
     "there is no controller: a majority of the brokers that vote on the metadata must be running";
 /// The pause between two attempts, if nothing happens in the meantime.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -34,7 +34,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 ///
 /// # Errors
 /// The controller's refusal, or that there is no controller.
-pub(crate) async fn ask(
+pub async fn ask(
     controller: &Rc<Controller>,
     request: Request,
 ) -> Result<Answer, ControllerRefusal> {
@@ -43,7 +43,7 @@ pub(crate) async fn ask(
 
 /// Like [`ask`], for a request that a higher layer handles. `answer_here` is called if this broker
 /// is the controller.
-pub(crate) async fn ask_with<F: Future<Output = Answer>>(
+pub async fn ask_with<F: Future<Output = Answer>>(
     controller: &Controller,
     request: &Request,
     answer_here: impl Fn() -> F,
@@ -76,10 +76,11 @@ pub(crate) async fn ask_with<F: Future<Output = Answer>>(
 /// Why the controller has refused a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-pub(crate) struct ControllerRefusal {
+pub struct ControllerRefusal {
     /// Kafka's error code.
-    pub(crate) code: i16,
-    pub(crate) reason: String,
+    pub code: i16,
+    /// The message for clients and operators.
+    pub reason: String,
 }
 
 impl ControllerRefusal {
@@ -91,7 +92,7 @@ impl ControllerRefusal {
     }
 
     /// The refusal in an answer, if it is one.
-    pub(crate) fn of(answer: Answer) -> Option<Self> {
+    pub fn of(answer: Answer) -> Option<Self> {
         match answer {
             Answer::Refused { code, reason } => Some(Self { code, reason }),
             _ => None,
@@ -99,7 +100,7 @@ impl ControllerRefusal {
     }
 
     /// Whether retrying is pointless.
-    pub(crate) fn is_final(&self) -> bool {
+    pub fn is_final(&self) -> bool {
         let transient = [
             ErrorCode::NotController,
             ErrorCode::RequestTimedOut,
@@ -110,13 +111,13 @@ impl ControllerRefusal {
     }
 
     /// The error code for clients.
-    pub(crate) fn error(&self) -> ErrorCode {
+    pub fn error(&self) -> ErrorCode {
         ErrorCode::from_code(self.code).unwrap_or(ErrorCode::UnknownServerError)
     }
 }
 
 /// Handles a broker's request, on the controller.
-pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Answer {
+pub async fn answer(controller: &Rc<Controller>, request: Request) -> Answer {
     let answered = match request {
         Request::Admit { node_id } => admit(controller, node_id).await,
         Request::Register(MetadataRecord::ScramCredential {
@@ -172,7 +173,7 @@ pub(crate) async fn answer(controller: &Rc<Controller>, request: Request) -> Ans
 }
 
 /// The answer to a request that the controller has handled, or has failed to.
-pub(crate) fn settled(answered: Result<Answer, ErrorCode>) -> Answer {
+pub fn settled(answered: Result<Answer, ErrorCode>) -> Answer {
     match answered {
         Ok(answer) => answer,
         Err(ErrorCode::NotController) => Answer::NotController { controller: None },
@@ -309,7 +310,7 @@ fn may_follow_lost_cluster(controller: &Controller) -> bool {
 }
 
 /// Ensures that new producers do not get the ids of producers of a lost cluster.
-pub(crate) async fn skip_used_producer_ids(controller: &Rc<Controller>) -> Result<(), ErrorCode> {
+pub async fn skip_used_producer_ids(controller: &Rc<Controller>) -> Result<(), ErrorCode> {
     let first = first_after_lost_cluster(controller.shard.clock.wall());
     change(controller, |decider| Decision {
         records: Vec::from_iter(decider.skip_producer_ids(first)),
@@ -386,7 +387,7 @@ const FOUNDING_TIME: Duration = Duration::from_secs(10);
 
 /// Waits until all brokers that form a new cluster have registered. Before, topics would get too few
 /// replicas or none at all, although the other brokers are running.
-pub(crate) async fn await_founders(controller: &Controller) {
+pub async fn await_founders(controller: &Controller) {
     let shard = &controller.shard;
     let founders = shard.config().founders();
     let end = controller.started + FOUNDING_TIME;
@@ -398,7 +399,7 @@ pub(crate) async fn await_founders(controller: &Controller) {
 // ---- Requests of this broker ----
 
 /// Requests a block of producer ids that no other broker gets.
-pub(crate) async fn take_producer_ids(controller: &Rc<Controller>) -> Option<Range<i64>> {
+pub async fn take_producer_ids(controller: &Rc<Controller>) -> Option<Range<i64>> {
     match ask(controller, Request::ProducerIds).await {
         Ok(Answer::ProducerIds { start, end }) => Some(start..end),
         Ok(_) => None,
@@ -410,7 +411,7 @@ pub(crate) async fn take_producer_ids(controller: &Rc<Controller>) -> Option<Ran
 }
 
 /// Creates a topic that a group needs, unless it exists.
-pub(crate) async fn create_topic(
+pub async fn create_topic(
     controller: &Rc<Controller>,
     topic: NewTopic,
 ) -> Result<(), ControllerRefusal> {
@@ -423,7 +424,7 @@ const CREATION_TIME: Duration = Duration::from_secs(3);
 
 /// Requests the creation of those topics that do not exist yet, and waits a moment for their leaders.
 /// Continues if it takes longer, so that the client finds the topics when it retries.
-pub(crate) async fn auto_create(controller: &Rc<Controller>, names: Vec<TopicName>) {
+pub async fn auto_create(controller: &Rc<Controller>, names: Vec<TopicName>) {
     let controller = controller.clone();
     let creating = tasks::spawn(async move { create_and_wait(&controller, &names).await });
     tokio::time::timeout(CREATION_TIME, creating).await.ok();
@@ -466,7 +467,7 @@ pub(super) async fn await_spread(controller: &Rc<Controller>, offset: Offset) {
 }
 
 /// Waits until this broker knows the metadata below `offset`, and the leaders of the topics.
-pub(crate) async fn await_known(controller: &Rc<Controller>, offset: i64, topics: &[String]) {
+pub async fn await_known(controller: &Rc<Controller>, offset: i64, topics: &[String]) {
     if let Some(offset) = Offset::checked(offset) {
         let applied = controller.applied(offset);
         tokio::time::timeout(ELECTION_TIME, applied).await.ok();
@@ -476,7 +477,7 @@ pub(crate) async fn await_known(controller: &Rc<Controller>, offset: i64, topics
 
 /// Waits until all reachable brokers know leaders for all partitions of these topics. The wait is
 /// short; it exists because some clients give up on a partition without a leader.
-pub(crate) async fn await_leaders(controller: &Rc<Controller>, names: &[String]) {
+pub async fn await_leaders(controller: &Rc<Controller>, names: &[String]) {
     await_leaders_here(controller, names).await;
     let request = Request::AwaitKnown {
         offset: 0,

@@ -8,7 +8,7 @@ use klamm_data_plane::peer::{Answer, Request};
 use super::{CATCH_UP_TIME, Controller};
 
 /// Waits until this broker knows the metadata as of now. Returns whether it does.
-pub(crate) async fn catch_up(controller: &Rc<Controller>) -> bool {
+pub async fn catch_up(controller: &Rc<Controller>) -> bool {
     let shard = &controller.shard;
     let end = match shard.is_controller() {
         true => controller.partition.driver().log_end_offset(),

@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The search for an earlier start of this broker that its disks do not know.
-pub(crate) struct OlderCopy {
+pub struct OlderCopy {
     shard: Rc<Shard>,
     /// The starts that the disks know, and the present one. They are saved with each change of the disks'
     /// age, so that an interrupted start forgets nothing.
@@ -39,7 +39,8 @@ pub(crate) struct OlderCopy {
 }
 
 impl OlderCopy {
-    pub(crate) fn new(shard: Rc<Shard>) -> Self {
+    /// Creates the check, which does nothing until [`seek`](Self::seek) is called.
+    pub fn new(shard: Rc<Shard>) -> Self {
         Self {
             shard,
             starts: RefCell::default(),
@@ -49,7 +50,7 @@ impl OlderCopy {
 
     /// Records this start, and begins to ask the other brokers. Call it before any of them can connect.
     /// Blocks on the disk.
-    pub(crate) fn seek(self: &Rc<Self>) -> Result<(), LoadError> {
+    pub fn seek(self: &Rc<Self>) -> Result<(), LoadError> {
         let shard = &self.shard;
         if shard.peers.is_alone() {
             return Ok(());
@@ -86,7 +87,7 @@ impl OlderCopy {
 
     /// Looks for the evidence in metadata that this broker has received. The brokers that it has asked may
     /// have been behind, or of an older version.
-    pub(crate) fn inspect(&self, changes: &Changes) {
+    pub fn inspect(&self, changes: &Changes) {
         if let DiskAge::Unchecked { metadata_end } = self.age() {
             let missed = changes.records_from(metadata_end);
             self.compare(missed.flat_map(|record| starts_in(record, self.shard.node_id)));
@@ -95,7 +96,7 @@ impl OlderCopy {
 
     /// Call when the broker has registered. Bars all replicas if the disks are an older copy, and ends the
     /// restriction of elections.
-    pub(crate) async fn conclude(&self) -> Result<(), DiskError> {
+    pub async fn conclude(&self) -> Result<(), DiskError> {
         self.ask_new_brokers().await;
         match self.age() {
             DiskAge::Checked => return Ok(()),
@@ -220,7 +221,7 @@ async fn voters_with_longest_log(shard: &Shard) -> BTreeSet<BrokerId> {
 }
 
 /// The answer to [`Request::ListStarts`]: the committed incarnations, in 16 bytes each.
-pub(crate) fn answer(shard: &Shard, broker: BrokerId, from: Offset) -> Answer {
+pub fn answer(shard: &Shard, broker: BrokerId, from: Offset) -> Answer {
     let end = shard.metadata().driver().known_committed_offset();
     // Damage to the local log does not show that the other broker's disks are an older copy.
     let starts = starts_between(shard, broker, from..end).unwrap_or_default();

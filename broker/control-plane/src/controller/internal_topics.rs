@@ -14,29 +14,29 @@ use super::requests;
 
 /// Creates the topic if it does not exist. Errors are not returned: the topic is then still
 /// missing.
-pub(crate) async fn ensure_offsets_topic(controller: &Rc<Controller>) {
+pub async fn ensure_offsets_topic(controller: &Rc<Controller>) {
     ensure(controller, OFFSETS_TOPIC).await;
 }
 
 /// Like [`ensure_offsets_topic`], for one of the internal topics.
-pub(crate) async fn ensure(controller: &Rc<Controller>, topic: &str) {
+pub async fn ensure(controller: &Rc<Controller>, topic: &str) {
     let name = TopicName::new(topic).expect("the name is legal");
     requests::auto_create(controller, vec![name]).await;
 }
 
 /// The cluster for which a topic is created.
 #[derive(Clone, Copy)]
-pub(crate) struct Extent {
+pub struct Extent {
     /// The number of brokers that a new cluster will have soon, so that the topic does not get too
     /// few replicas.
-    pub(crate) brokers: usize,
+    pub brokers: usize,
     /// The number of partitions for which the broker has enough files. An internal topic is created
     /// even if the limit of partitions is reached, and must not use up all files.
-    pub(crate) partitions_affordable: usize,
+    pub partitions_affordable: usize,
 }
 
 /// `__consumer_offsets`, with Kafka's settings for it.
-pub(crate) fn offsets_topic(config: &OffsetsConfig, extent: Extent) -> NewTopic {
+pub fn offsets_topic(config: &OffsetsConfig, extent: Extent) -> NewTopic {
     let settings = [("compression.type", "producer")];
     let size = (
         config.topic_num_partitions,

@@ -24,7 +24,7 @@ use super::requests::refused;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Holds an unclean election, on the controller.
-pub(crate) async fn elect(controller: &Rc<Controller>, group: Group) -> Result<Answer, ErrorCode> {
+pub async fn elect(controller: &Rc<Controller>, group: Group) -> Result<Answer, ErrorCode> {
     let contenders = match contenders(controller, group).await {
         Ok(contenders) => contenders,
         Err(refusal) => return Ok(refuse(controller, group, &refusal)),
@@ -76,7 +76,7 @@ fn topic_of(controller: &Controller, group: Group) -> String {
 
 /// The reachable broker with the most complete log of a partition; `None` if a replica cannot report yet,
 /// or the replicas can elect a leader by themselves.
-pub(crate) async fn best_broker(controller: &Rc<Controller>, group: Group) -> Option<BrokerId> {
+pub async fn best_broker(controller: &Rc<Controller>, group: Group) -> Option<BrokerId> {
     let contenders = contenders(controller, group).await.ok()?;
     if Contender::can_elect(&Vec::from_iter(&contenders)) {
         return None;
@@ -133,7 +133,7 @@ async fn report_from(
 }
 
 /// The report of this broker's replica, or why there is none.
-pub(crate) fn holding(controller: &Controller, group: Group) -> Answer {
+pub fn holding(controller: &Controller, group: Group) -> Answer {
     let Some(partition) = controller.shard.hosted(group) else {
         return Answer::Refused {
             code: ErrorCode::InvalidRequest.code(),

@@ -18,11 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns whether this broker, elected in `epoch`, was still the leader when this was called.
 /// A successor needs the votes of a majority, and these voters know its epoch.
-pub(crate) async fn still_leads(
-    shard: &Rc<Shard>,
-    partition: &Partition,
-    epoch: LeaderEpoch,
-) -> bool {
+pub async fn still_leads(shard: &Rc<Shard>, partition: &Partition, epoch: LeaderEpoch) -> bool {
     if partition.driver().leader_epoch() != epoch {
         return false;
     }

@@ -4,24 +4,24 @@
 //! The leader of that partition is the controller. A change takes these steps: it is decided on the
 //! current image, written to the partition, and applied once it is durable on a majority of the
 //! voters. Every broker, including the controller, applies committed changes
-//! ([`follow`](crate::broker::follow)). Only then do others see the change, are partitions opened
+//! (see `broker/src/broker/follow.rs`). Only then do others see the change, are partitions opened
 //! or closed, and is the response sent. The partition always fsyncs before it acknowledges
 //! (`flush.messages=1`).
 
-pub(crate) mod catching_up;
+pub mod catching_up;
 mod completions;
-pub(crate) mod confirming;
+pub mod confirming;
 mod duties;
-pub(crate) mod forced;
-pub(crate) mod internal_topics;
-pub(crate) mod load;
-pub(crate) mod older_copy;
+pub mod forced;
+pub mod internal_topics;
+mod load;
+pub mod older_copy;
 mod producer_ids;
-pub(crate) mod removal;
-pub(crate) mod requests;
-pub(crate) mod snapshots;
-pub(crate) mod unclean;
-pub(crate) mod warnings;
+pub mod removal;
+pub mod requests;
+pub mod snapshots;
+pub mod unclean;
+pub mod warnings;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -42,27 +42,28 @@ use klamm_partition::AppendOrigin;
 use klamm_protocol::ErrorCode;
 use tokio::sync::{Mutex, MutexGuard, Notify};
 
-use self::load::{Changes, read_changes, read_snapshot};
+use self::load::{read_changes, read_snapshot};
 use self::producer_ids::ProducerIds;
 use self::snapshots::Snapshots;
 
-pub(crate) use self::duties::perform_duties;
-pub use self::load::LoadError;
-pub(crate) use self::load::visit_all;
-pub(crate) use self::producer_ids::PRODUCER_IDS_SKIPPED;
-pub(crate) use self::unclean::holding;
+pub use self::duties::perform_duties;
+pub use self::load::{Changes, LoadError, visit_all};
+pub use self::producer_ids::PRODUCER_IDS_SKIPPED;
+pub use self::unclean::holding;
 
 /// This broker's part in the metadata's group; it decides only while it leads.
-pub(crate) struct Controller {
-    pub(crate) shard: Rc<Shard>,
+pub struct Controller {
+    /// The partitions and connections of this broker.
+    pub shard: Rc<Shard>,
     partition: Rc<Partition>,
     ids: RefCell<TopicIds>,
-    pub(crate) producer_ids: ProducerIds,
+    /// The producer ids that this broker may hand out.
+    pub producer_ids: ProducerIds,
     table_checks: TableChecks,
     changing: Mutex<()>,
     completions: completions::Completions,
     /// The limits of replicas in the brokers' last reports.
-    pub(crate) reported_replicas_max: RefCell<BTreeMap<BrokerId, usize>>,
+    pub reported_replicas_max: RefCell<BTreeMap<BrokerId, usize>>,
     /// When this broker began to serve, as the controller or not.
     started: Instant,
     /// Brokers that are about to be removed. They get no vote on the metadata.
@@ -76,7 +77,8 @@ pub(crate) struct Controller {
     news: Rc<News>,
     /// Limits log lines about topics that were not created on first use.
     not_created: LogLimit,
-    pub(crate) warnings: warnings::Warnings,
+    /// Warns about topics and settings that clients ask for.
+    pub warnings: warnings::Warnings,
 }
 
 /// Wakes the task that applies changes.
@@ -93,7 +95,8 @@ impl Waiter for News {
 const CATCH_UP_TIME: Duration = Duration::from_secs(10);
 
 impl Controller {
-    pub(crate) fn new(shard: Rc<Shard>, seed: [u8; 32], table_checks: TableChecks) -> Self {
+    /// Creates a controller that has applied no changes yet. `seed` determines the ids of new topics.
+    pub fn new(shard: Rc<Shard>, seed: [u8; 32], table_checks: TableChecks) -> Self {
         let partition = shard.metadata().clone();
         let news = Rc::new(News::default());
         partition.add_waiter(news.clone());
@@ -118,12 +121,12 @@ impl Controller {
     }
 
     /// Waits until more records may have been committed.
-    pub(crate) async fn committed(&self) {
+    pub async fn committed(&self) {
         self.news.0.notified().await;
     }
 
     /// Reads the next committed records that are not applied yet, if there are any.
-    pub(crate) fn next_changes(&self) -> Result<Option<Changes>, LoadError> {
+    pub fn next_changes(&self) -> Result<Option<Changes>, LoadError> {
         let applied = self.applied.get();
         let end = self.shard.metadata_end();
         if applied < self.partition.driver().log_start_offset() {
@@ -134,31 +137,31 @@ impl Controller {
     }
 
     /// Skips these changes in [`next_changes`](Self::next_changes): they are about to be applied.
-    pub(crate) fn note_read(&self, changes: &Changes) {
+    pub fn note_read(&self, changes: &Changes) {
         self.applied.set(changes.next_offset);
         self.snapshots.note_read(changes);
     }
 
     /// Wakes the tasks that wait until the image holds these changes.
-    pub(crate) fn note_applied(&self, changes: &Changes) {
+    pub fn note_applied(&self, changes: &Changes) {
         self.note_read(changes);
         self.advanced.notify_waiters();
     }
 
     /// The first record that the image does not hold yet.
-    pub(crate) fn applied_offset(&self) -> Offset {
+    pub fn applied_offset(&self) -> Offset {
         self.applied.get()
     }
 
     /// The number of committed records, as far as this broker knows, that are not applied yet.
-    pub(crate) fn lag(&self) -> u64 {
+    pub fn lag(&self) -> u64 {
         let end = self.partition.driver().high_watermark();
         let behind = end.get().saturating_sub(self.applied.get().get());
         u64::try_from(behind).unwrap_or(0)
     }
 
     /// The controller, if it is this broker or a reachable one.
-    pub(crate) fn reachable(&self) -> Option<BrokerId> {
+    pub fn reachable(&self) -> Option<BrokerId> {
         let own = self.shard.node_id;
         let peers = &self.shard.peers;
         // This broker may be the last known controller, with no successor yet.
@@ -170,7 +173,7 @@ impl Controller {
 
     /// The number of replicas that this broker can hold; `None` if `klamm.partitions.max` replaces
     /// that limit.
-    pub(crate) fn replicas_max(&self) -> Option<usize> {
+    pub fn replicas_max(&self) -> Option<usize> {
         let is_derived = self.shard.config().topics.partitions_max.is_none();
         is_derived.then_some(self.shard.partitions_affordable)
     }
@@ -181,7 +184,7 @@ impl Controller {
     }
 
     /// Waits until more changes have been applied.
-    pub(crate) async fn advanced(&self) {
+    pub async fn advanced(&self) {
         self.advanced.notified().await;
     }
 
@@ -198,7 +201,7 @@ impl Controller {
 }
 
 /// The topic settings of the metadata partition.
-pub(crate) fn metadata_topic_config(defaults: &TopicConfig) -> TopicConfig {
+pub fn metadata_topic_config(defaults: &TopicConfig) -> TopicConfig {
     let mut config = defaults.clone();
     config.flush_messages = Some(1);
     // A majority is enough. If more were required, one lost broker could stop all changes.
@@ -214,7 +217,7 @@ pub(crate) fn metadata_topic_config(defaults: &TopicConfig) -> TopicConfig {
 /// # Errors
 /// [`ErrorCode::NotController`] on any broker but the controller; then nothing was decided. After
 /// any other error, the change may or may not take effect.
-pub(crate) async fn change<T>(
+pub async fn change<T>(
     controller: &Rc<Controller>,
     decide: impl FnOnce(&mut Decider<'_>) -> Decision<T>,
 ) -> Result<T, ErrorCode> {
@@ -261,7 +264,7 @@ async fn begin_change(
 ///
 /// # Errors
 /// Those of [`change`].
-pub(crate) async fn change_topics<T>(
+pub async fn change_topics<T>(
     controller: &Rc<Controller>,
     decide: impl FnOnce(&mut Decider<'_>) -> Decision<T>,
 ) -> Result<T, ErrorCode> {

@@ -26,7 +26,7 @@ use crate::controller::catching_up::catch_up;
 use crate::coordinator::Coordinators;
 
 /// How often leaders look for open transactions.
-pub(crate) const INTERVAL: Duration = Duration::from_secs(2);
+pub const INTERVAL: Duration = Duration::from_secs(2);
 /// How long a transaction may stay open before its coordinator is asked. The time doubles after
 /// each question.
 const CHECK_AFTER_MIN: Duration = Duration::from_secs(10);
@@ -45,7 +45,7 @@ struct WatchedTransaction {
 }
 
 /// Asks about all transactions that have been open for long.
-pub(crate) fn look(coordinators: &Rc<Coordinators>) {
+pub fn look(coordinators: &Rc<Coordinators>) {
     let transactions = &coordinators.transactions;
     let now = transactions.shard.clock.now();
     let mut before = transactions.settling.0.take();

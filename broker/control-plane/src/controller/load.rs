@@ -45,7 +45,7 @@ const READ_BYTES: usize = 1 << 20;
 const INFLATED_BYTES_MAX: usize = 64 << 20;
 
 /// Some of the log's records, in order.
-pub(crate) struct Changes {
+pub struct Changes {
     records: Vec<MetadataRecord>,
     /// The offset of each record.
     offsets: Vec<Offset>,
@@ -59,7 +59,8 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn records(&self) -> &[MetadataRecord] {
+    /// All records, in the order of the log.
+    pub fn records(&self) -> &[MetadataRecord] {
         &self.records
     }
 
@@ -70,13 +71,13 @@ impl Changes {
     }
 
     /// Whether anything may have changed, also what the records do not describe.
-    pub(crate) fn replaces_image(&self) -> bool {
+    pub fn replaces_image(&self) -> bool {
         self.image.is_some()
     }
 
     /// # Errors
     /// If a record does not fit the image.
-    pub(crate) fn apply_to(&self, image: &mut MetadataImage) -> Result<(), LoadError> {
+    pub fn apply_to(&self, image: &mut MetadataImage) -> Result<(), LoadError> {
         if let Some(replacement) = &self.image {
             image.clone_from(replacement);
         }
@@ -166,7 +167,7 @@ pub(super) fn read_snapshot(
 
 /// Visits all records in the log, committed or not, and those in its snapshots. Use this only where
 /// nothing better is known.
-pub(crate) fn visit_all(
+pub fn visit_all(
     partition: &Partition,
     mut visit: impl FnMut(MetadataRecord),
 ) -> Result<(), LoadError> {

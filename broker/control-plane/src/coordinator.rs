@@ -11,7 +11,7 @@ mod machine;
 mod notices;
 mod served_log;
 mod served_topic;
-pub(crate) mod transactions;
+pub mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -28,36 +28,38 @@ use klamm_metadata::TopicImage;
 use klamm_model::{TopicId, TopicName, TopicPartition};
 
 use self::catalog::Catalogs;
-pub(crate) use self::catalog::concerns_groups;
+pub use self::catalog::concerns_groups;
 use self::machine::Unavailability;
 use self::served_topic::ServedTopic;
-pub(crate) use self::served_topic::place_of;
+pub use self::served_topic::place_of;
 use self::transactions::Transactions;
 use crate::controller::Controller;
 
 /// The partition that stores the offsets of a group; `None` if the topic does not exist.
-pub(crate) fn offsets_partition(shard: &Shard, group_id: &str) -> Option<TopicPartition> {
+pub fn offsets_partition(shard: &Shard, group_id: &str) -> Option<TopicPartition> {
     let (_, index) = place_of(shard, OFFSETS_TOPIC, group_id)?;
     let topic = TopicName::new(OFFSETS_TOPIC).expect("the name is legal");
     Some(TopicPartition::new(topic, index))
 }
 
 /// Returns the current ids of topics; zero for a topic that does not exist.
-pub(crate) fn topic_ids(shard: &Shard) -> impl Fn(&str) -> TopicId {
+pub fn topic_ids(shard: &Shard) -> impl Fn(&str) -> TopicId {
     let image = shard.image();
     move |name| image.topic(name).map_or(TopicId::ZERO, |topic| topic.id)
 }
 
 /// The coordinators on this broker.
-pub(crate) struct Coordinators {
+pub struct Coordinators {
     shard: Rc<Shard>,
     groups: Rc<ServedTopic<GroupCoordinator>>,
     catalogs: Rc<Catalogs>,
-    pub(crate) transactions: Transactions,
+    /// The coordinators of transactions.
+    pub transactions: Transactions,
 }
 
 impl Coordinators {
-    pub(crate) fn new(controller: &Rc<Controller>) -> Self {
+    /// Starts without coordinators. They are added when their partitions are opened.
+    pub fn new(controller: &Rc<Controller>) -> Self {
         let shard = controller.shard.clone();
         let catalogs = Rc::new(Catalogs::default());
         let groups = Rc::new(ServedTopic::new(
@@ -74,19 +76,19 @@ impl Coordinators {
     }
 
     /// A partition was opened.
-    pub(crate) fn partition_opened(&self, partition: &Rc<Partition>) {
+    pub fn partition_opened(&self, partition: &Rc<Partition>) {
         self.groups.opened(partition);
         self.transactions.served.opened(partition);
     }
 
     /// A partition was closed.
-    pub(crate) fn partition_closed(&self, partition: &Partition) {
+    pub fn partition_closed(&self, partition: &Partition) {
         self.groups.closed(partition);
         self.transactions.served.closed(partition);
     }
 
     /// A topic was deleted. Its committed offsets are deleted, too.
-    pub(crate) fn topic_deleted(&self, topic: &TopicImage) {
+    pub fn topic_deleted(&self, topic: &TopicImage) {
         let deleted = topic.partition_indexes();
         let deleted = deleted.map(|index| TopicPartition::new(topic.name.clone(), index));
         let deleted: Vec<_> = deleted.collect();
@@ -96,7 +98,7 @@ impl Coordinators {
     }
 
     /// The metadata has a change that [concerns groups](concerns_groups).
-    pub(crate) fn catalog_changed(&self) {
+    pub fn catalog_changed(&self) {
         let catalog = self.catalogs.next(&self.shard);
         for group_partition in self.groups.all() {
             group_partition.handle(Event::CatalogChanged(catalog.clone()));
@@ -104,24 +106,24 @@ impl Coordinators {
     }
 
     /// The version that coordinators know the current topics by.
-    pub(crate) fn catalog_version(&self) -> u64 {
+    pub fn catalog_version(&self) -> u64 {
         self.catalogs.version()
     }
 
     /// This broker has become the leader of a partition.
-    pub(crate) fn partition_led(&self, partition: &Partition) {
+    pub fn partition_led(&self, partition: &Partition) {
         self.groups.led(partition);
         self.transactions.served.led(partition);
     }
 
     /// This broker no longer leads a partition.
-    pub(crate) fn partition_lost(&self, partition: &Partition) {
+    pub fn partition_lost(&self, partition: &Partition) {
         self.groups.lost(partition);
         self.transactions.served.lost(partition);
     }
 
     /// Hands a request to the group's coordinator. `respond` is called once, now or later.
-    pub(crate) fn request(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
+    pub fn request(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
         if lost_cluster::is_awaited(&self.shard) {
             return respond(request.refused(GroupError::CoordinatorNotAvailable));
         }
@@ -130,7 +132,7 @@ impl Coordinators {
 
     /// Like [`request`](Self::request), but also while clients have to wait for a recovery. For the
     /// recovery itself.
-    pub(crate) fn request_always(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
+    pub fn request_always(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
         match self.groups.find(request.group_id()) {
             Some(partition) => partition.request(request, Box::new(respond)),
             None => respond(request.refused(GroupError::NotCoordinator)),
@@ -138,7 +140,7 @@ impl Coordinators {
     }
 
     /// Calls `read` with the group's coordinator.
-    pub(crate) fn read<T>(
+    pub fn read<T>(
         &self,
         group_id: &str,
         read: impl FnOnce(&GroupCoordinator) -> T,
@@ -155,10 +157,7 @@ impl Coordinators {
 
     /// Calls `read` with all coordinators on this broker. Coordinators that are still loading cause
     /// an error; partitions without an active coordinator are left out.
-    pub(crate) fn read_all<T>(
-        &self,
-        read: impl Fn(&GroupCoordinator) -> T,
-    ) -> Result<Vec<T>, GroupError> {
+    pub fn read_all<T>(&self, read: impl Fn(&GroupCoordinator) -> T) -> Result<Vec<T>, GroupError> {
         let mut found = Vec::new();
         for partition in self.groups.all() {
             match partition.read(&read) {
@@ -171,7 +170,7 @@ impl Coordinators {
     }
 
     /// The partitions of the offsets topic whose groups [`read_all`](Self::read_all) covers.
-    pub(crate) fn active_partitions(&self) -> BTreeSet<TopicPartition> {
+    pub fn active_partitions(&self) -> BTreeSet<TopicPartition> {
         let all = self.groups.all().into_iter();
         let active = all.filter(|partition| partition.read(|_| ()).is_ok());
         active
@@ -181,7 +180,7 @@ impl Coordinators {
 
     /// The committed offsets of the groups that have their active coordinator here, and the progress of
     /// share groups.
-    pub(crate) async fn committed_offsets(&self) -> Vec<GroupOffsets> {
+    pub async fn committed_offsets(&self) -> Vec<GroupOffsets> {
         let mut all = Vec::new();
         let id_of = topic_ids(&self.shard);
         for partition in self.groups.all() {
@@ -195,7 +194,7 @@ impl Coordinators {
     }
 
     /// The number of groups of each type in each state, for each active coordinator.
-    pub(crate) fn count_groups(&self) -> Vec<BTreeMap<(GroupType, GroupState), usize>> {
+    pub fn count_groups(&self) -> Vec<BTreeMap<(GroupType, GroupState), usize>> {
         let all = self.groups.all();
         let counted = all
             .iter()

@@ -11,7 +11,7 @@ use klamm_metadata::{Refusal, ResourceKind, SCHEMAS_LEVEL};
 use klamm_model::Instant;
 
 /// The rate limits of warnings about requests for topics.
-pub(crate) struct Warnings {
+pub struct Warnings {
     /// The rate limit for each topic.
     refusals: LogLimits,
     /// The rate limit for each setting.
@@ -31,7 +31,7 @@ impl Default for Warnings {
 impl Warnings {
     /// Warns of topics that CreateTopics has refused. A producer may create them with the defaults
     /// instead.
-    pub(crate) fn of_refusals(&self, outcomes: &CreateReply, now: Instant) {
+    pub fn of_refusals(&self, outcomes: &CreateReply, now: Instant) {
         for (topic, outcome) in outcomes {
             if let Err(refusal) = outcome
                 && !matches!(refusal, Refusal::TopicExists(_))
@@ -44,7 +44,7 @@ impl Warnings {
     }
 
     /// Warns if a setting that a topic was given is discarded.
-    pub(crate) fn of_setting(&self, shard: &Shard, topic: &str, setting: &str) {
+    pub fn of_setting(&self, shard: &Shard, topic: &str, setting: &str) {
         let validation = || Some((setting, why_validation_is_discarded(shard, topic, setting)?));
         if let Some((pattern, reason)) = obsolete(setting).or_else(validation)
             && let Some(times) = self.settings.count(pattern, shard.clock.now())
@@ -78,7 +78,7 @@ fn why_validation_is_discarded(shard: &Shard, topic: &str, setting: &str) -> Opt
 }
 
 /// Warns of new topics with two replicas, which need both of them.
-pub(crate) fn of_two_replicas(outcomes: &CreateReply) {
+pub fn of_two_replicas(outcomes: &CreateReply) {
     for (topic, outcome) in outcomes {
         if outcome
             .as_ref()

@@ -17,7 +17,7 @@ use klamm_model::{ProducerId, TopicPartition};
 use crate::coordinator::Coordinators;
 
 /// The error in the reply to a request for one partition.
-pub(crate) fn error_of(reply: Reply) -> Option<TransactionError> {
+pub fn error_of(reply: Reply) -> Option<TransactionError> {
     let Reply::Enlist(partitions) = reply else {
         unreachable!("the reply has the kind of the request")
     };
@@ -25,13 +25,13 @@ pub(crate) fn error_of(reply: Reply) -> Option<TransactionError> {
 }
 
 /// Called once the coordinator has answered.
-pub(crate) type Resume = Box<dyn FnOnce(Result<(), TransactionError>)>;
+pub type Resume = Box<dyn FnOnce(Result<(), TransactionError>)>;
 
 type Key = (TopicPartition, ProducerId);
 
 /// Requests to coordinators, with the batches that wait for them.
 #[derive(Default)]
-pub(crate) struct Enlistments {
+pub struct Enlistments {
     waiting: RefCell<BTreeMap<Key, WaitingEnlistment>>,
 }
 
@@ -59,7 +59,7 @@ impl Enlistments {
     }
 
     /// Calls `resume` once the transaction includes the partition.
-    pub(crate) fn add(
+    pub fn add(
         coordinators: &Rc<Coordinators>,
         partition: &TopicPartition,
         transactional_id: &str,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_data_plane::shard::Shard;
 use klamm_model::RecordBatch;
@@ -13,38 +14,50 @@ use klamm_protocol::ErrorCode;
 const TIME: Duration = Duration::from_secs(5);
 
 /// Returns when the batch is visible. After an error, it may or may not be in the log.
-pub async fn append(shard: &Shard, target: Group, batch: Bytes) -> Result<(), ErrorCode> {
-    let appending = async {
-        let Some(leader) = shard
-            .peers
-            .leader(target)
-            .filter(|leader| leader.broker != shard.node_id)
-        else {
-            return append_here(shard, target, batch).await;
-        };
-        match shard
-            .peers
-            .ask(leader.broker, &Request::Append(target, batch))
-            .await
-        {
-            Some(Answer::Done) => Ok(()),
-            Some(Answer::Refused { code, .. }) => {
-                Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
+pub fn append(
+    shard: &Shard,
+    target: Group,
+    batch: Bytes,
+) -> LocalBoxFuture<'_, Result<(), ErrorCode>> {
+    Box::pin(async move {
+        let appending = async {
+            let Some(leader) = shard
+                .peers
+                .leader(target)
+                .filter(|leader| leader.broker != shard.node_id)
+            else {
+                return append_here(shard, target, batch).await;
+            };
+            match shard
+                .peers
+                .ask(leader.broker, &Request::Append(target, batch))
+                .await
+            {
+                Some(Answer::Done) => Ok(()),
+                Some(Answer::Refused { code, .. }) => {
+                    Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
+                }
+                _ => Err(ErrorCode::NotLeaderOrFollower),
             }
-            _ => Err(ErrorCode::NotLeaderOrFollower),
-        }
-    };
-    tokio::time::timeout(TIME, appending)
-        .await
-        .unwrap_or(Err(ErrorCode::RequestTimedOut))
+        };
+        tokio::time::timeout(TIME, appending)
+            .await
+            .unwrap_or(Err(ErrorCode::RequestTimedOut))
+    })
 }
 
 /// Appends to a partition that this broker leads.
-pub async fn append_here(shard: &Shard, target: Group, mut batch: Bytes) -> Result<(), ErrorCode> {
-    let partition = shard.hosted(target).ok_or(ErrorCode::NotLeaderOrFollower)?;
-    let batch = RecordBatch::parse(&mut batch).map_err(|_| ErrorCode::CorruptMessage)?;
-    shard
-        .append_and_wait(&partition, batch, AppendOrigin::Client)
-        .await
-        .map(drop)
+pub fn append_here(
+    shard: &Shard,
+    target: Group,
+    mut batch: Bytes,
+) -> LocalBoxFuture<'_, Result<(), ErrorCode>> {
+    Box::pin(async move {
+        let partition = shard.hosted(target).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let batch = RecordBatch::parse(&mut batch).map_err(|_| ErrorCode::CorruptMessage)?;
+        shard
+            .append_and_wait(&partition, batch, AppendOrigin::Client)
+            .await
+            .map(drop)
+    })
 }

@@ -16,6 +16,7 @@ pub mod transactions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_coordinator::share_partition::SharePartitionState;
 use klamm_coordinator::{
     Event, GroupCoordinator, GroupError, GroupOffsets, GroupState, GroupType, OFFSETS_TOPIC, Reply,
@@ -180,17 +181,19 @@ impl Coordinators {
 
     /// The committed offsets of the groups that have their active coordinator here, and the progress of
     /// share groups.
-    pub async fn committed_offsets(&self) -> Vec<GroupOffsets> {
-        let mut all = Vec::new();
-        let id_of = topic_ids(&self.shard);
-        for partition in self.groups.all() {
-            partition.peek(|groups| {
-                all.extend(groups.committed_offsets(&id_of));
-                all.extend(groups.share_offsets(SharePartitionState::progress));
-            });
-            tokio::task::yield_now().await;
-        }
-        all
+    pub fn committed_offsets(&self) -> LocalBoxFuture<'_, Vec<GroupOffsets>> {
+        Box::pin(async move {
+            let mut all = Vec::new();
+            let id_of = topic_ids(&self.shard);
+            for partition in self.groups.all() {
+                partition.peek(|groups| {
+                    all.extend(groups.committed_offsets(&id_of));
+                    all.extend(groups.share_offsets(SharePartitionState::progress));
+                });
+                tokio::task::yield_now().await;
+            }
+            all
+        })
     }
 
     /// The number of groups of each type in each state, for each active coordinator.

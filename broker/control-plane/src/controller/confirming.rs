@@ -7,6 +7,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::Shard;
@@ -18,32 +19,38 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns whether this broker, elected in `epoch`, was still the leader when this was called.
 /// A successor needs the votes of a majority, and these voters know its epoch.
-pub async fn still_leads(shard: &Rc<Shard>, partition: &Partition, epoch: LeaderEpoch) -> bool {
-    if partition.driver().leader_epoch() != epoch {
-        return false;
-    }
-    let members = partition.driver().members().clone();
-    let own = partition.driver().replica_id();
-    let mut asking = JoinSet::new();
-    let others = members.all_voters().filter(|voter| *voter != own);
-    for broker in others.filter_map(|voter| partition.broker_of(voter)) {
-        let shard = shard.clone();
-        let request = Request::ReportLog(partition.group());
-        asking.spawn_local(async move { shard.peers.ask(broker, &request).await });
-    }
-    let mut agreeing = vec![own];
-    let confirmed = async {
-        while !members.have_majority(|voter| agreeing.contains(&voter)) {
-            let Some(answer) = asking.join_next().await else {
-                return false;
-            };
-            if let Ok(Some(Answer::LogReport(held))) = answer
-                && held.term.leader_epoch() <= epoch
-            {
-                agreeing.push(held.replica);
-            }
+pub fn still_leads<'a>(
+    shard: &'a Rc<Shard>,
+    partition: &'a Partition,
+    epoch: LeaderEpoch,
+) -> LocalBoxFuture<'a, bool> {
+    Box::pin(async move {
+        if partition.driver().leader_epoch() != epoch {
+            return false;
         }
-        true
-    };
-    tokio::time::timeout(TIMEOUT, confirmed).await == Ok(true)
+        let members = partition.driver().members().clone();
+        let own = partition.driver().replica_id();
+        let mut asking = JoinSet::new();
+        let others = members.all_voters().filter(|voter| *voter != own);
+        for broker in others.filter_map(|voter| partition.broker_of(voter)) {
+            let shard = shard.clone();
+            let request = Request::ReportLog(partition.group());
+            asking.spawn_local(async move { shard.peers.ask(broker, &request).await });
+        }
+        let mut agreeing = vec![own];
+        let confirmed = async {
+            while !members.have_majority(|voter| agreeing.contains(&voter)) {
+                let Some(answer) = asking.join_next().await else {
+                    return false;
+                };
+                if let Ok(Some(Answer::LogReport(held))) = answer
+                    && held.term.leader_epoch() <= epoch
+                {
+                    agreeing.push(held.replica);
+                }
+            }
+            true
+        };
+        tokio::time::timeout(TIMEOUT, confirmed).await == Ok(true)
+    })
 }

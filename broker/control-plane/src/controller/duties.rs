@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::partition::holders::metadata_replica;
 use klamm_metadata::{CrowdingScore, Site};
 use klamm_model::BrokerId;
@@ -16,17 +17,19 @@ use super::{Controller, begin_change, forced};
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Performs the duties whenever this broker is the controller, until the process ends.
-pub async fn perform_duties(controller: Rc<Controller>) {
-    loop {
-        if controller.shard.is_controller() {
-            if forced::is_unfinished(&controller) {
-                // A failure is retried in the next round.
-                begin_change(&controller).await.ok();
+pub fn perform_duties(controller: Rc<Controller>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        loop {
+            if controller.shard.is_controller() {
+                if forced::is_unfinished(&controller) {
+                    // A failure is retried in the next round.
+                    begin_change(&controller).await.ok();
+                }
+                keep_quorum(&controller);
             }
-            keep_quorum(&controller);
+            controller.shard.peers.wait_for_change(PAUSE).await;
         }
-        controller.shard.peers.wait_for_change(PAUSE).await;
-    }
+    })
 }
 
 fn keep_quorum(controller: &Rc<Controller>) {

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::partition::holders::{
     METADATA_GROUP, broker_of_metadata_replica, metadata_replica,
 };
@@ -29,21 +30,25 @@ use super::{Controller, PRODUCER_IDS_SKIPPED, commit, unclean};
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The states of the metadata's replicas on the brokers that answer, including this one.
-pub async fn replica_reports(controller: &Controller) -> BTreeMap<BrokerId, HoldingReport> {
-    let shard = &controller.shard;
-    let request = Request::ReportLog(METADATA_GROUP);
-    let asking = shard
-        .peers
-        .ask_each(shard.peers.alive(), &request, REPORT_TIMEOUT);
-    let mut answers = asking.await;
-    answers.insert(shard.node_id, unclean::holding(controller, METADATA_GROUP));
-    let reports = answers
-        .into_iter()
-        .filter_map(|(broker, answer)| match answer {
-            Answer::LogReport(report) => Some((broker, *report)),
-            _ => None,
-        });
-    reports.collect()
+pub fn replica_reports(
+    controller: &Controller,
+) -> LocalBoxFuture<'_, BTreeMap<BrokerId, HoldingReport>> {
+    Box::pin(async move {
+        let shard = &controller.shard;
+        let request = Request::ReportLog(METADATA_GROUP);
+        let asking = shard
+            .peers
+            .ask_each(shard.peers.alive(), &request, REPORT_TIMEOUT);
+        let mut answers = asking.await;
+        answers.insert(shard.node_id, unclean::holding(controller, METADATA_GROUP));
+        let reports = answers
+            .into_iter()
+            .filter_map(|(broker, answer)| match answer {
+                Answer::LogReport(report) => Some((broker, *report)),
+                _ => None,
+            });
+        reports.collect()
+    })
 }
 
 /// Returns `true` if these members can have a controller with the voters that `is_present`. A voter that
@@ -66,37 +71,44 @@ pub fn can_have_controller(
 }
 
 /// Like [`can_have_controller`], with the voters that this broker knows and reaches.
-pub async fn expects_controller(controller: &Controller) -> bool {
-    let shard = &controller.shard;
-    let is_reached = |broker| shard.peers.is_reached_both_ways(broker);
-    let are_all_reached = shard.metadata_voters().into_iter().all(is_reached);
-    let reports = match shard.reaches_metadata_majority() && !are_all_reached {
-        true => replica_reports(controller).await,
-        false => BTreeMap::new(),
-    };
-    can_have_controller(
-        controller.partition.driver().members(),
-        is_reached,
-        &reports,
-    )
+pub fn expects_controller(controller: &Controller) -> LocalBoxFuture<'_, bool> {
+    Box::pin(async move {
+        let shard = &controller.shard;
+        let is_reached = |broker| shard.peers.is_reached_both_ways(broker);
+        let are_all_reached = shard.metadata_voters().into_iter().all(is_reached);
+        let reports = match shard.reaches_metadata_majority() && !are_all_reached {
+            true => replica_reports(controller).await,
+            false => BTreeMap::new(),
+        };
+        can_have_controller(
+            controller.partition.driver().members(),
+            is_reached,
+            &reports,
+        )
+    })
 }
 
 /// Carries out the first step, unless the voters can elect a controller after all.
-pub async fn continue_alone(controller: &Rc<Controller>, followers: &[BrokerId]) -> Answer {
-    let shard = &controller.shard;
-    let refused = |reason: String| Answer::Refused {
-        code: ErrorCode::ElectionNotNeeded.code(),
-        reason,
-    };
-    if expects_controller(controller).await {
-        return refused("it reaches a majority of the voters".to_owned());
-    }
-    if let Err(error) = shard.continue_metadata_alone(followers).await {
-        return refused(error.to_string());
-    }
-    tracing::error!(offset = %controller.partition.driver().log_end_offset(),
-        "forced election: this broker continues with its metadata; changes that only lost brokers had are given up");
-    Answer::Done
+pub fn continue_alone<'a>(
+    controller: &'a Rc<Controller>,
+    followers: &'a [BrokerId],
+) -> LocalBoxFuture<'a, Answer> {
+    Box::pin(async move {
+        let shard = &controller.shard;
+        let refused = |reason: String| Answer::Refused {
+            code: ErrorCode::ElectionNotNeeded.code(),
+            reason,
+        };
+        if expects_controller(controller).await {
+            return refused("it reaches a majority of the voters".to_owned());
+        }
+        if let Err(error) = shard.continue_metadata_alone(followers).await {
+            return refused(error.to_string());
+        }
+        tracing::error!(offset = %controller.partition.driver().log_end_offset(),
+            "forced election: this broker continues with its metadata; changes that only lost brokers had are given up");
+        Answer::Done
+    })
 }
 
 /// Whether the second step is still to come. Until then, the members must stay as they are.

@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_metadata::NewTopic;
@@ -14,14 +15,18 @@ use super::requests;
 
 /// Creates the topic if it does not exist. Errors are not returned: the topic is then still
 /// missing.
-pub async fn ensure_offsets_topic(controller: &Rc<Controller>) {
-    ensure(controller, OFFSETS_TOPIC).await;
+pub fn ensure_offsets_topic(controller: &Rc<Controller>) -> LocalBoxFuture<'_, ()> {
+    Box::pin(async move {
+        ensure(controller, OFFSETS_TOPIC).await;
+    })
 }
 
 /// Like [`ensure_offsets_topic`], for one of the internal topics.
-pub async fn ensure(controller: &Rc<Controller>, topic: &str) {
-    let name = TopicName::new(topic).expect("the name is legal");
-    requests::auto_create(controller, vec![name]).await;
+pub fn ensure<'a>(controller: &'a Rc<Controller>, topic: &'a str) -> LocalBoxFuture<'a, ()> {
+    Box::pin(async move {
+        let name = TopicName::new(topic).expect("the name is legal");
+        requests::auto_create(controller, vec![name]).await;
+    })
 }
 
 /// The cluster for which a topic is created.

@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::partition::holders::METADATA_GROUP;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::electors::Electors;
@@ -96,22 +97,24 @@ impl OlderCopy {
 
     /// Call when the broker has registered. Bars all replicas if the disks are an older copy, and ends the
     /// restriction of elections.
-    pub async fn conclude(&self) -> Result<(), DiskError> {
-        self.ask_new_brokers().await;
-        match self.age() {
-            DiskAge::Checked => return Ok(()),
-            DiskAge::Unchecked { .. } => {}
-            DiskAge::OlderCopy => incomplete::mark_all(&self.shard).await?,
-        }
-        // The metadata's log now has everything that was committed before this start.
-        self.shard.electors.replace(Electors::All);
-        let starts = self.with_age(DiskAge::Checked);
-        let directory = self.directory();
-        self.shard
-            .background
-            .run(move || save(&directory, &starts))
-            .await;
-        Ok(())
+    pub fn conclude(&self) -> LocalBoxFuture<'_, Result<(), DiskError>> {
+        Box::pin(async move {
+            self.ask_new_brokers().await;
+            match self.age() {
+                DiskAge::Checked => return Ok(()),
+                DiskAge::Unchecked { .. } => {}
+                DiskAge::OlderCopy => incomplete::mark_all(&self.shard).await?,
+            }
+            // The metadata's log now has everything that was committed before this start.
+            self.shard.electors.replace(Electors::All);
+            let starts = self.with_age(DiskAge::Checked);
+            let directory = self.directory();
+            self.shard
+                .background
+                .run(move || save(&directory, &starts))
+                .await;
+            Ok(())
+        })
     }
 
     fn age(&self) -> DiskAge {

@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::entropy;
 use klamm_data_plane::shard::lost_cluster;
 use klamm_metadata::image::OWN_PRODUCER_IDS_FROM;
@@ -26,36 +27,42 @@ pub struct ProducerIds {
 impl ProducerIds {
     /// Returns the next id. Requests a new block from the controller when the old one is used up;
     /// `None` if there is none at the moment.
-    pub async fn next(&self, controller: &Rc<Controller>) -> Option<ProducerId> {
-        // Since the first mirror, ids come from a range that no other cluster uses.
-        let is_shared = self.rest.borrow().start < OWN_PRODUCER_IDS_FROM.0;
-        if is_shared && controller.shard.image().next_producer_id() >= OWN_PRODUCER_IDS_FROM {
-            self.rest.take();
-        }
-        if let Some(id) = self.take() {
-            return Some(id);
-        }
-        // Concurrent calls wait for the same block, or fail together: one attempt after the other
-        // would take longer than clients wait.
-        let failures = self.failures.get();
-        let _refilling = self.refilling.lock().await;
-        if let Some(id) = self.take() {
-            return Some(id);
-        }
-        if self.failures.get() > failures {
-            return None;
-        }
-        let shard = &controller.shard;
-        let is_cut_off = || !shard.reaches_metadata_majority() && !lost_cluster::is_awaited(shard);
-        let block = match controller.can_be_asked() || !is_cut_off() {
-            true => requests::take_producer_ids(controller).await,
-            false => None,
-        };
-        match block.or_else(|| is_cut_off().then(|| random_block(entropy::seed()))) {
-            Some(block) => drop(self.rest.replace(block)),
-            None => self.failures.set(failures + 1),
-        }
-        self.take()
+    pub fn next<'a>(
+        &'a self,
+        controller: &'a Rc<Controller>,
+    ) -> LocalBoxFuture<'a, Option<ProducerId>> {
+        Box::pin(async move {
+            // Since the first mirror, ids come from a range that no other cluster uses.
+            let is_shared = self.rest.borrow().start < OWN_PRODUCER_IDS_FROM.0;
+            if is_shared && controller.shard.image().next_producer_id() >= OWN_PRODUCER_IDS_FROM {
+                self.rest.take();
+            }
+            if let Some(id) = self.take() {
+                return Some(id);
+            }
+            // Concurrent calls wait for the same block, or fail together: one attempt after the other
+            // would take longer than clients wait.
+            let failures = self.failures.get();
+            let _refilling = self.refilling.lock().await;
+            if let Some(id) = self.take() {
+                return Some(id);
+            }
+            if self.failures.get() > failures {
+                return None;
+            }
+            let shard = &controller.shard;
+            let is_cut_off =
+                || !shard.reaches_metadata_majority() && !lost_cluster::is_awaited(shard);
+            let block = match controller.can_be_asked() || !is_cut_off() {
+                true => requests::take_producer_ids(controller).await,
+                false => None,
+            };
+            match block.or_else(|| is_cut_off().then(|| random_block(entropy::seed()))) {
+                Some(block) => drop(self.rest.replace(block)),
+                None => self.failures.set(failures + 1),
+            }
+            self.take()
+        })
     }
 
     fn take(&self) -> Option<ProducerId> {

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::peer::{Answer, Group};
 use klamm_metadata::{Controller as Decider, Decision};
 use klamm_model::BrokerId;
@@ -21,48 +22,51 @@ pub enum Guard {
 
 /// Removes a broker, on the controller. If it votes on the metadata, another broker takes over its
 /// vote first: otherwise, decisions that depend on its vote would be lost with it.
-pub async fn unregister(
+pub fn unregister(
     controller: &Rc<Controller>,
     broker: BrokerId,
     guard: Guard,
-) -> Result<Answer, ErrorCode> {
-    // Until the leader has reported its in-sync replicas, every replica on a reached broker counts
-    // as in sync.
-    let is_in_sync = |topic_id, partition, holder| {
-        let group = Group {
-            topic_id,
-            partition,
+) -> LocalBoxFuture<'_, Result<Answer, ErrorCode>> {
+    Box::pin(async move {
+        // Until the leader has reported its in-sync replicas, every replica on a reached broker counts
+        // as in sync.
+        let is_in_sync = |topic_id, partition, holder| {
+            let group = Group {
+                topic_id,
+                partition,
+            };
+            let in_sync = controller.shard.peers.in_sync(group);
+            in_sync.is_none_or(|in_sync| in_sync.contains(&holder))
         };
-        let in_sync = controller.shard.peers.in_sync(group);
-        in_sync.is_none_or(|in_sync| in_sync.contains(&holder))
-    };
-    let removal = |decider: &Decider<'_>| match guard {
-        Guard::Majorities => decider.unregister_broker(broker, is_in_sync),
-        Guard::None => decider.give_up_broker(broker),
-    };
-    let is_possible = super::decided(controller, &controller.shard.image(), |decider| Decision {
-        records: Vec::new(),
-        reply: removal(decider).err(),
-    });
-    if let Some(refusal) = is_possible.reply {
-        // Kafka's tool does not show this text.
-        tracing::warn!("{refusal}");
-        return Ok(refused(&refusal));
-    }
-    let Some(_leaving) = super::duties::revoke_vote(controller, broker).await? else {
-        return Ok(Answer::Refused {
-            code: ErrorCode::RequestTimedOut.code(),
-            reason: "no other broker can take over its vote on the metadata: try again when one is reachable and has caught up".to_owned(),
+        let removal = |decider: &Decider<'_>| match guard {
+            Guard::Majorities => decider.unregister_broker(broker, is_in_sync),
+            Guard::None => decider.give_up_broker(broker),
+        };
+        let is_possible =
+            super::decided(controller, &controller.shard.image(), |decider| Decision {
+                records: Vec::new(),
+                reply: removal(decider).err(),
+            });
+        if let Some(refusal) = is_possible.reply {
+            // Kafka's tool does not show this text.
+            tracing::warn!("{refusal}");
+            return Ok(refused(&refusal));
+        }
+        let Some(_leaving) = super::duties::revoke_vote(controller, broker).await? else {
+            return Ok(Answer::Refused {
+                code: ErrorCode::RequestTimedOut.code(),
+                reason: "no other broker can take over its vote on the metadata: try again when one is reachable and has caught up".to_owned(),
+            });
+        };
+        let answer = decide(controller, |decider| {
+            let Decision { records, .. } = removal(decider)?;
+            let reply = Answer::Done;
+            Ok(Decision { records, reply })
         });
-    };
-    let answer = decide(controller, |decider| {
-        let Decision { records, .. } = removal(decider)?;
-        let reply = Answer::Done;
-        Ok(Decision { records, reply })
-    });
-    let answer = answer.await?;
-    if answer == Answer::Done {
-        tracing::info!(broker = broker.0, "a broker has been removed");
-    }
-    Ok(answer)
+        let answer = answer.await?;
+        if answer == Answer::Done {
+            tracing::info!(broker = broker.0, "a broker has been removed");
+        }
+        Ok(answer)
+    })
 }

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_data_plane::peer::{Answer, Group, Request};
@@ -34,11 +35,13 @@ const PAUSE: Duration = Duration::from_millis(50);
 ///
 /// # Errors
 /// The controller's refusal, or that there is no controller.
-pub async fn ask(
+pub fn ask(
     controller: &Rc<Controller>,
     request: Request,
-) -> Result<Answer, ControllerRefusal> {
-    ask_with(controller, &request, || answer(controller, request.clone())).await
+) -> LocalBoxFuture<'_, Result<Answer, ControllerRefusal>> {
+    Box::pin(
+        async move { ask_with(controller, &request, || answer(controller, request.clone())).await },
+    )
 }
 
 /// Like [`ask`], for a request that a higher layer handles. `answer_here` is called if this broker
@@ -117,59 +120,61 @@ impl ControllerRefusal {
 }
 
 /// Handles a broker's request, on the controller.
-pub async fn answer(controller: &Rc<Controller>, request: Request) -> Answer {
-    let answered = match request {
-        Request::Admit { node_id } => admit(controller, node_id).await,
-        Request::Register(MetadataRecord::ScramCredential {
-            user,
-            mechanism,
-            credential: Some(credential),
-        }) => {
-            let credential = Ok((mechanism, credential));
-            reset_password(controller, ScramUpsertion { user, credential }).await
-        }
-        Request::Register(record) => register(controller, record).await,
-        Request::ProducerIds => allocate_producer_ids(controller).await,
-        Request::CreateOnFirstUse(names) => create_on_first_use(controller, &names).await,
-        Request::CreateTopic(topic) => create_if_missing(controller, topic).await,
-        Request::Reassigned { group, members } => {
-            super::completions::complete(controller, group, members).await
-        }
-        Request::Unregister(broker) => unregister(controller, broker, Guard::Majorities).await,
-        Request::ElectUncleanly(group) => super::unclean::elect(controller, group).await,
-        Request::AllowFounding { .. }
-        | Request::HandOver { .. }
-        | Request::SetLogStart { .. }
-        | Request::ReportLog(_)
-        | Request::Enlist(_)
-        | Request::Mark(_)
-        | Request::Settle(_)
-        | Request::ShareState(_)
-        | Request::Append(..)
-        | Request::Mirror(_)
-        | Request::MqttSessions(_)
-        | Request::Schemas(_)
-        | Request::RebuildTable(..)
-        | Request::CommitTable(..)
-        | Request::Report
-        | Request::Admin(_)
-        | Request::Operate(_)
-        | Request::ReadClock
-        | Request::ListLinks
-        | Request::ReadBatches { .. }
-        | Request::CheckLogs
-        | Request::SuspectLog(_)
-        | Request::ListStarts { .. }
-        | Request::FindToken(_)
-        | Request::MetadataStart
-        | Request::ContinueAlone(_)
-        | Request::SkipToArchiveEnd(_)
-        | Request::AwaitKnown { .. } => Ok(Answer::Refused {
-            code: ErrorCode::InvalidRequest.code(),
-            reason: "the controller does not handle this request".to_owned(),
-        }),
-    };
-    settled(answered)
+pub fn answer(controller: &Rc<Controller>, request: Request) -> LocalBoxFuture<'_, Answer> {
+    Box::pin(async move {
+        let answered = match request {
+            Request::Admit { node_id } => admit(controller, node_id).await,
+            Request::Register(MetadataRecord::ScramCredential {
+                user,
+                mechanism,
+                credential: Some(credential),
+            }) => {
+                let credential = Ok((mechanism, credential));
+                reset_password(controller, ScramUpsertion { user, credential }).await
+            }
+            Request::Register(record) => register(controller, record).await,
+            Request::ProducerIds => allocate_producer_ids(controller).await,
+            Request::CreateOnFirstUse(names) => create_on_first_use(controller, &names).await,
+            Request::CreateTopic(topic) => create_if_missing(controller, topic).await,
+            Request::Reassigned { group, members } => {
+                super::completions::complete(controller, group, members).await
+            }
+            Request::Unregister(broker) => unregister(controller, broker, Guard::Majorities).await,
+            Request::ElectUncleanly(group) => super::unclean::elect(controller, group).await,
+            Request::AllowFounding { .. }
+            | Request::HandOver { .. }
+            | Request::SetLogStart { .. }
+            | Request::ReportLog(_)
+            | Request::Enlist(_)
+            | Request::Mark(_)
+            | Request::Settle(_)
+            | Request::ShareState(_)
+            | Request::Append(..)
+            | Request::Mirror(_)
+            | Request::MqttSessions(_)
+            | Request::Schemas(_)
+            | Request::RebuildTable(..)
+            | Request::CommitTable(..)
+            | Request::Report
+            | Request::Admin(_)
+            | Request::Operate(_)
+            | Request::ReadClock
+            | Request::ListLinks
+            | Request::ReadBatches { .. }
+            | Request::CheckLogs
+            | Request::SuspectLog(_)
+            | Request::ListStarts { .. }
+            | Request::FindToken(_)
+            | Request::MetadataStart
+            | Request::ContinueAlone(_)
+            | Request::SkipToArchiveEnd(_)
+            | Request::AwaitKnown { .. } => Ok(Answer::Refused {
+                code: ErrorCode::InvalidRequest.code(),
+                reason: "the controller does not handle this request".to_owned(),
+            }),
+        };
+        settled(answered)
+    })
 }
 
 /// The answer to a request that the controller has handled, or has failed to.
@@ -310,13 +315,17 @@ fn may_follow_lost_cluster(controller: &Controller) -> bool {
 }
 
 /// Ensures that new producers do not get the ids of producers of a lost cluster.
-pub async fn skip_used_producer_ids(controller: &Rc<Controller>) -> Result<(), ErrorCode> {
-    let first = first_after_lost_cluster(controller.shard.clock.wall());
-    change(controller, |decider| Decision {
-        records: Vec::from_iter(decider.skip_producer_ids(first)),
-        reply: (),
+pub fn skip_used_producer_ids(
+    controller: &Rc<Controller>,
+) -> LocalBoxFuture<'_, Result<(), ErrorCode>> {
+    Box::pin(async move {
+        let first = first_after_lost_cluster(controller.shard.clock.wall());
+        change(controller, |decider| Decision {
+            records: Vec::from_iter(decider.skip_producer_ids(first)),
+            reply: (),
+        })
+        .await
     })
-    .await
 }
 
 /// Creates those topics that do not exist yet. Kafka's internal topics get their own settings, all
@@ -387,35 +396,39 @@ const FOUNDING_TIME: Duration = Duration::from_secs(10);
 
 /// Waits until all brokers that form a new cluster have registered. Before, topics would get too few
 /// replicas or none at all, although the other brokers are running.
-pub async fn await_founders(controller: &Controller) {
-    let shard = &controller.shard;
-    let founders = shard.config().founders();
-    let end = controller.started + FOUNDING_TIME;
-    while shard.image().broker_count() < founders && shard.clock.now() < end {
-        shard.peers.wait_for_change(PAUSE).await;
-    }
+pub fn await_founders(controller: &Controller) -> LocalBoxFuture<'_, ()> {
+    Box::pin(async move {
+        let shard = &controller.shard;
+        let founders = shard.config().founders();
+        let end = controller.started + FOUNDING_TIME;
+        while shard.image().broker_count() < founders && shard.clock.now() < end {
+            shard.peers.wait_for_change(PAUSE).await;
+        }
+    })
 }
 
 // ---- Requests of this broker ----
 
 /// Requests a block of producer ids that no other broker gets.
-pub async fn take_producer_ids(controller: &Rc<Controller>) -> Option<Range<i64>> {
-    match ask(controller, Request::ProducerIds).await {
-        Ok(Answer::ProducerIds { start, end }) => Some(start..end),
-        Ok(_) => None,
-        Err(refused) => {
-            tracing::error!(%refused, "cannot allocate a producer id");
-            None
+pub fn take_producer_ids(controller: &Rc<Controller>) -> LocalBoxFuture<'_, Option<Range<i64>>> {
+    Box::pin(async move {
+        match ask(controller, Request::ProducerIds).await {
+            Ok(Answer::ProducerIds { start, end }) => Some(start..end),
+            Ok(_) => None,
+            Err(refused) => {
+                tracing::error!(%refused, "cannot allocate a producer id");
+                None
+            }
         }
-    }
+    })
 }
 
 /// Creates a topic that a group needs, unless it exists.
-pub async fn create_topic(
+pub fn create_topic(
     controller: &Rc<Controller>,
     topic: NewTopic,
-) -> Result<(), ControllerRefusal> {
-    ask(controller, Request::CreateTopic(topic)).await.map(drop)
+) -> LocalBoxFuture<'_, Result<(), ControllerRefusal>> {
+    Box::pin(async move { ask(controller, Request::CreateTopic(topic)).await.map(drop) })
 }
 
 /// How long a response waits for new topics. Responses to later requests of the connection, such as
@@ -424,10 +437,12 @@ const CREATION_TIME: Duration = Duration::from_secs(3);
 
 /// Requests the creation of those topics that do not exist yet, and waits a moment for their leaders.
 /// Continues if it takes longer, so that the client finds the topics when it retries.
-pub async fn auto_create(controller: &Rc<Controller>, names: Vec<TopicName>) {
-    let controller = controller.clone();
-    let creating = tasks::spawn(async move { create_and_wait(&controller, &names).await });
-    tokio::time::timeout(CREATION_TIME, creating).await.ok();
+pub fn auto_create(controller: &Rc<Controller>, names: Vec<TopicName>) -> LocalBoxFuture<'_, ()> {
+    Box::pin(async move {
+        let controller = controller.clone();
+        let creating = tasks::spawn(async move { create_and_wait(&controller, &names).await });
+        tokio::time::timeout(CREATION_TIME, creating).await.ok();
+    })
 }
 
 /// Does nothing while there is no controller.
@@ -467,24 +482,35 @@ pub(super) async fn await_spread(controller: &Rc<Controller>, offset: Offset) {
 }
 
 /// Waits until this broker knows the metadata below `offset`, and the leaders of the topics.
-pub async fn await_known(controller: &Rc<Controller>, offset: i64, topics: &[String]) {
-    if let Some(offset) = Offset::checked(offset) {
-        let applied = controller.applied(offset);
-        tokio::time::timeout(ELECTION_TIME, applied).await.ok();
-    }
-    await_leaders_here(controller, topics).await;
+pub fn await_known<'a>(
+    controller: &'a Rc<Controller>,
+    offset: i64,
+    topics: &'a [String],
+) -> LocalBoxFuture<'a, ()> {
+    Box::pin(async move {
+        if let Some(offset) = Offset::checked(offset) {
+            let applied = controller.applied(offset);
+            tokio::time::timeout(ELECTION_TIME, applied).await.ok();
+        }
+        await_leaders_here(controller, topics).await;
+    })
 }
 
 /// Waits until all reachable brokers know leaders for all partitions of these topics. The wait is
 /// short; it exists because some clients give up on a partition without a leader.
-pub async fn await_leaders(controller: &Rc<Controller>, names: &[String]) {
-    await_leaders_here(controller, names).await;
-    let request = Request::AwaitKnown {
-        offset: 0,
-        topics: names.to_vec(),
-    };
-    let asked = controller.shard.peers.ask_all(&request);
-    tokio::time::timeout(PROPAGATION_TIMEOUT, asked).await.ok();
+pub fn await_leaders<'a>(
+    controller: &'a Rc<Controller>,
+    names: &'a [String],
+) -> LocalBoxFuture<'a, ()> {
+    Box::pin(async move {
+        await_leaders_here(controller, names).await;
+        let request = Request::AwaitKnown {
+            offset: 0,
+            topics: names.to_vec(),
+        };
+        let asked = controller.shard.peers.ask_all(&request);
+        tokio::time::timeout(PROPAGATION_TIMEOUT, asked).await.ok();
+    })
 }
 
 async fn await_leaders_here(controller: &Rc<Controller>, names: &[String]) {

@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
@@ -144,19 +145,22 @@ pub fn start_of_log(shard: &Shard) -> Answer {
 }
 
 /// Starts this broker's metadata log again where that of the controller begins.
-pub async fn skip_to_start_of(shard: &Rc<Shard>, controller: BrokerId) {
-    // The controller asks again if this fails.
-    let Some(Answer::Document(bytes)) = shard.peers.ask(controller, &Request::MetadataStart).await
-    else {
-        return;
-    };
-    let Ok(manifest) = LogManifest::decode(&bytes) else {
-        return;
-    };
-    match shard.restart_metadata_at(manifest).await {
-        Ok(()) => tracing::info!(
-            "the metadata is read from a snapshot, because its older changes are gone"
-        ),
-        Err(error) => tracing::error!(%error, "the metadata log cannot be replaced"),
-    }
+pub fn skip_to_start_of(shard: &Rc<Shard>, controller: BrokerId) -> LocalBoxFuture<'_, ()> {
+    Box::pin(async move {
+        // The controller asks again if this fails.
+        let Some(Answer::Document(bytes)) =
+            shard.peers.ask(controller, &Request::MetadataStart).await
+        else {
+            return;
+        };
+        let Ok(manifest) = LogManifest::decode(&bytes) else {
+            return;
+        };
+        match shard.restart_metadata_at(manifest).await {
+            Ok(()) => tracing::info!(
+                "the metadata is read from a snapshot, because its older changes are gone"
+            ),
+            Err(error) => tracing::error!(%error, "the metadata log cannot be replaced"),
+        }
+    })
 }

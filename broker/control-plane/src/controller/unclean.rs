@@ -8,6 +8,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_metadata::controller::{Contender, UncleanOutcome};
 use klamm_metadata::{Decision, LogEnd, Refusal};
@@ -24,31 +25,37 @@ use super::requests::refused;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Holds an unclean election, on the controller.
-pub async fn elect(controller: &Rc<Controller>, group: Group) -> Result<Answer, ErrorCode> {
-    let contenders = match contenders(controller, group).await {
-        Ok(contenders) => contenders,
-        Err(refusal) => return Ok(refuse(controller, group, &refusal)),
-    };
-    // Without a majority, the decision would be written but not committed. It could then take
-    // effect after the lost brokers have returned, when it is no longer needed.
-    if !controller.shard.reaches_metadata_majority() {
-        return Err(ErrorCode::NotController);
-    }
-    let heard = controller
-        .shard
-        .peers
-        .leader(group)
-        .map(|leader| leader.epoch);
-    let decided = change(controller, |decider| {
-        let decided = decider.elect_uncleanly(group.topic_id, group.partition, &contenders, heard);
-        Decision::of_either(decided)
-    });
-    Ok(match decided.await? {
-        Ok(outcome) => {
-            report(controller, group, &outcome);
-            Answer::Done
+pub fn elect(
+    controller: &Rc<Controller>,
+    group: Group,
+) -> LocalBoxFuture<'_, Result<Answer, ErrorCode>> {
+    Box::pin(async move {
+        let contenders = match contenders(controller, group).await {
+            Ok(contenders) => contenders,
+            Err(refusal) => return Ok(refuse(controller, group, &refusal)),
+        };
+        // Without a majority, the decision would be written but not committed. It could then take
+        // effect after the lost brokers have returned, when it is no longer needed.
+        if !controller.shard.reaches_metadata_majority() {
+            return Err(ErrorCode::NotController);
         }
-        Err(refusal) => refuse(controller, group, &refusal),
+        let heard = controller
+            .shard
+            .peers
+            .leader(group)
+            .map(|leader| leader.epoch);
+        let decided = change(controller, |decider| {
+            let decided =
+                decider.elect_uncleanly(group.topic_id, group.partition, &contenders, heard);
+            Decision::of_either(decided)
+        });
+        Ok(match decided.await? {
+            Ok(outcome) => {
+                report(controller, group, &outcome);
+                Answer::Done
+            }
+            Err(refusal) => refuse(controller, group, &refusal),
+        })
     })
 }
 
@@ -76,17 +83,22 @@ fn topic_of(controller: &Controller, group: Group) -> String {
 
 /// The reachable broker with the most complete log of a partition; `None` if a replica cannot report yet,
 /// or the replicas can elect a leader by themselves.
-pub async fn best_broker(controller: &Rc<Controller>, group: Group) -> Option<BrokerId> {
-    let contenders = contenders(controller, group).await.ok()?;
-    if Contender::can_elect(&Vec::from_iter(&contenders)) {
-        return None;
-    }
-    let best = contenders.into_iter().max_by_key(Contender::rank)?;
-    let image = controller.shard.image();
-    let partition = image
-        .topic_by_id(group.topic_id)?
-        .partition(group.partition)?;
-    partition.broker_of(best.replica)
+pub fn best_broker(
+    controller: &Rc<Controller>,
+    group: Group,
+) -> LocalBoxFuture<'_, Option<BrokerId>> {
+    Box::pin(async move {
+        let contenders = contenders(controller, group).await.ok()?;
+        if Contender::can_elect(&Vec::from_iter(&contenders)) {
+            return None;
+        }
+        let best = contenders.into_iter().max_by_key(Contender::rank)?;
+        let image = controller.shard.image();
+        let partition = image
+            .topic_by_id(group.topic_id)?
+            .partition(group.partition)?;
+        partition.broker_of(best.replica)
+    })
 }
 
 /// Collects the reports of all reachable replicas.

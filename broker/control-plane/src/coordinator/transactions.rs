@@ -8,6 +8,7 @@ pub mod settling;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_coordinator::transactions::{
     Config, Durability, Effect, Enlist, Event, Loader, Producer, Reply, Request, SettleRequest,
     TRANSACTIONS_TOPIC, TransactionCoordinator, TransactionError, TransactionState,
@@ -120,64 +121,74 @@ impl Transactions {
     }
 
     /// Adds a partition that another broker leads to a transaction.
-    pub async fn enlist_for(&self, asked: peer::Enlist) -> Result<(), TransactionError> {
-        let topic = TopicName::new(&asked.topic);
-        let topic = topic.map_err(|_| TransactionError::UnknownTopicOrPartition)?;
-        let request = Request::Enlist(Enlist {
-            transactional_id: asked.transactional_id,
-            producer: Producer {
-                id: asked.producer.0,
-                epoch: asked.producer.1,
-            },
-            partitions: vec![TopicPartition::new(topic, asked.partition)],
-            verify_only: asked.verify_only,
-            version: match asked.verify_only {
-                true => TransactionVersion::V1,
-                false => TransactionVersion::V2,
-            },
-        });
-        let (sender, receiver) = oneshot::channel();
-        self.request(request, |reply| {
-            sender.send(enlisting::error_of(reply)).ok();
-        });
-        match receiver.await {
-            Ok(None) => Ok(()),
-            Ok(Some(error)) => Err(error),
-            Err(_) => Err(TransactionError::NotCoordinator),
-        }
+    pub fn enlist_for(
+        &self,
+        asked: peer::Enlist,
+    ) -> LocalBoxFuture<'_, Result<(), TransactionError>> {
+        Box::pin(async move {
+            let topic = TopicName::new(&asked.topic);
+            let topic = topic.map_err(|_| TransactionError::UnknownTopicOrPartition)?;
+            let request = Request::Enlist(Enlist {
+                transactional_id: asked.transactional_id,
+                producer: Producer {
+                    id: asked.producer.0,
+                    epoch: asked.producer.1,
+                },
+                partitions: vec![TopicPartition::new(topic, asked.partition)],
+                verify_only: asked.verify_only,
+                version: match asked.verify_only {
+                    true => TransactionVersion::V1,
+                    false => TransactionVersion::V2,
+                },
+            });
+            let (sender, receiver) = oneshot::channel();
+            self.request(request, |reply| {
+                sender.send(enlisting::error_of(reply)).ok();
+            });
+            match receiver.await {
+                Ok(None) => Ok(()),
+                Ok(Some(error)) => Err(error),
+                Err(_) => Err(TransactionError::NotCoordinator),
+            }
+        })
     }
 
     /// Ends a transaction in a partition that has lost its marker. Refused with
     /// TRANSACTIONAL_ID_NOT_FOUND if none of the given coordinators knows the producer.
-    pub async fn settle_for(&self, asked: peer::SettleRequest) -> Result<(), TransactionError> {
-        let topic = TopicName::new(&asked.topic);
-        let topic = topic.map_err(|_| TransactionError::UnknownTopicOrPartition)?;
-        let (producer_id, epoch) = asked.producer;
-        for index in asked.coordinators {
-            let served = self.served.at(index);
-            let served = served.ok_or(TransactionError::NotCoordinator)?;
-            let owner =
-                served.read(|coordinator| coordinator.owner(producer_id).map(str::to_owned));
-            let Some(transactional_id) = owner? else {
-                continue;
-            };
-            let request = Request::Settle(SettleRequest {
-                transactional_id,
-                producer: Producer {
-                    id: producer_id,
-                    epoch,
-                },
-                partition: TopicPartition::new(topic, asked.partition),
-            });
-            let (sender, receiver) = oneshot::channel();
-            let respond = move |reply| drop(sender.send(reply));
-            served.request(request, Box::new(respond));
-            return match receiver.await {
-                Ok(Reply::Settle(settled)) => settled,
-                _ => Err(TransactionError::NotCoordinator),
-            };
-        }
-        Err(TransactionError::TransactionalIdNotFound)
+    pub fn settle_for(
+        &self,
+        asked: peer::SettleRequest,
+    ) -> LocalBoxFuture<'_, Result<(), TransactionError>> {
+        Box::pin(async move {
+            let topic = TopicName::new(&asked.topic);
+            let topic = topic.map_err(|_| TransactionError::UnknownTopicOrPartition)?;
+            let (producer_id, epoch) = asked.producer;
+            for index in asked.coordinators {
+                let served = self.served.at(index);
+                let served = served.ok_or(TransactionError::NotCoordinator)?;
+                let owner =
+                    served.read(|coordinator| coordinator.owner(producer_id).map(str::to_owned));
+                let Some(transactional_id) = owner? else {
+                    continue;
+                };
+                let request = Request::Settle(SettleRequest {
+                    transactional_id,
+                    producer: Producer {
+                        id: producer_id,
+                        epoch,
+                    },
+                    partition: TopicPartition::new(topic, asked.partition),
+                });
+                let (sender, receiver) = oneshot::channel();
+                let respond = move |reply| drop(sender.send(reply));
+                served.request(request, Box::new(respond));
+                return match receiver.await {
+                    Ok(Reply::Settle(settled)) => settled,
+                    _ => Err(TransactionError::NotCoordinator),
+                };
+            }
+            Err(TransactionError::TransactionalIdNotFound)
+        })
     }
 
     /// Calls `read` with the coordinator of a transactional id.

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_coordinator::{Event, GroupCoordinator};
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::partition::{AckWhen, Partition, errors};
@@ -28,41 +29,45 @@ pub struct Markers {
 
 impl Markers {
     /// Ends a transaction in a partition for its coordinator, on this broker or another.
-    pub async fn write_for(&self, mark: &Mark) -> Result<(), ErrorCode> {
-        let partition = self.shard.hosted(mark.group);
-        let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        self.write(&partition, mark.producer, mark.marker, mark.epoch)
-            .await
+    pub fn write_for<'a>(&'a self, mark: &'a Mark) -> LocalBoxFuture<'a, Result<(), ErrorCode>> {
+        Box::pin(async move {
+            let partition = self.shard.hosted(mark.group);
+            let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
+            self.write(&partition, mark.producer, mark.marker, mark.epoch)
+                .await
+        })
     }
 
     /// Ends a producer's transaction in a partition, and waits until the marker is visible.
-    pub async fn write(
-        &self,
-        partition: &Rc<Partition>,
+    pub fn write<'a>(
+        &'a self,
+        partition: &'a Rc<Partition>,
         (id, producer_epoch): (ProducerId, ProducerEpoch),
         marker: Marker,
         epoch: MarkerEpoch,
-    ) -> Result<(), ErrorCode> {
-        self.enlisting.marked(partition.id(), id);
-        let (sender, receiver) = oneshot::channel();
-        let written = Rc::new(PendingMarker {
-            groups: self.groups.on(partition),
-            producer_id: id,
-            commits: !marker.aborts,
-            offset: Cell::new(Offset::ZERO),
-            sender: Cell::new(Some(sender)),
-        });
-        let batch = marker.batch(id, producer_epoch, self.shard.clock.wall());
-        let origin = AppendOrigin::Marker(epoch);
-        let target: (Rc<dyn AckTarget>, usize) = (written.clone(), 0);
-        let staged = self
-            .shard
-            .append(partition, batch, origin, AckWhen::Visible, Some(target))
-            .map_err(|error| errors::of_stage(&error))?;
-        let (StagedBatch::Appended { base_offset, .. }
-        | StagedBatch::Duplicate { base_offset, .. }) = staged;
-        written.offset.set(base_offset);
-        receiver.await.unwrap_or(Err(ErrorCode::UnknownServerError))
+    ) -> LocalBoxFuture<'a, Result<(), ErrorCode>> {
+        Box::pin(async move {
+            self.enlisting.marked(partition.id(), id);
+            let (sender, receiver) = oneshot::channel();
+            let written = Rc::new(PendingMarker {
+                groups: self.groups.on(partition),
+                producer_id: id,
+                commits: !marker.aborts,
+                offset: Cell::new(Offset::ZERO),
+                sender: Cell::new(Some(sender)),
+            });
+            let batch = marker.batch(id, producer_epoch, self.shard.clock.wall());
+            let origin = AppendOrigin::Marker(epoch);
+            let target: (Rc<dyn AckTarget>, usize) = (written.clone(), 0);
+            let staged = self
+                .shard
+                .append(partition, batch, origin, AckWhen::Visible, Some(target))
+                .map_err(|error| errors::of_stage(&error))?;
+            let (StagedBatch::Appended { base_offset, .. }
+            | StagedBatch::Duplicate { base_offset, .. }) = staged;
+            written.offset.set(base_offset);
+            receiver.await.unwrap_or(Err(ErrorCode::UnknownServerError))
+        })
     }
 }
 

@@ -28,6 +28,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::partition::{self, Partition, Waiter};
 use klamm_data_plane::shard::Shard;
@@ -221,24 +222,46 @@ pub async fn change<T>(
     controller: &Rc<Controller>,
     decide: impl FnOnce(&mut Decider<'_>) -> Decision<T>,
 ) -> Result<T, ErrorCode> {
-    let (changing, epoch) = begin_change(controller).await?;
-    let Decision { records, reply } = decided(controller, &controller.shard.image(), decide);
-    if records.is_empty() {
+    // This function is compiled once for each caller, so it does as little as possible.
+    let mut reply = None;
+    let decide = Box::new(|decider: &mut Decider<'_>| {
+        let decision = decide(decider);
+        reply = Some(decision.reply);
+        decision.records
+    });
+    carry_out(controller, decide).await?;
+    Ok(reply.expect("the change was decided"))
+}
+
+/// Decides about a change, and returns its records.
+type PendingChange<'a> = Box<dyn FnOnce(&mut Decider<'_>) -> Vec<MetadataRecord> + 'a>;
+
+/// The steps of a [`change`].
+fn carry_out<'a>(
+    controller: &'a Rc<Controller>,
+    decide: PendingChange<'a>,
+) -> LocalBoxFuture<'a, Result<(), ErrorCode>> {
+    Box::pin(async move {
+        let (changing, epoch) = begin_change(controller).await?;
+        let records = decided(controller, &controller.shard.image(), decide);
+        if records.is_empty() {
+            drop(changing);
+            // The image may be outdated: another broker may be the controller by now.
+            return match confirming::still_leads(&controller.shard, &controller.partition, epoch)
+                .await
+            {
+                true => Ok(()),
+                false => Err(ErrorCode::NotController),
+            };
+        }
+        let last = commit(controller, &records, epoch).await?;
+        controller.applied(last.plus(1)).await;
         drop(changing);
-        // The image may be outdated: another broker may be the controller by now.
-        return match confirming::still_leads(&controller.shard, &controller.partition, epoch).await
-        {
-            true => Ok(reply),
-            false => Err(ErrorCode::NotController),
-        };
-    }
-    let last = commit(controller, &records, epoch).await?;
-    controller.applied(last.plus(1)).await;
-    drop(changing);
-    if !controller.shard.peers.is_alone() {
-        requests::await_spread(controller, last.plus(1)).await;
-    }
-    Ok(reply)
+        if !controller.shard.peers.is_alone() {
+            requests::await_spread(controller, last.plus(1)).await;
+        }
+        Ok(())
+    })
 }
 
 /// Waits until no other change is in progress, and the image is current. Returns the lock for changes,
@@ -278,8 +301,8 @@ pub async fn change_topics<T>(
 fn decided<T>(
     controller: &Controller,
     image: &MetadataImage,
-    decide: impl FnOnce(&mut Decider<'_>) -> Decision<T>,
-) -> Decision<T> {
+    decide: impl FnOnce(&mut Decider<'_>) -> T,
+) -> T {
     let config = controller.shard.config();
     let topics = &config.topics;
     let alive = controller.shard.peers.alive();

@@ -134,8 +134,13 @@ impl Coordinators {
     /// Like [`request`](Self::request), but also while clients have to wait for a recovery. For the
     /// recovery itself.
     pub fn request_always(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
+        self.hand_over(request, Box::new(respond));
+    }
+
+    /// Not generic, because each caller's crate would compile the coordinator's whole `ServedLog` again.
+    fn hand_over(&self, request: Request, respond: Box<dyn FnOnce(Reply)>) {
         match self.groups.find(request.group_id()) {
-            Some(partition) => partition.request(request, Box::new(respond)),
+            Some(partition) => partition.request(request, respond),
             None => respond(request.refused(GroupError::NotCoordinator)),
         }
     }

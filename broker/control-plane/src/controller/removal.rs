@@ -42,12 +42,10 @@ pub fn unregister(
             Guard::Majorities => decider.unregister_broker(broker, is_in_sync),
             Guard::None => decider.give_up_broker(broker),
         };
-        let is_possible =
-            super::decided(controller, &controller.shard.image(), |decider| Decision {
-                records: Vec::new(),
-                reply: removal(decider).err(),
-            });
-        if let Some(refusal) = is_possible.reply {
+        let refusal = super::decided(controller, &controller.shard.image(), |decider| {
+            removal(decider).err()
+        });
+        if let Some(refusal) = refusal {
             // Kafka's tool does not show this text.
             tracing::warn!("{refusal}");
             return Ok(refused(&refusal));

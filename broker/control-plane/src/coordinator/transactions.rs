@@ -88,6 +88,11 @@ impl Transactions {
     /// Hands a request to the coordinator of its transactional id. `respond` is called once, now or
     /// later.
     pub fn request(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
+        self.hand_over(request, Box::new(respond));
+    }
+
+    /// Not generic, because each caller's crate would compile the coordinator's whole `ServedLog` again.
+    fn hand_over(&self, request: Request, respond: Box<dyn FnOnce(Reply)>) {
         if request.transactional_id().is_empty() {
             return respond(request.refused(TransactionError::InvalidRequest));
         }
@@ -95,7 +100,7 @@ impl Transactions {
             return respond(request.refused(TransactionError::CoordinatorNotAvailable));
         }
         match self.served.find(request.transactional_id()) {
-            Some(served) => served.request(request, Box::new(respond)),
+            Some(served) => served.request(request, respond),
             None => respond(request.refused(TransactionError::NotCoordinator)),
         }
     }

@@ -23,7 +23,6 @@ mod ingest;
 mod jobs;
 mod log_copies;
 mod log_dir_moves;
-mod mirrors;
 mod operations;
 mod peer_port;
 mod push;

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::tree::{SourceFile, assert_none, files};
+use crate::workspace::members;
 
 /// Modules in the same layer, each with its job.
 type Layer = &'static [(&'static str, &'static str)];
@@ -17,6 +18,10 @@ const CRATES: &[(&str, &[Layer])] = &[
     (ARCHIVE_SOURCES, ARCHIVE),
     ("broker/data-plane/src/", DATA_PLANE),
 ];
+
+/// The sources of crates with a single feature. Each is like one module of the broker: it has one logger, and no layers
+/// inside. `layers.rs` lists what it may use.
+const FEATURES: &[&str] = &["broker/mirrors/src/"];
 
 const ARCHIVE_SOURCES: &str = "broker/archive/src/";
 
@@ -51,7 +56,6 @@ const BROKER: &[Layer] = &[
             "log_copies",
             "replaces a replica's log by a copy of another's",
         ),
-        ("mirrors", "follows the topics of other clusters"),
         ("log_dir_moves", "moves replicas between log directories"),
         ("push", "the process that delivers push subscriptions"),
         ("recovery", "restores clusters and topics from the archive"),
@@ -201,6 +205,30 @@ fn every_module_that_logs_is_a_logger() {
     assert_none(&missing, "kafka-configs changes only loggers in the list");
 }
 
+#[test]
+fn every_crate_belongs_to_a_logger() {
+    let loggers = files(&["logging/loggers.rs"]);
+    let loggers = &loggers.first().expect("the settings have loggers").text;
+    let mut missing = Vec::new();
+    for member in members() {
+        let is_checked = roots().any(|root| root == format!("{}/src/", member.folder));
+        let name = member.name.replace('-', "_");
+        if is_checked && !loggers.contains(&format!("\"{name}\",")) {
+            missing.push(name);
+        }
+    }
+    assert_none(
+        &missing,
+        "the level of klamm_broker applies to all its parts",
+    );
+}
+
+/// The sources of all crates that these rules apply to.
+fn roots() -> impl Iterator<Item = &'static str> {
+    let layered = CRATES.iter().map(|(root, _)| *root);
+    layered.chain(FEATURES.iter().copied())
+}
+
 fn sources(root: &str) -> Vec<SourceFile> {
     let mut files = files(&[".rs"]);
     files.retain(|file| file.path.starts_with(root));
@@ -272,7 +300,7 @@ fn paths_are_found_in_imports_and_in_code() {
 #[test]
 fn every_select_is_biased() {
     let mut findings = Vec::new();
-    for file in CRATES.iter().flat_map(|(root, _)| sources(root)) {
+    for file in roots().flat_map(sources) {
         let mut selects = file.text.split("select! {").skip(1);
         if selects.any(|branches| !branches.trim_start().starts_with("biased;")) {
             findings.push(file.path);

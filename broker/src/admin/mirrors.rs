@@ -5,12 +5,12 @@ use klamm_admin_api::mirror::{MirrorChange, MirrorCommand, MirrorOptions};
 use klamm_admin_api::to_json;
 use klamm_http::Parameters;
 use klamm_mirror::first_names;
+use klamm_mirror_service::{MirrorError, verification};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::archive::{StateOf, job_response};
 use super::call::{Call, Failure, Outcome, json, malformed};
-use crate::mirrors::{MirrorError, verification};
 
 /// The largest body of a request. It may contain certificates, or the names of many topics.
 const BODY_BYTES_MAX: usize = 64 << 10;

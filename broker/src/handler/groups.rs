@@ -16,13 +16,13 @@ use klamm_data_plane::tasks;
 use klamm_metadata::MetadataImage;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::image::MODERN_GROUPS_LEVEL;
+use klamm_mirror_service::Purpose;
 use klamm_model::TopicId;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{StrBytes, text_of};
 
 use super::call::Call;
 use super::succession;
-use crate::mirrors::groups::Purpose;
 
 /// An error code, with its message if there is one.
 pub(crate) type Failure = (i16, Option<StrBytes>);

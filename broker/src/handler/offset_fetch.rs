@@ -10,6 +10,7 @@ use klamm_coordinator::request::{FetchTopic, OffsetFetch};
 use klamm_coordinator::{Epoch, GroupError};
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::acl::{Operation, Resource};
+use klamm_mirror_service::Purpose;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
@@ -22,7 +23,6 @@ use klamm_protocol::messages::{StrBytes, TopicName, text_of, topic_id_of, uuid_o
 
 use crate::handler::call::Call;
 use crate::handler::{groups, own_tools};
-use crate::mirrors::groups::Purpose;
 
 /// The first version in which a request may name many groups.
 const BATCH_FROM: i16 = 8;

@@ -6,6 +6,7 @@ use klamm_coordinator::reply::TopicResult;
 use klamm_coordinator::request::{OffsetCommit, TxnOffsetCommit};
 use klamm_coordinator::transactions::{TransactionError, TransactionVersion};
 use klamm_coordinator::{GroupError, Reply, Request};
+use klamm_mirror_service::Purpose;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::offset_commit_response::OffsetCommitResponseTopic;
 use klamm_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
@@ -14,7 +15,6 @@ use super::groups;
 use super::offset_commit::{self, PermittedCommit};
 use crate::handler::call::Call;
 use crate::handler::transactions::{self, EnlistErrors};
-use crate::mirrors::groups::Purpose;
 
 /// The first version in which the group's coordinator adds the offsets to the transaction (KIP-890).
 const ADDS_OFFSETS_FROM: i16 = 5;

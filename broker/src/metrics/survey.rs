@@ -16,13 +16,13 @@ use klamm_admin_api::push::PushProgress;
 use klamm_coordinator::{GroupState, GroupType};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::process;
+use klamm_mirror_service::MirrorSurvey;
 use klamm_storage::Space;
 
 use self::archive::ArchiveSurvey;
 use self::cluster::ClusterSurvey;
 use self::transactions::TransactionSurvey;
 use crate::broker::Broker;
-use crate::mirrors::survey::MirrorSurvey;
 use crate::operations::CertificateState;
 use crate::operations::lag::{self, GroupLags};
 

@@ -1,7 +1,7 @@
 //! Decides from the leaders' reports whether topics can be promoted, reverted or switched.
 //!
 //! [`Conditions`] are checked once, before a promotion begins. The free functions are checked repeatedly while a
-//! command runs; the broker's `mirrors::phases` has their order.
+//! command runs; `phases` in `klamm-mirror-service` has their order.
 //!
 //! A promotion needs no entry in the partitions' logs. Once the source is fenced, its log end cannot move. A
 //! majority has synced the log up to there, so every later leader has the same end.

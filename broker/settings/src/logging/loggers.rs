@@ -76,6 +76,7 @@ const ALIASES: &[(&str, &str)] = &[
 #[rustfmt::skip]
 const PARTS: &[(&str, &str)] = &[
     ("klamm_control_plane", "klamm_broker"),
+    ("klamm_mirror_service", "klamm_broker::mirrors"),
 ];
 
 /// Log4j's levels. Klamm logs nothing at FATAL, so that level is the same as OFF.
@@ -356,6 +357,16 @@ mod tests {
             "klamm_control_plane::coordinator",
             "klamm_broker::coordinator",
             "klamm_broker::coordinator",
+        );
+        check(
+            "klamm_mirror_service",
+            "klamm_broker::mirrors",
+            "klamm_broker::mirrors",
+        );
+        check(
+            "klamm_mirror_service::phases",
+            "klamm_broker::mirrors::phases",
+            "klamm_broker::mirrors",
         );
         // Lines of other crates keep their module path.
         assert_eq!(path_in_broker("klamm_storage::log"), None);

@@ -4,14 +4,13 @@ use std::rc::Rc;
 
 use klamm_data_plane::net::connection::Connection;
 use klamm_data_plane::tasks;
+use klamm_mirror_service::{ForwardError, Mirrors};
 use klamm_model::Timestamp;
 use klamm_partition::{AppendOrigin, Intake};
 use klamm_protocol::ErrorCode;
 
 use super::admit::AdmittedBatch;
 use super::pending::PartitionReply;
-use crate::mirrors::Mirrors;
-use crate::mirrors::forwarding::ForwardError;
 
 /// Forwards or refuses the batch. While writes to the topic switch between the clusters, the batch and its
 /// connection wait first.

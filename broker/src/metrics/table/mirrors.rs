@@ -1,9 +1,9 @@
 //! Metrics of mirrors, for the partitions that this broker leads and the groups that it coordinates.
 
 use klamm_admin_api::mirror::{GroupPlace, TopicState};
+use klamm_mirror_service::Counts;
 
 use super::{Metric, Samples, Sources, Unit, counter, gauge};
-use crate::mirrors::survey::Counts;
 
 const BY_NAME: &[&str] = &["mirror"];
 const BY_TOPIC: &[&str] = &["mirror", "topic"];

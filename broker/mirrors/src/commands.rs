@@ -10,6 +10,7 @@ mod unfencing;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::mirror::{MirrorChange, MirrorCommand};
 use klamm_control_plane::controller::internal_topics::ensure_offsets_topic;
 use klamm_data_plane::entropy;
@@ -26,35 +27,37 @@ const LINES_MAX: usize = 50;
 
 impl Mirrors {
     /// Carries out `POST /mirrors/NAME/ACTION`; `None` if there is no such action.
-    pub async fn command(
-        &self,
-        name: &str,
-        action: &str,
-        command: &MirrorCommand,
-    ) -> Option<Result<MirrorChange, MirrorError>> {
-        let mirror = match self.find(name) {
-            Ok(mirror) => mirror,
-            Err(error) => return Some(Err(error)),
-        };
-        let mut handler = CommandHandler {
-            mirror: &mirror,
-            command,
-            reply: MirrorChange {
-                name: name.to_owned(),
-                ..MirrorChange::default()
-            },
-        };
-        let result = match action {
-            "pause" => mirror.edit(|definition| definition.is_paused = true).await,
-            "resume" => handler.resume().await,
-            "take" => handler.take().await,
-            "promote" => handler.promote().await,
-            "revert" => handler.revert().await,
-            "resync" => handler.resync().await,
-            "unfence" => handler.unfence().await,
-            _ => return None,
-        };
-        Some(result.map(|()| handler.reply))
+    pub fn command<'a>(
+        &'a self,
+        name: &'a str,
+        action: &'a str,
+        command: &'a MirrorCommand,
+    ) -> LocalBoxFuture<'a, Option<Result<MirrorChange, MirrorError>>> {
+        Box::pin(async move {
+            let mirror = match self.find(name) {
+                Ok(mirror) => mirror,
+                Err(error) => return Some(Err(error)),
+            };
+            let mut handler = CommandHandler {
+                mirror: &mirror,
+                command,
+                reply: MirrorChange {
+                    name: name.to_owned(),
+                    ..MirrorChange::default()
+                },
+            };
+            let result = match action {
+                "pause" => mirror.edit(|definition| definition.is_paused = true).await,
+                "resume" => handler.resume().await,
+                "take" => handler.take().await,
+                "promote" => handler.promote().await,
+                "revert" => handler.revert().await,
+                "resync" => handler.resync().await,
+                "unfence" => handler.unfence().await,
+                _ => return None,
+            };
+            Some(result.map(|()| handler.reply))
+        })
     }
 }
 

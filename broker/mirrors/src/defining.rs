@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::mirror::{MirrorChange, MirrorOptions};
 use klamm_metadata::controller::Decision;
 use klamm_metadata::image::{COPIED_SETTINGS, SUCCESSOR_SETTING};
@@ -61,120 +62,132 @@ impl Mirrors {
     }
 
     /// Creates a mirror, unless the same one exists.
-    pub async fn create(&self, options: MirrorOptions) -> Result<MirrorChange, MirrorError> {
-        let name = options.name.clone().unwrap_or_default();
-        check_name(&name).map_err(MirrorError::Request)?;
-        if options.source.is_none() || options.topics.as_ref().is_none_or(Vec::is_empty) {
-            return Err(MirrorError::Request(
-                "a mirror needs a source and topics".to_owned(),
-            ));
-        }
-        let existing = match self.find(&name) {
-            Err(MirrorError::Missing(_)) => None,
-            found => Some(found?.compiled()),
-        };
-        let mut definition = Definition {
-            groups: vec![".*".to_owned()],
-            acls: true,
-            ..Definition::default()
-        };
-        self.apply_options(&options, &mut definition)?;
-        if let Some(existing) = existing.as_ref().map(|compiled| &compiled.definition) {
-            definition.cluster_id.clone_from(&existing.cluster_id);
-            return match definition.with_state_of(existing.clone()) == *existing {
-                true => Ok(MirrorChange {
-                    name,
-                    topics: Vec::new(),
-                    notes: vec!["the mirror exists already".to_owned()],
-                }),
-                false => Err(MirrorError::Conflict(format!(
-                    "the mirror {name} exists with other options: change it with `klamm mirror set`"
-                ))),
+    pub fn create(
+        &self,
+        options: MirrorOptions,
+    ) -> LocalBoxFuture<'_, Result<MirrorChange, MirrorError>> {
+        Box::pin(async move {
+            let name = options.name.clone().unwrap_or_default();
+            check_name(&name).map_err(MirrorError::Request)?;
+            if options.source.is_none() || options.topics.as_ref().is_none_or(Vec::is_empty) {
+                return Err(MirrorError::Request(
+                    "a mirror needs a source and topics".to_owned(),
+                ));
+            }
+            let existing = match self.find(&name) {
+                Err(MirrorError::Missing(_)) => None,
+                found => Some(found?.compiled()),
             };
-        }
-        let change = self
-            .check_against_source(&name, &mut definition, &options)
-            .await?;
-        self.context
-            .change(|decider| decider.replace_mirror(&name, None, Some(stored(&definition))))
-            .await?;
-        Ok(change)
+            let mut definition = Definition {
+                groups: vec![".*".to_owned()],
+                acls: true,
+                ..Definition::default()
+            };
+            self.apply_options(&options, &mut definition)?;
+            if let Some(existing) = existing.as_ref().map(|compiled| &compiled.definition) {
+                definition.cluster_id.clone_from(&existing.cluster_id);
+                return match definition.with_state_of(existing.clone()) == *existing {
+                    true => Ok(MirrorChange {
+                        name,
+                        topics: Vec::new(),
+                        notes: vec!["the mirror exists already".to_owned()],
+                    }),
+                    false => Err(MirrorError::Conflict(format!(
+                        "the mirror {name} exists with other options: change it with `klamm mirror set`"
+                    ))),
+                };
+            }
+            let change = self
+                .check_against_source(&name, &mut definition, &options)
+                .await?;
+            self.context
+                .change(|decider| decider.replace_mirror(&name, None, Some(stored(&definition))))
+                .await?;
+            Ok(change)
+        })
     }
 
     /// Changes the options that are given.
-    pub async fn set(
-        &self,
-        name: &str,
+    pub fn set<'a>(
+        &'a self,
+        name: &'a str,
         options: MirrorOptions,
-    ) -> Result<MirrorChange, MirrorError> {
-        let mirror = self.find(name)?;
-        let before = mirror.compiled();
-        let mut definition = before.readable_definition()?.clone();
-        self.apply_options(&options, &mut definition)?;
-        let changes_selection =
-            options.source.is_some() || options.topics.is_some() || options.exclude.is_some();
-        let change = match changes_selection {
-            true => {
-                self.check_against_source(name, &mut definition, &options)
-                    .await?
-            }
-            false => MirrorChange {
-                name: name.to_owned(),
-                ..MirrorChange::default()
-            },
-        };
-        let changes = setting_changes(&options);
-        let changed = self.context.change(|decider| {
-            let mut records = Vec::new();
-            for linked in mirror
-                .topics(decider.image)
-                .iter()
-                .filter(|linked| linked.link.phase.is_mirror())
-            {
-                records.extend(decider.configure_mirror_topic(
-                    linked.topic.name.as_str(),
-                    &linked.link,
-                    &changes,
-                )?);
-            }
-            let edited = mirror.decide_edit(decider, |current| {
-                *current = definition.with_state_of(std::mem::take(current));
+    ) -> LocalBoxFuture<'a, Result<MirrorChange, MirrorError>> {
+        Box::pin(async move {
+            let mirror = self.find(name)?;
+            let before = mirror.compiled();
+            let mut definition = before.readable_definition()?.clone();
+            self.apply_options(&options, &mut definition)?;
+            let changes_selection =
+                options.source.is_some() || options.topics.is_some() || options.exclude.is_some();
+            let change = match changes_selection {
+                true => {
+                    self.check_against_source(name, &mut definition, &options)
+                        .await?
+                }
+                false => MirrorChange {
+                    name: name.to_owned(),
+                    ..MirrorChange::default()
+                },
+            };
+            let changes = setting_changes(&options);
+            let changed = self.context.change(|decider| {
+                let mut records = Vec::new();
+                for linked in mirror
+                    .topics(decider.image)
+                    .iter()
+                    .filter(|linked| linked.link.phase.is_mirror())
+                {
+                    records.extend(decider.configure_mirror_topic(
+                        linked.topic.name.as_str(),
+                        &linked.link,
+                        &changes,
+                    )?);
+                }
+                let edited = mirror.decide_edit(decider, |current| {
+                    *current = definition.with_state_of(std::mem::take(current));
+                });
+                records.extend(edited?.records);
+                Ok(Decision {
+                    records,
+                    reply: change,
+                })
             });
-            records.extend(edited?.records);
-            Ok(Decision {
-                records,
-                reply: change,
-            })
-        });
-        changed.await
+            changed.await
+        })
     }
 
     /// Deletes a mirror whose topics are all promoted. They, their fences and the copied ACLs stay.
-    pub async fn delete(&self, name: &str) -> Result<MirrorChange, MirrorError> {
-        let mirror = self.find(name)?;
-        let image = self.context.shard.image();
-        let topics = mirror.topics(&image);
-        // After a failover, a group's home shows whether its offsets still have to be lowered. The homes are
-        // deleted with the mirror, so all groups move here first.
-        if topics
-            .iter()
-            .all(|linked| linked.link.phase == MirrorPhase::Promoted)
-            && topics.iter().any(|linked| linked.link.is_forced)
-        {
-            let unmoved = image
-                .mirrored_groups(name)
-                .filter(|(_, home)| *home == GroupHome::Source);
-            groups::take_all(&mirror, unmoved.map(|(group, _)| group))
-                .await
-                .map_err(MirrorError::Conflict)?;
-        }
-        let old = mirror.compiled();
-        self.context
-            .change(|decider| decider.replace_mirror(name, Some(&old.stored), None))
-            .await?;
-        Ok(MirrorChange {
-            name: name.to_owned(),
-            ..MirrorChange::default()
+    pub fn delete<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> LocalBoxFuture<'a, Result<MirrorChange, MirrorError>> {
+        Box::pin(async move {
+            let mirror = self.find(name)?;
+            let image = self.context.shard.image();
+            let topics = mirror.topics(&image);
+            // After a failover, a group's home shows whether its offsets still have to be lowered. The homes are
+            // deleted with the mirror, so all groups move here first.
+            if topics
+                .iter()
+                .all(|linked| linked.link.phase == MirrorPhase::Promoted)
+                && topics.iter().any(|linked| linked.link.is_forced)
+            {
+                let unmoved = image
+                    .mirrored_groups(name)
+                    .filter(|(_, home)| *home == GroupHome::Source);
+                groups::take_all(&mirror, unmoved.map(|(group, _)| group))
+                    .await
+                    .map_err(MirrorError::Conflict)?;
+            }
+            let old = mirror.compiled();
+            self.context
+                .change(|decider| decider.replace_mirror(name, Some(&old.stored), None))
+                .await?;
+            Ok(MirrorChange {
+                name: name.to_owned(),
+                ..MirrorChange::default()
+            })
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_metadata::MirrorLink;
 use klamm_model::Offset;
 use klamm_protocol::{ErrorCode, OffsetSpec};
@@ -43,21 +44,29 @@ impl Mirrors {
     }
 
     /// Asks the source for the end of a topic's first partition. `None` if no mirror follows the topic, or the source lacks it.
-    pub async fn source_end(&self, topic: &str, limit: Duration) -> Result<Option<Offset>, String> {
-        let Some(mirror) = self.following(topic).and_then(|name| self.get(&name)) else {
-            return Ok(None);
-        };
-        let source = mirror.source()?;
-        let asking = async {
-            match source
-                .offset(&(topic.to_owned(), 0), OffsetSpec::HighWatermark)
-                .await
-            {
-                Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => Ok(None),
-                end => end.map(Some),
-            }
-        };
-        with_timeout(limit, asking).await
+    pub fn source_end<'a>(
+        &'a self,
+        topic: &'a str,
+        limit: Duration,
+    ) -> LocalBoxFuture<'a, Result<Option<Offset>, String>> {
+        Box::pin(async move {
+            let Some(mirror) = self.following(topic).and_then(|name| self.get(&name)) else {
+                return Ok(None);
+            };
+            let source = mirror.source()?;
+            let asking = async {
+                match source
+                    .offset(&(topic.to_owned(), 0), OffsetSpec::HighWatermark)
+                    .await
+                {
+                    Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+                        Ok(None)
+                    }
+                    end => end.map(Some),
+                }
+            };
+            with_timeout(limit, asking).await
+        })
     }
 
     fn following(&self, topic: &str) -> Option<String> {

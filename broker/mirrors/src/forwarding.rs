@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::partition::{Partition, errors};
 use klamm_data_plane::tasks;
 use klamm_metadata::MirrorPhase;
@@ -92,16 +93,21 @@ impl Mirrors {
     }
 
     /// Waits while [`must_hold_writes`](Self::must_hold_writes) is true, but at most [`PRODUCER_WAIT_MAX`].
-    pub async fn wait_while_holding_writes(&self, partition: &Partition) {
-        let waiting = async {
-            while self.must_hold_writes(partition) {
-                // Poll as well, because losing the leadership sends no notification.
-                tokio::time::timeout(RETRY_PAUSE * 2, self.context.changed.notified())
-                    .await
-                    .ok();
-            }
-        };
-        tokio::time::timeout(PRODUCER_WAIT_MAX, waiting).await.ok();
+    pub fn wait_while_holding_writes<'a>(
+        &'a self,
+        partition: &'a Partition,
+    ) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            let waiting = async {
+                while self.must_hold_writes(partition) {
+                    // Poll as well, because losing the leadership sends no notification.
+                    tokio::time::timeout(RETRY_PAUSE * 2, self.context.changed.notified())
+                        .await
+                        .ok();
+                }
+            };
+            tokio::time::timeout(PRODUCER_WAIT_MAX, waiting).await.ok();
+        })
     }
 
     /// Sends a valid batch from the connection with this number to the source. `respond` is called once.
@@ -110,7 +116,7 @@ impl Mirrors {
         partition: &Partition,
         mut batch: RecordBatch,
         connection: u64,
-        respond: impl FnOnce(ForwardResult) + 'static,
+        respond: Box<dyn FnOnce(ForwardResult)>,
     ) {
         let (mirror, led) = match self.check_forwarding(partition, &batch) {
             Ok(found) => found,
@@ -130,7 +136,7 @@ impl Mirrors {
             batch,
             deadline: now + PRODUCER_WAIT_MAX,
             retry_at: now,
-            respond: Box::new(respond),
+            respond,
         });
         if !lane.is_running.replace(true) {
             tasks::spawn(run(mirror.clone(), lane_index));

@@ -26,6 +26,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::{StreamExt, stream};
 use klamm_control_plane::controller::internal_topics::ensure_offsets_topic;
 use klamm_control_plane::coordinator::place_of;
@@ -93,7 +94,7 @@ impl Mirrors {
         &self,
         group: &str,
         purpose: Purpose,
-    ) -> Option<impl Future<Output = Result<(), GroupError>> + use<>> {
+    ) -> Option<LocalBoxFuture<'static, Result<(), GroupError>>> {
         let running = self.running.borrow();
         let concerned: Vec<_> = running
             .values()
@@ -108,6 +109,7 @@ impl Mirrors {
                 }
                 Ok(())
             }
+            .boxed_local()
         })
     }
 }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use klamm_admin_api::UnreachableBroker;
 use klamm_admin_api::mirror::Mirrors as Statuses;
 use klamm_control_plane::controller::requests::await_known;
@@ -37,68 +37,73 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(800);
 
 impl Mirrors {
     /// Answers another broker's [`Query`].
-    pub async fn answer(&self, query: &[u8]) -> Answer {
-        let answering = async {
-            let query: Query = serde_json::from_slice(query).map_err(|error| error.to_string())?;
-            // The sender takes an answer as proof that this broker obeys the topics' current phases.
-            await_known(&self.context.controller, query.applied, &[]).await;
-            if self.context.controller.applied_offset().get() < query.applied {
-                return Err("its metadata is behind".to_owned());
+    pub fn answer<'a>(&'a self, query: &'a [u8]) -> LocalBoxFuture<'a, Answer> {
+        Box::pin(async move {
+            let answering = async {
+                let query: Query =
+                    serde_json::from_slice(query).map_err(|error| error.to_string())?;
+                // The sender takes an answer as proof that this broker obeys the topics' current phases.
+                await_known(&self.context.controller, query.applied, &[]).await;
+                if self.context.controller.applied_offset().get() < query.applied {
+                    return Err("its metadata is behind".to_owned());
+                }
+                let mirror = self
+                    .get(&query.mirror)
+                    .ok_or("it does not know the mirror")?;
+                answer(&mirror, query.subject).await
+            };
+            match answering.await {
+                Ok(document) => Answer::Document(document),
+                Err(reason) => Answer::Refused {
+                    code: ErrorCode::InvalidRequest.code(),
+                    reason,
+                },
             }
-            let mirror = self
-                .get(&query.mirror)
-                .ok_or("it does not know the mirror")?;
-            answer(&mirror, query.subject).await
-        };
-        match answering.await {
-            Ok(document) => Answer::Document(document),
-            Err(reason) => Answer::Refused {
-                code: ErrorCode::InvalidRequest.code(),
-                reason,
-            },
-        }
+        })
     }
 
     /// The status of one mirror, or of all.
-    pub async fn status(&self, name: Option<&str>) -> Statuses {
-        let mut selected = self.all();
-        selected.retain(|mirror| name.is_none_or(|name| mirror.name == name));
-        let reports = join_all(
-            selected
-                .iter()
-                .map(|mirror| gather(mirror, &[], ReportKind::Current)),
-        )
-        .await;
-        let shard = &self.context.shard;
-        let image = shard.image();
-        let conditions = Conditions {
-            quiet: QUIET_TIME_DEFAULT,
-            fence: Fence::Size,
-            now: shard.clock.wall(),
-        };
-        let mirrors = selected.iter().zip(&reports).map(|(mirror, reports)| {
-            StatusInputs {
-                name: &mirror.name,
-                definition: &mirror.compiled().definition,
-                image: &image,
-                reports,
-                conditions,
+    pub fn status<'a>(&'a self, name: Option<&'a str>) -> LocalBoxFuture<'a, Statuses> {
+        Box::pin(async move {
+            let mut selected = self.all();
+            selected.retain(|mirror| name.is_none_or(|name| mirror.name == name));
+            let reports = join_all(
+                selected
+                    .iter()
+                    .map(|mirror| gather(mirror, &[], ReportKind::Current)),
+            )
+            .await;
+            let shard = &self.context.shard;
+            let image = shard.image();
+            let conditions = Conditions {
+                quiet: QUIET_TIME_DEFAULT,
+                fence: Fence::Size,
+                now: shard.clock.wall(),
+            };
+            let mirrors = selected.iter().zip(&reports).map(|(mirror, reports)| {
+                StatusInputs {
+                    name: &mirror.name,
+                    definition: &mirror.compiled().definition,
+                    image: &image,
+                    reports,
+                    conditions,
+                }
+                .mirror()
+            });
+            let missing = reports
+                .first()
+                .into_iter()
+                .flat_map(|reports| &reports.missing);
+            Statuses {
+                mirrors: mirrors.collect(),
+                unreachable: missing
+                    .map(|(broker, reason)| UnreachableBroker {
+                        broker: *broker,
+                        reason: reason.clone(),
+                    })
+                    .collect(),
             }
-            .mirror()
-        });
-        let missing = reports
-            .first()
-            .into_iter()
-            .flat_map(|reports| &reports.missing);
-        Statuses {
-            mirrors: mirrors.collect(),
-            unreachable: missing
-                .map(|(broker, reason)| UnreachableBroker {
-                    broker: *broker,
-                    reason: reason.clone(),
-                })
-                .collect(),
-        }
+        })
     }
 }
 

@@ -45,7 +45,7 @@ fn pass_on(mirrors: &Mirrors, connection: u64, batch: AdmittedBatch, now: Timest
         &partition,
         records,
         connection,
-        move |forwarded| match forwarded {
+        Box::new(move |forwarded| match forwarded {
             Ok(appended) => {
                 let reply = PartitionReply {
                     base_offset: appended.base_offset,
@@ -62,6 +62,6 @@ fn pass_on(mirrors: &Mirrors, connection: u64, batch: AdmittedBatch, now: Timest
                 }),
                 now,
             ),
-        },
+        }),
     );
 }

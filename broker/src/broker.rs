@@ -26,6 +26,7 @@ use klamm_metadata::{ResourceKind, Subscription};
 use klamm_mirror_client::TokenIssuer;
 use klamm_mirror_service::Mirrors;
 use klamm_protocol::fetch_session::FetchSessions;
+use klamm_recovery::Recovery;
 use klamm_registry_service::{Inbox, RegistryHandle};
 use klamm_settings::logging::LogControl;
 
@@ -37,7 +38,6 @@ use crate::log_copies::Copies;
 use crate::log_dir_moves::Mover;
 use crate::operations::Operations;
 use crate::push::PushSupervisor;
-use crate::recovery::Recovery;
 use crate::repairs::Repairs;
 use crate::replays::Replays;
 use crate::schema_validation::SchemaValidation;

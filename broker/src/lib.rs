@@ -26,7 +26,6 @@ mod log_dir_moves;
 mod operations;
 mod peer_port;
 mod push;
-mod recovery;
 mod registry;
 mod registry_host;
 mod relay_store;

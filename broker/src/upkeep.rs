@@ -17,11 +17,11 @@ use klamm_data_plane::shard::{
 use klamm_data_plane::tasks;
 use klamm_metadata::Decision;
 use klamm_model::Backoff;
+use klamm_recovery::snapshot;
 
 use crate::broker::Broker;
 use crate::cleaner;
 use crate::operations::{outages, rounds};
-use crate::recovery::snapshot;
 use crate::registry;
 use crate::repairs::{self, Repairs, checking};
 use crate::replays;

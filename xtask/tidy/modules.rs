@@ -21,7 +21,7 @@ const CRATES: &[(&str, &[Layer])] = &[
 
 /// The sources of crates with a single feature. Each is like one module of the broker: it has one logger, and no layers
 /// inside. `layers.rs` lists what it may use.
-const FEATURES: &[&str] = &["broker/mirrors/src/"];
+const FEATURES: &[&str] = &["broker/mirrors/src/", "broker/recovery/src/"];
 
 const ARCHIVE_SOURCES: &str = "broker/archive/src/";
 
@@ -58,7 +58,6 @@ const BROKER: &[Layer] = &[
         ),
         ("log_dir_moves", "moves replicas between log directories"),
         ("push", "the process that delivers push subscriptions"),
-        ("recovery", "restores clusters and topics from the archive"),
         ("registry", "the topic of the schema registry"),
         ("replays", "processes that replay old records"),
         ("schema_validation", "the schema ids that topics accept"),

@@ -16,17 +16,18 @@ use klamm_data_plane::shard::Shard;
 use klamm_http::Parameters;
 use klamm_lake::Side;
 use klamm_model::{Timestamp, TopicId};
+use klamm_recovery::{DeletedTopicSelector, Order};
 use klamm_table::{Engine, FirehoseImport};
 use serde_json::Value;
 
 use super::call::{Call, Failure, Outcome, json, malformed, text};
 use crate::broker::Broker;
-use crate::recovery::{self, DeletedTopicSelector, Order};
 
 /// Returns the state of one kind of job: of its last run, or of the run with a number.
 pub(super) type StateOf = fn(&Broker, Option<u64>) -> Value;
 
-pub(super) const RECOVERY: StateOf = |broker, number| recovery::state(&broker.recovery, number);
+pub(super) const RECOVERY: StateOf =
+    |broker, number| klamm_recovery::state(&broker.recovery, number);
 pub(super) const VERIFICATION: StateOf =
     |broker, number| broker.archiver.verification.state(number);
 pub(super) const REDRIVING: StateOf = |broker, number| broker.archiver.redriving.state(number);
@@ -50,7 +51,7 @@ pub(super) async fn recover(call: Call<'_>) -> Outcome {
         &accept_loss=true), ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
         &id=ID or &at=MILLISECONDS for one of several)";
     let order = order(call.query).ok_or_else(|| malformed(USAGE))?;
-    let begun = call.ask(async move |broker| recovery::begin(&broker.recovery, order));
+    let begun = call.ask(async move |broker| klamm_recovery::begin(&broker.recovery, order));
     job_response(begun.await?)
 }
 

@@ -13,9 +13,9 @@ use klamm_data_plane::shard::hosting::{self, RemovedLogs};
 use klamm_metadata::image::ConfigResource;
 use klamm_metadata::{MetadataImage, MetadataRecord, ResourceKind};
 use klamm_model::{BrokerId, Principal, ScramMechanism, TopicId};
+use klamm_recovery::{old_replicas, snapshot};
 
 use super::Broker;
-use crate::recovery::{old_replicas, snapshot};
 use crate::registry;
 
 /// Applies committed changes without opening partitions. Used during the start, which opens all

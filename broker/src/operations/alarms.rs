@@ -8,9 +8,9 @@ use klamm_data_plane::shard::withdrawal::Cause;
 use klamm_data_plane::shard::{Shard, lost_cluster};
 use klamm_model::BrokerId;
 use klamm_operations::{Alarm, Code, words};
+use klamm_recovery::NEWER_LIST;
 
 use super::Operations;
-use crate::recovery::NEWER_LIST;
 
 /// All current alarms of this broker.
 pub(super) fn all(operations: &Operations) -> Vec<Alarm> {

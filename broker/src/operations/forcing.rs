@@ -14,11 +14,11 @@ use klamm_model::BrokerId;
 use klamm_operations::{
     Code, ForcedElection, MetadataCopy, PartitionKey, Query, Rejection, Response,
 };
+use klamm_recovery::{Recovery, old_replicas};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Operations, reports, snapshot};
-use crate::recovery::{Recovery, old_replicas};
 
 /// How long the response waits for the elections of partitions. They continue afterwards.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);

@@ -9,10 +9,10 @@ use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
 use klamm_data_plane::shard::{clocks, links, log_starts};
 use klamm_protocol::ErrorCode;
+use klamm_recovery::old_replicas;
 
 use crate::broker::Broker;
 use crate::operations::{commands, reports};
-use crate::recovery::old_replicas;
 use crate::registry::{self, other_registries, reading, topic};
 use crate::repairs::sources;
 use crate::sharing;

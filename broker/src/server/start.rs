@@ -37,6 +37,7 @@ use klamm_metadata::controller::{METADATA_PARTITION, METADATA_TOPIC, METADATA_TO
 use klamm_metadata::record::ListenerAddress;
 use klamm_metadata::{MetadataRecord, PeerAddress};
 use klamm_model::{BrokerId, TopicName, TopicPartition};
+use klamm_recovery::{lost_cluster, old_disks};
 use klamm_replication::Members;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{BrokerConfig, PeerSecurity};
@@ -54,7 +55,6 @@ use crate::cleaner::Cleaner;
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
 use crate::push::PushSupervisor;
-use crate::recovery::{lost_cluster, old_disks};
 use crate::relay_store::RelayObjects;
 use crate::replays::Replays;
 use crate::upkeep;

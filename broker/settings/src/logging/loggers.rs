@@ -77,6 +77,7 @@ const ALIASES: &[(&str, &str)] = &[
 const PARTS: &[(&str, &str)] = &[
     ("klamm_control_plane", "klamm_broker"),
     ("klamm_mirror_service", "klamm_broker::mirrors"),
+    ("klamm_recovery", "klamm_broker::recovery"),
 ];
 
 /// Log4j's levels. Klamm logs nothing at FATAL, so that level is the same as OFF.
@@ -367,6 +368,11 @@ mod tests {
             "klamm_mirror_service::phases",
             "klamm_broker::mirrors::phases",
             "klamm_broker::mirrors",
+        );
+        check(
+            "klamm_recovery::snapshot",
+            "klamm_broker::recovery::snapshot",
+            "klamm_broker::recovery",
         );
         // Lines of other crates keep their module path.
         assert_eq!(path_in_broker("klamm_storage::log"), None);

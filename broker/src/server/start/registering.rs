@@ -11,11 +11,11 @@ use klamm_identity::scram::credential;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{KLAMM_VERSION_LEVEL, MetadataRecord, PeerAddress};
 use klamm_protocol::ErrorCode;
+use klamm_recovery::users;
 use klamm_settings::InitialUsersError;
 use klamm_storage::LogDirError;
 
 use crate::broker::{Broker, follow};
-use crate::recovery::users;
 use crate::server::{ServeError, seeking};
 
 /// Registers this broker with its cluster, gives a new cluster its id, and waits until this broker

@@ -37,7 +37,7 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Compares the disks with the archive, and makes clients wait if the archive is newer.
-pub(crate) async fn check(recovery: &Rc<Recovery>) {
+pub async fn check(recovery: &Rc<Recovery>) {
     let shard = &recovery.shard;
     let archiver = &recovery.archiver;
     let mut partitions = shard.partitions();
@@ -132,7 +132,7 @@ pub(super) fn is_awaiting_order(recovery: &Recovery) -> bool {
 
 /// Waits until an operator has resolved the conflict that [`check`] found. Calls `report` once if there is
 /// such a conflict.
-pub(crate) async fn await_order(recovery: &Recovery, report: impl Fn(&Obstacle)) {
+pub async fn await_order(recovery: &Recovery, report: impl Fn(&Obstacle)) {
     if is_awaiting_order(recovery) {
         obstacle(&recovery.shard).inspect(report);
     }

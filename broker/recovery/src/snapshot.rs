@@ -68,10 +68,10 @@ pub(super) struct Snapshots {
 }
 
 /// How often to check whether anything has to be written.
-pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+pub const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts to write the snapshots if they are due, or opens the archive if this broker needs it.
-pub(crate) fn tick(recovery: &Rc<Recovery>) {
+pub fn tick(recovery: &Rc<Recovery>) {
     if super::has_unrecovered_cluster(recovery) {
         return;
     }
@@ -398,7 +398,7 @@ fn topic_entry(image: &MetadataImage, topic: &TopicImage) -> Value {
 
 /// Remembers a deleted topic, because the list of topics may not contain it yet. `before` is the
 /// last image with the topic.
-pub(crate) fn topic_deleted(recovery: &Recovery, before: &MetadataImage, topic: &TopicImage) {
+pub fn topic_deleted(recovery: &Recovery, before: &MetadataImage, topic: &TopicImage) {
     let archiver = &recovery.archiver;
     let needs_marker = archiver.opened().is_some()
         || archiver.place.is_some() && is_archived(recovery, before, topic);

@@ -49,7 +49,7 @@ pub(super) fn report(recovery: &Recovery) -> Value {
 }
 
 /// Checks the archive, unless the cluster has begun. Waits a few seconds for the result.
-pub(crate) async fn check(recovery: &Rc<Recovery>) {
+pub async fn check(recovery: &Rc<Recovery>) {
     let policy = recovery.shard.config().archive.lost_cluster;
     if has_begun(&recovery.shard.image()) || policy == LostClusterPolicy::Leave {
         return;
@@ -64,7 +64,7 @@ pub(crate) async fn check(recovery: &Rc<Recovery>) {
 
 /// Waits until the cluster has begun, or has no reason to wait. Calls `report` whenever the reason
 /// changes.
-pub(crate) async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstacle)) {
+pub async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstacle)) {
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     let mut reported = None;
     while let Some(obstacle) = obstacle(&recovery.shard) {

@@ -20,17 +20,18 @@
 //! - The *topic list* is the object with all topics and cluster-wide settings.
 //! - A *deletion marker* describes a deleted topic that can still be restored.
 //! - A cluster has *begun* once it has topics or has assigned producer ids.
+#![forbid(unsafe_code)]
 
 mod acls;
 mod claim;
 mod deleted;
 mod groups;
 mod history;
-pub(crate) mod lost_cluster;
+pub mod lost_cluster;
 mod mirrors;
 mod offsets;
-pub(crate) mod old_disks;
-pub(crate) mod old_replicas;
+pub mod old_disks;
+pub mod old_replicas;
 mod push;
 mod replicas;
 mod report;
@@ -38,9 +39,9 @@ mod restore;
 mod retention;
 mod rows;
 mod settings;
-pub(crate) mod snapshot;
+pub mod snapshot;
 mod survey;
-pub(crate) mod users;
+pub mod users;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -77,7 +78,7 @@ use self::snapshot::Snapshots;
 use self::survey::{Survey, deleted_topics, listed_topics, survey, survey_deleted};
 
 /// The writer of recovery snapshots, and the recovery that is running, if any.
-pub(crate) struct Recovery {
+pub struct Recovery {
     shard: Rc<Shard>,
     controller: Rc<Controller>,
     archiver: Rc<Archiver>,
@@ -89,7 +90,8 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
-    pub(crate) fn new(
+    /// Starts nothing: [`snapshot::tick`] writes the snapshots, and [`begin`] carries out orders.
+    pub fn new(
         shard: Rc<Shard>,
         controller: Rc<Controller>,
         archiver: Rc<Archiver>,
@@ -115,13 +117,13 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 const OPEN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The advice for the operator while the archive's topic list is [newer](claim) than the metadata.
-pub(crate) const NEWER_LIST: &str = "the archive has later topics or settings than this cluster, whose disks \
+pub const NEWER_LIST: &str = "the archive has later topics or settings than this cluster, whose disks \
     are a backup or a copy: start with empty disks and run `klamm recover`, give a copy \
     klamm.archive.url=none, or overwrite them with `klamm recover --keep-disks`";
 
 /// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum RecoveryError {
+enum RecoveryError {
     #[error("the topic {0} exists: delete it first")]
     Exists(String),
     #[error("the archive has no deleted topic {0}")]
@@ -193,31 +195,42 @@ impl From<StoreError> for RecoveryError {
 
 /// An operator's command concerning a lost cluster or deleted topics.
 #[derive(Clone, Debug)]
-pub(crate) enum Order {
+pub enum Order {
     /// Restore everything that the archive contains, or only report it.
-    Cluster { dry_run: bool },
+    Cluster {
+        /// Whether to change nothing.
+        dry_run: bool,
+    },
     /// Start an empty cluster and ignore the archive's content.
     StartFresh,
     /// Treat the disks as right wherever they differ from the archive.
-    KeepDisks { accepts_loss: bool },
+    KeepDisks {
+        /// Whether to give up records and partitions that only the archive has.
+        accepts_loss: bool,
+    },
     /// List the deleted topics that can be restored, optionally only those with a given name.
-    ListDeleted { topic: Option<String> },
+    ListDeleted {
+        /// The name; `None` lists all topics.
+        topic: Option<String>,
+    },
     /// Restore a deleted topic.
     Undelete(DeletedTopicSelector),
 }
 
 /// Selects one of the deleted topics with the same name.
 #[derive(Clone, Debug)]
-pub(crate) struct DeletedTopicSelector {
-    pub(crate) topic: String,
-    pub(crate) id: Option<TopicId>,
+pub struct DeletedTopicSelector {
+    /// The name of the topics.
+    pub topic: String,
+    /// Selects the topic with this id.
+    pub id: Option<TopicId>,
     /// Selects the topic that existed at this time.
-    pub(crate) at: Option<Timestamp>,
+    pub at: Option<Timestamp>,
 }
 
 /// Starts to carry out an order, and returns its status. Only the controller does this. Several
 /// topics can be restored at the same time, but only one cluster recovery can run.
-pub(crate) fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, JobStartError> {
+pub fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, JobStartError> {
     if !recovery.shard.is_controller() {
         return Err(JobStartError::NotController);
     }
@@ -258,7 +271,7 @@ async fn execute(recovery: &Rc<Recovery>, order: Order) -> Result<Value, Recover
 
 /// The status of the order with this number, or of the last order. If the cluster is waiting for an order,
 /// the status also gives the reason.
-pub(crate) fn state(recovery: &Recovery, number: Option<u64>) -> Value {
+pub fn state(recovery: &Recovery, number: Option<u64>) -> Value {
     let mut state = recovery.job.state(number);
     let obstacle = lost_cluster::report(recovery);
     if !obstacle.is_null() {

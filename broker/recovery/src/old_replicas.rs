@@ -35,7 +35,7 @@ pub(super) async fn withhold(recovery: &Recovery, partitions: Vec<Rc<Partition>>
 }
 
 /// Serves the withheld partitions as they are, because an operator has accepted the loss.
-pub(crate) fn release_withheld(shard: &Rc<Shard>) {
+pub fn release_withheld(shard: &Rc<Shard>) {
     for partition in shard.lost_cluster.withheld.take() {
         let shard = shard.clone();
         tasks::spawn(async move {
@@ -107,7 +107,7 @@ async fn is_closed(recovery: &Recovery, broker: BrokerId, group: Group) -> bool 
 }
 
 /// Asks a broker, which may be this one, to run [`skip_to_archive_end`]. The error is that broker's text.
-pub(crate) async fn order_skip(
+pub async fn order_skip(
     recovery: &Rc<Recovery>,
     broker: BrokerId,
     groups: Vec<Group>,
@@ -133,7 +133,7 @@ pub(crate) async fn order_skip(
 ///
 /// The caller must know that these groups have no majority on other brokers, and never will. The new logs
 /// have much higher terms, so they would win an election against that majority.
-pub(crate) async fn skip_to_archive_end(recovery: &Rc<Recovery>, groups: &[Group]) -> Answer {
+pub async fn skip_to_archive_end(recovery: &Rc<Recovery>, groups: &[Group]) -> Answer {
     match skip_all(recovery, groups).await {
         Ok(()) => Answer::Done,
         // Without a topic list there is nothing to skip to. Any other missing object is an error: the

@@ -82,7 +82,7 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<()
 
 /// The users of a lost cluster, for a new one that has no first users: somebody has to log in to order the
 /// recovery. `None` if the archive has none that this broker can read.
-pub(crate) async fn of_lost_cluster(recovery: &Recovery) -> Option<Vec<MetadataRecord>> {
+pub async fn of_lost_cluster(recovery: &Recovery) -> Option<Vec<MetadataRecord>> {
     let config = recovery.shard.config();
     let archiver = &recovery.archiver;
     if config.identity.secrets.is_none() || config.archive.lost_cluster == LostClusterPolicy::Leave

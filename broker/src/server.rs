@@ -355,7 +355,7 @@ async fn become_ready(broker: &Broker, health: &Arc<Health>) -> Result<(), Serve
     let shard = &broker.shard;
     start::register_late(broker, health).await?;
     let report = |obstacle: &Obstacle| announce(shard, health, obstacle);
-    lost_cluster::await_order(&broker.recovery, report).await;
+    lost_cluster::await_order(&broker.recovery, &report).await;
     if shard.is_only_broker() {
         health.enter(Phase::Running);
     } else {
@@ -377,7 +377,7 @@ fn announce(shard: &Shard, health: &Health, obstacle: &Obstacle) {
 /// archived ones have.
 async fn await_current_disks(broker: &Broker, health: &Health) {
     let report = |obstacle: &Obstacle| announce(&broker.shard, health, obstacle);
-    old_disks::await_order(&broker.recovery, report).await;
+    old_disks::await_order(&broker.recovery, &report).await;
 }
 
 /// Starts to accept clients, and the periodic tasks. `tls` has an entry for each listener. Returns the

@@ -15,6 +15,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_archive::opening::{OpenError, described};
 use klamm_data_plane::shard::lost_cluster::{ForeignArchive, Obstacle, has_begun, obstacle};
 use klamm_model::Backoff;
@@ -49,46 +50,53 @@ pub(super) fn report(recovery: &Recovery) -> Value {
 }
 
 /// Checks the archive, unless the cluster has begun. Waits a few seconds for the result.
-pub async fn check(recovery: &Rc<Recovery>) {
-    let policy = recovery.shard.config().archive.lost_cluster;
-    if has_begun(&recovery.shard.image()) || policy == LostClusterPolicy::Leave {
-        return;
-    }
-    // Set the obstacle first, so that clients keep waiting if the check times out.
-    let unknown = Obstacle::Unknown("it does not answer yet".to_owned());
-    recovery.shard.lost_cluster.set_obstacle(Some(unknown));
-    tokio::time::timeout(FIRST_CHECK_TIMEOUT, update_obstacle(recovery))
-        .await
-        .ok();
+pub fn check(recovery: &Rc<Recovery>) -> LocalBoxFuture<'_, ()> {
+    Box::pin(async move {
+        let policy = recovery.shard.config().archive.lost_cluster;
+        if has_begun(&recovery.shard.image()) || policy == LostClusterPolicy::Leave {
+            return;
+        }
+        // Set the obstacle first, so that clients keep waiting if the check times out.
+        let unknown = Obstacle::Unknown("it does not answer yet".to_owned());
+        recovery.shard.lost_cluster.set_obstacle(Some(unknown));
+        tokio::time::timeout(FIRST_CHECK_TIMEOUT, update_obstacle(recovery))
+            .await
+            .ok();
+    })
 }
 
 /// Waits until the cluster has begun, or has no reason to wait. Calls `report` whenever the reason
 /// changes.
-pub async fn await_order(recovery: &Rc<Recovery>, report: impl Fn(&Obstacle)) {
-    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
-    let mut reported = None;
-    while let Some(obstacle) = obstacle(&recovery.shard) {
-        let text = obstacle.to_string();
-        if reported.as_ref() != Some(&text) {
-            report(&obstacle);
-            reported = Some(text);
-        }
-        let begun = async {
-            while !has_begun(&recovery.shard.image()) {
-                recovery.controller.advanced().await;
+pub fn await_order<'a>(
+    recovery: &'a Rc<Recovery>,
+    report: &'a dyn Fn(&Obstacle),
+) -> LocalBoxFuture<'a, ()> {
+    Box::pin(async move {
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+        let mut reported = None;
+        while let Some(obstacle) = obstacle(&recovery.shard) {
+            let text = obstacle.to_string();
+            if reported.as_ref() != Some(&text) {
+                report(&obstacle);
+                reported = Some(text);
             }
-        };
-        let next_check = async {
-            tokio::time::sleep(backoff.next_pause()).await;
-            update_obstacle(recovery).await;
-        };
-        tokio::select! {
-            biased;
-            () = begun => {}
-            () = next_check => {}
+            let begun = async {
+                while !has_begun(&recovery.shard.image()) {
+                    recovery.controller.advanced().await;
+                }
+            };
+            let next_check = async {
+                tokio::time::sleep(backoff.next_pause()).await;
+                update_obstacle(recovery).await;
+            };
+            tokio::select! {
+                biased;
+                () = begun => {}
+                () = next_check => {}
+            }
         }
-    }
-    recovery.shard.lost_cluster.set_obstacle(None);
+        recovery.shard.lost_cluster.set_obstacle(None);
+    })
 }
 
 /// Checks the archive once, and records whether and why clients have to wait.

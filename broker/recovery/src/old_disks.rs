@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::recovery::RecoveryReport;
 use klamm_archive::location::{self, WrongLocation};
 use klamm_archive::opening::OpenError;
@@ -37,53 +38,58 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Compares the disks with the archive, and makes clients wait if the archive is newer.
-pub async fn check(recovery: &Rc<Recovery>) {
-    let shard = &recovery.shard;
-    let archiver = &recovery.archiver;
-    let mut partitions = shard.partitions();
-    partitions
-        .retain(|partition| partition.holder_count() == 1 && partition.config().remote.is_enabled);
-    let has_generations = shard.peers.is_alone() && shard.image().archive_generation().is_some();
-    if partitions.is_empty() && !has_generations {
-        return;
-    }
-
-    // 1. Read the mark. A higher generation in it shows a later run, even if no partition is behind.
-    let connecting = async {
-        let store = archiver.connect().await.ok()??;
-        let mark = archiver.read_mark(&store).await.ok()??;
-        Some((store, mark))
-    };
-    // The archiver reports why it cannot use the location.
-    let Ok(Some((store, mark))) = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await else {
-        return;
-    };
-    let founder = mark.founder.clone();
-    let is_mark_newer = match location::check_mark(shard, Some(mark)) {
-        Ok(_) => false,
-        Err(OpenError::Location(WrongLocation::Newer)) => true,
-        Err(_) => return,
-    };
-
-    // 2. Compare the partitions. After a timeout, the results so far still count.
-    let mut behind = Vec::new();
-    let comparing = async {
-        for chunk in partitions.chunks(CONCURRENT_LOOKUPS_MAX) {
-            behind.extend(find_behind(recovery, &store, &founder, chunk).await);
+pub fn check(recovery: &Rc<Recovery>) -> LocalBoxFuture<'_, ()> {
+    Box::pin(async move {
+        let shard = &recovery.shard;
+        let archiver = &recovery.archiver;
+        let mut partitions = shard.partitions();
+        partitions.retain(|partition| {
+            partition.holder_count() == 1 && partition.config().remote.is_enabled
+        });
+        let has_generations =
+            shard.peers.is_alone() && shard.image().archive_generation().is_some();
+        if partitions.is_empty() && !has_generations {
+            return;
         }
-    };
-    tokio::time::timeout(COMPARISON_TIMEOUT, comparing)
-        .await
-        .ok();
 
-    // 3. In a cluster, only the partitions that are behind wait. A broker that refused all clients would
-    //    still lead its other partitions, and make them unavailable.
-    if !is_mark_newer && !shard.is_only_broker() {
-        old_replicas::withhold(recovery, behind).await;
-    } else if is_mark_newer || !behind.is_empty() {
-        let obstacle = Obstacle::NewerArchive(behind.len());
-        shard.lost_cluster.set_obstacle(Some(obstacle));
-    }
+        // 1. Read the mark. A higher generation in it shows a later run, even if no partition is behind.
+        let connecting = async {
+            let store = archiver.connect().await.ok()??;
+            let mark = archiver.read_mark(&store).await.ok()??;
+            Some((store, mark))
+        };
+        // The archiver reports why it cannot use the location.
+        let Ok(Some((store, mark))) = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await
+        else {
+            return;
+        };
+        let founder = mark.founder.clone();
+        let is_mark_newer = match location::check_mark(shard, Some(mark)) {
+            Ok(_) => false,
+            Err(OpenError::Location(WrongLocation::Newer)) => true,
+            Err(_) => return,
+        };
+
+        // 2. Compare the partitions. After a timeout, the results so far still count.
+        let mut behind = Vec::new();
+        let comparing = async {
+            for chunk in partitions.chunks(CONCURRENT_LOOKUPS_MAX) {
+                behind.extend(find_behind(recovery, &store, &founder, chunk).await);
+            }
+        };
+        tokio::time::timeout(COMPARISON_TIMEOUT, comparing)
+            .await
+            .ok();
+
+        // 3. In a cluster, only the partitions that are behind wait. A broker that refused all clients would
+        //    still lead its other partitions, and make them unavailable.
+        if !is_mark_newer && !shard.is_only_broker() {
+            old_replicas::withhold(recovery, behind).await;
+        } else if is_mark_newer || !behind.is_empty() {
+            let obstacle = Obstacle::NewerArchive(behind.len());
+            shard.lost_cluster.set_obstacle(Some(obstacle));
+        }
+    })
 }
 
 /// Returns the partitions that are behind their archive. Skips those whose archive cannot be read.
@@ -132,13 +138,18 @@ pub(super) fn is_awaiting_order(recovery: &Recovery) -> bool {
 
 /// Waits until an operator has resolved the conflict that [`check`] found. Calls `report` once if there is
 /// such a conflict.
-pub async fn await_order(recovery: &Recovery, report: impl Fn(&Obstacle)) {
-    if is_awaiting_order(recovery) {
-        obstacle(&recovery.shard).inspect(report);
-    }
-    while is_awaiting_order(recovery) {
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+pub fn await_order<'a>(
+    recovery: &'a Recovery,
+    report: &'a dyn Fn(&Obstacle),
+) -> LocalBoxFuture<'a, ()> {
+    Box::pin(async move {
+        if is_awaiting_order(recovery) {
+            obstacle(&recovery.shard).inspect(report);
+        }
+        while is_awaiting_order(recovery) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    })
 }
 
 /// Lets the partitions that are behind continue at the end of their archive, and restores the topics that

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::recovery::RecoveryReport;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Group, Request};
@@ -107,47 +108,54 @@ async fn is_closed(recovery: &Recovery, broker: BrokerId, group: Group) -> bool 
 }
 
 /// Asks a broker, which may be this one, to run [`skip_to_archive_end`]. The error is that broker's text.
-pub async fn order_skip(
+pub fn order_skip(
     recovery: &Rc<Recovery>,
     broker: BrokerId,
     groups: Vec<Group>,
-) -> Result<(), String> {
-    let shard = &recovery.shard;
-    let answer = match broker == shard.node_id {
-        true => Some(skip_to_archive_end(recovery, &groups).await),
-        false => {
-            shard
-                .peers
-                .ask(broker, &Request::SkipToArchiveEnd(groups))
-                .await
+) -> LocalBoxFuture<'_, Result<(), String>> {
+    Box::pin(async move {
+        let shard = &recovery.shard;
+        let answer = match broker == shard.node_id {
+            true => Some(skip_to_archive_end(recovery, &groups).await),
+            false => {
+                shard
+                    .peers
+                    .ask(broker, &Request::SkipToArchiveEnd(groups))
+                    .await
+            }
+        };
+        match answer {
+            Some(Answer::Done) => Ok(()),
+            Some(Answer::Refused { reason, .. }) => Err(reason),
+            _ => Err("it does not answer".to_owned()),
         }
-    };
-    match answer {
-        Some(Answer::Done) => Ok(()),
-        Some(Answer::Refused { reason, .. }) => Err(reason),
-        _ => Err("it does not answer".to_owned()),
-    }
+    })
 }
 
 /// Moves this broker's replicas of `groups` to the end of their archive, if it has records that they lack.
 ///
 /// The caller must know that these groups have no majority on other brokers, and never will. The new logs
 /// have much higher terms, so they would win an election against that majority.
-pub async fn skip_to_archive_end(recovery: &Rc<Recovery>, groups: &[Group]) -> Answer {
-    match skip_all(recovery, groups).await {
-        Ok(()) => Answer::Done,
-        // Without a topic list there is nothing to skip to. Any other missing object is an error: the
-        // replica would otherwise lead with its shorter log, and give up archived records.
-        Err(RecoveryError::Archive(ArchiveError::Store(StoreError::NotFound(key))))
-            if key == layout::topics_key() =>
-        {
-            Answer::Done
+pub fn skip_to_archive_end<'a>(
+    recovery: &'a Rc<Recovery>,
+    groups: &'a [Group],
+) -> LocalBoxFuture<'a, Answer> {
+    Box::pin(async move {
+        match skip_all(recovery, groups).await {
+            Ok(()) => Answer::Done,
+            // Without a topic list there is nothing to skip to. Any other missing object is an error: the
+            // replica would otherwise lead with its shorter log, and give up archived records.
+            Err(RecoveryError::Archive(ArchiveError::Store(StoreError::NotFound(key))))
+                if key == layout::topics_key() =>
+            {
+                Answer::Done
+            }
+            Err(error) => Answer::Refused {
+                code: ErrorCode::KafkaStorageError.code(),
+                reason: error.to_string(),
+            },
         }
-        Err(error) => Answer::Refused {
-            code: ErrorCode::KafkaStorageError.code(),
-            reason: error.to_string(),
-        },
-    }
+    })
 }
 
 async fn skip_all(recovery: &Rc<Recovery>, groups: &[Group]) -> Result<(), RecoveryError> {

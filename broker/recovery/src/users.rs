@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::recovery::UsersState;
 use klamm_control_plane::controller;
 use klamm_data_plane::shard::Shard;
@@ -82,25 +83,28 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<()
 
 /// The users of a lost cluster, for a new one that has no first users: somebody has to log in to order the
 /// recovery. `None` if the archive has none that this broker can read.
-pub async fn of_lost_cluster(recovery: &Recovery) -> Option<Vec<MetadataRecord>> {
-    let config = recovery.shard.config();
-    let archiver = &recovery.archiver;
-    if config.identity.secrets.is_none() || config.archive.lost_cluster == LostClusterPolicy::Leave
-    {
-        return None;
-    }
-    let reading = async {
-        let store = archiver.connect().await.ok()??;
-        let read = async move {
-            store
-                .get_range(&layout::topics_key(), 0..TOPICS_BYTES_MAX)
-                .await
+pub fn of_lost_cluster(recovery: &Recovery) -> LocalBoxFuture<'_, Option<Vec<MetadataRecord>>> {
+    Box::pin(async move {
+        let config = recovery.shard.config();
+        let archiver = &recovery.archiver;
+        if config.identity.secrets.is_none()
+            || config.archive.lost_cluster == LostClusterPolicy::Leave
+        {
+            return None;
+        }
+        let reading = async {
+            let store = archiver.connect().await.ok()??;
+            let read = async move {
+                store
+                    .get_range(&layout::topics_key(), 0..TOPICS_BYTES_MAX)
+                    .await
+            };
+            archiver.run(read).await.ok()
         };
-        archiver.run(read).await.ok()
-    };
-    let bytes = tokio::time::timeout(READ_TIMEOUT, reading).await.ok()??;
-    let topic_list: Value = serde_json::from_slice(&bytes).ok()?;
-    let users = read(&recovery.shard, &topic_list["settings"]["users"])?;
-    tracing::info!("the first users of this new cluster are those in the archive");
-    Some(users)
+        let bytes = tokio::time::timeout(READ_TIMEOUT, reading).await.ok()??;
+        let topic_list: Value = serde_json::from_slice(&bytes).ok()?;
+        let users = read(&recovery.shard, &topic_list["settings"]["users"])?;
+        tracing::info!("the first users of this new cluster are those in the archive");
+        Some(users)
+    })
 }

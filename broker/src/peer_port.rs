@@ -26,10 +26,10 @@ use klamm_data_plane::shard::relay::IncomingLane;
 use klamm_data_plane::tasks;
 use klamm_data_plane::wakeup::Alarm;
 use klamm_identity::cluster::user_of;
+use klamm_maintenance::log_copies::bulk;
 use klamm_model::{BrokerId, Principal};
 
 use crate::broker::Broker;
-use crate::log_copies::bulk;
 
 /// How many times in a row a broker may be silent before its connection is closed.
 const SILENCES_MAX: u32 = 2;

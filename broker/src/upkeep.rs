@@ -15,15 +15,15 @@ use klamm_data_plane::shard::{
     Shard, clocks, disks, hosting, in_sync, links, log_starts, withdrawal,
 };
 use klamm_data_plane::tasks;
+use klamm_maintenance::cleaner;
+use klamm_maintenance::operations::{outages, rounds};
+use klamm_maintenance::repairs::{self, Repairs, checking};
 use klamm_metadata::Decision;
 use klamm_model::Backoff;
 use klamm_recovery::snapshot;
 
 use crate::broker::Broker;
-use crate::cleaner;
-use crate::operations::{outages, rounds};
 use crate::registry;
-use crate::repairs::{self, Repairs, checking};
 use crate::replays;
 use crate::zone_traffic;
 

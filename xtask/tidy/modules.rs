@@ -15,6 +15,7 @@ type Layer = &'static [(&'static str, &'static str)];
 const CRATES: &[(&str, &[Layer])] = &[
     ("broker/src/", BROKER),
     ("broker/control-plane/src/", CONTROL_PLANE),
+    ("broker/maintenance/src/", MAINTENANCE),
     (ARCHIVE_SOURCES, ARCHIVE),
     ("broker/data-plane/src/", DATA_PLANE),
 ];
@@ -47,16 +48,9 @@ const BROKER: &[Layer] = &[
         ("upkeep", "periodic tasks"),
     ],
     &[("broker", "the shard and the features built on it")],
-    &[("operations", "status, operators' commands, and the planner")],
-    &[("repairs", "finds and repairs damaged records")],
     &[
         ("access", "what clients may do"),
         ("accounts", "what clients log in with"),
-        (
-            "log_copies",
-            "replaces a replica's log by a copy of another's",
-        ),
-        ("log_dir_moves", "moves replicas between log directories"),
         ("push", "the process that delivers push subscriptions"),
         ("registry", "the topic of the schema registry"),
         ("replays", "processes that replay old records"),
@@ -64,7 +58,6 @@ const BROKER: &[Layer] = &[
         ("sharing", "hands out records to share groups"),
         ("zone_traffic", "measures the traffic between zones"),
     ],
-    &[("cleaner", "log compaction")],
     &[
         ("jobs", "starts processes that are clients of the cluster"),
         (
@@ -85,6 +78,19 @@ const CONTROL_PLANE: &[Layer] = &[
         ("appending", "appends to a partition on any broker"),
         ("controller", "metadata changes, and what follows from them"),
     ],
+];
+
+const MAINTENANCE: &[Layer] = &[
+    &[("operations", "status, operators' commands, and the planner")],
+    &[("repairs", "finds and repairs damaged records")],
+    &[
+        (
+            "log_copies",
+            "replaces a replica's log by a copy of another's",
+        ),
+        ("log_dir_moves", "moves replicas between log directories"),
+    ],
+    &[("cleaner", "log compaction")],
 ];
 
 const ARCHIVE: &[Layer] = &[

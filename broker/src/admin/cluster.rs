@@ -4,12 +4,12 @@
 use hyper::StatusCode;
 use klamm_data_plane::health::{HealthProblem, Phase};
 use klamm_http::{ParameterError, Parameters, response};
+use klamm_maintenance::operations::{commands, forcing, log_check, stopping};
 use klamm_model::BrokerId;
 use klamm_operations::{Code, Query, Reason, Rejection, Response, Verdict};
 use serde_json::{Map, Value};
 
 use super::call::{Call, Outcome};
-use crate::operations::{commands, forcing, log_check, stopping};
 
 /// The largest body of a request: a reassignment of about 50,000 partitions.
 const BODY_BYTES_MAX: usize = 4 << 20;

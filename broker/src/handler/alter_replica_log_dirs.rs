@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use klamm_maintenance::log_dir_moves::Mover;
 use klamm_model::{PartitionIndex, TopicName, TopicPartition};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
@@ -12,7 +13,6 @@ use klamm_protocol::messages::alter_replica_log_dirs_response::{
 use klamm_protocol::messages::{self, text_of};
 
 use crate::handler::call::Call;
-use crate::log_dir_moves::Mover;
 
 pub(crate) fn handle(call: Call, request: AlterReplicaLogDirsRequest) {
     // If a partition is named twice, the last directory counts.

@@ -9,6 +9,7 @@ use klamm_coordinator::request::ShareAction;
 use klamm_coordinator::share_partition::SharePartitionState;
 use klamm_coordinator::{GroupError, Reply, Request};
 use klamm_data_plane::tasks;
+use klamm_maintenance::operations::lag::{self, EndOffsets};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_model::{Offset, PartitionIndex, TopicId};
 use klamm_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
@@ -31,7 +32,6 @@ use klamm_protocol::{ErrorCode, Response};
 
 use super::groups::{self, Failure};
 use crate::handler::call::Call;
-use crate::operations::lag::{self, EndOffsets};
 
 /// How long leaders may take to name their end offsets. The lag is unknown after that.
 const LAG_TIMEOUT: Duration = Duration::from_secs(2);

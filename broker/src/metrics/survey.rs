@@ -16,6 +16,8 @@ use klamm_admin_api::push::PushProgress;
 use klamm_coordinator::{GroupState, GroupType};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::process;
+use klamm_maintenance::operations::CertificateState;
+use klamm_maintenance::operations::lag::{self, GroupLags};
 use klamm_mirror_service::MirrorSurvey;
 use klamm_storage::Space;
 
@@ -23,8 +25,6 @@ use self::archive::ArchiveSurvey;
 use self::cluster::ClusterSurvey;
 use self::transactions::TransactionSurvey;
 use crate::broker::Broker;
-use crate::operations::CertificateState;
-use crate::operations::lag::{self, GroupLags};
 
 /// The gauges of one scrape.
 #[derive(Clone, Debug, Default)]

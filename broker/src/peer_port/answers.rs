@@ -8,13 +8,13 @@ use klamm_data_plane::partition::WHOLE_LOG;
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
 use klamm_data_plane::shard::{clocks, links, log_starts};
+use klamm_maintenance::operations::{commands, reports};
+use klamm_maintenance::repairs::sources;
 use klamm_protocol::ErrorCode;
 use klamm_recovery::old_replicas;
 
 use crate::broker::Broker;
-use crate::operations::{commands, reports};
 use crate::registry::{self, other_registries, reading, topic};
-use crate::repairs::sources;
 use crate::sharing;
 
 /// Answers a request. This can take a while, since some wait for the cluster.

@@ -15,6 +15,7 @@ use klamm_identity::keystore;
 use klamm_identity::mapping::MappingRules;
 use klamm_identity::stores::{self, StoreError, TrustSource};
 use klamm_identity::tls::{ClientAuth, ClientTlsError, ServerTls, TlsError};
+use klamm_maintenance::operations::CertificateState;
 use klamm_model::{Principal, Timestamp};
 use klamm_settings::{BrokerConfig, Listener, OWN_PORTS, TlsConfig, read_store};
 use rustls::ServerConfig;
@@ -22,7 +23,6 @@ use rustls::time_provider::DefaultTimeProvider;
 
 use super::ServeError;
 use crate::broker::Broker;
-use crate::operations::CertificateState;
 
 /// How often to check whether a file has changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

@@ -16,6 +16,7 @@ use klamm_data_plane::peer::{Address, AdminRequest, AdminResponse};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_data_plane::writer::DiskThreads;
+use klamm_maintenance::operations::{commands, forcing};
 use klamm_metadata::record::ListenerAddress;
 use klamm_model::Offset;
 use klamm_operations::{Response, Round, Snapshot};
@@ -32,7 +33,6 @@ use super::{
 };
 use crate::broker::data_plane_handle::{self, DataPlaneHandle};
 use crate::broker::{Broker, follow};
-use crate::operations::{commands, forcing};
 use crate::registry_host::{self, RegistryHost};
 
 /// A running broker, as a simulation observes and operates it.

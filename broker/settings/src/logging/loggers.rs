@@ -78,6 +78,7 @@ const PARTS: &[(&str, &str)] = &[
     ("klamm_control_plane", "klamm_broker"),
     ("klamm_mirror_service", "klamm_broker::mirrors"),
     ("klamm_recovery", "klamm_broker::recovery"),
+    ("klamm_maintenance", "klamm_broker"),
 ];
 
 /// Log4j's levels. Klamm logs nothing at FATAL, so that level is the same as OFF.
@@ -373,6 +374,16 @@ mod tests {
             "klamm_recovery::snapshot",
             "klamm_broker::recovery::snapshot",
             "klamm_broker::recovery",
+        );
+        check(
+            "klamm_maintenance::repairs",
+            "klamm_broker::repairs",
+            "klamm_broker::repairs",
+        );
+        check(
+            "klamm_maintenance::log_copies::bulk",
+            "klamm_broker::log_copies::bulk",
+            "klamm_broker::copies",
         );
         // Lines of other crates keep their module path.
         assert_eq!(path_in_broker("klamm_storage::log"), None);

@@ -17,7 +17,7 @@ const LOG_AFTER: Duration = Duration::from_secs(4);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Watches the cluster until the process ends.
-pub(crate) async fn watch(operations: Rc<Operations>) {
+pub async fn watch(operations: Rc<Operations>) {
     let shard = &operations.shard;
     let mut outages = [
         Outage::new(Code::NoLeader, "all partitions have leaders again"),

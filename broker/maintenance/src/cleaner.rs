@@ -30,7 +30,7 @@ use pace::{StopFlag, Throttle};
 use turns::Turns;
 
 /// The scheduler of compactions, with its threads.
-pub(crate) struct Cleaner {
+pub struct Cleaner {
     shard: Rc<Shard>,
     threads: Background,
     stop_flag: StopFlag,
@@ -55,7 +55,7 @@ enum CompactionResult {
 
 impl Cleaner {
     /// `threads` must not be used for anything else.
-    pub(crate) fn new(shard: Rc<Shard>, threads: Background) -> Self {
+    pub fn new(shard: Rc<Shard>, threads: Background) -> Self {
         Self {
             shard,
             threads,
@@ -74,13 +74,13 @@ impl Cleaner {
     }
 
     /// Makes all running compactions end soon.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         self.stop_flag.set();
     }
 }
 
 /// Starts the task that selects logs. It ends with the runtime.
-pub(crate) fn start(cleaner: &Rc<Cleaner>) {
+pub fn start(cleaner: &Rc<Cleaner>) {
     if cleaner.shard.config().cleaner.enabled {
         tasks::spawn(schedule(cleaner.clone()));
     }

@@ -13,8 +13,8 @@
 //! Damage is *open* while an intact copy may exist, and readers retry instead of skipping it. It becomes
 //! *final* only after every source has answered, so a repair waits for a source that is unreachable.
 
-pub(crate) mod checking;
-pub(crate) mod sources;
+pub mod checking;
+pub mod sources;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,7 @@ use crate::log_copies::bulk::PullError;
 use crate::log_copies::{self, Copies, CopyOutcome, CopyingError};
 
 /// How often to look for new damage, and to repeat a repair that has to wait.
-pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+pub const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a repair has failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 /// How often to look again for damaged records that no source had. An operator may have restored one.
@@ -47,7 +47,7 @@ const FINAL_DAMAGE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 const BLOCKED_MAX: Duration = Duration::from_secs(30);
 
 /// The repairs and checks of this broker's logs.
-pub(crate) struct Repairs {
+pub struct Repairs {
     shard: Rc<Shard>,
     archiver: Rc<Archiver>,
     copies: Rc<Copies>,
@@ -81,7 +81,8 @@ enum RepairError {
 }
 
 impl Repairs {
-    pub(crate) fn new(archiver: Rc<Archiver>, copies: Rc<Copies>) -> Self {
+    /// Starts no repair. [`start_pending`](Self::start_pending) does that.
+    pub fn new(archiver: Rc<Archiver>, copies: Rc<Copies>) -> Self {
         Self {
             shard: archiver.shard.clone(),
             archiver,
@@ -92,7 +93,7 @@ impl Repairs {
     }
 
     /// Starts a task for each partition that has damage, or may have.
-    pub(crate) fn start_pending(self: &Rc<Self>) {
+    pub fn start_pending(self: &Rc<Self>) {
         for partition in self.shard.all_partitions() {
             if self.busy.borrow().contains(&partition.group())
                 || partition.driver().offline().is_some()

@@ -14,16 +14,19 @@ const NOTICE_DIVISOR: i64 = 6;
 
 /// The certificate of a TLS listener that expires first.
 #[derive(Clone, Debug)]
-pub(crate) struct CertificateState {
-    pub(crate) listener: String,
+pub struct CertificateState {
+    /// The name of the listener that presents the certificate.
+    pub listener: String,
     begins_at: Timestamp,
-    pub(crate) expires_at: Timestamp,
+    /// The end of the certificate's validity.
+    pub expires_at: Timestamp,
     /// Whether the files have changed and cannot be used.
-    pub(crate) is_outdated: bool,
+    pub is_outdated: bool,
 }
 
 impl CertificateState {
-    pub(crate) fn new(listener: &str, certificate: &Certificate) -> Self {
+    /// The state of a certificate that was just loaded.
+    pub fn new(listener: &str, certificate: &Certificate) -> Self {
         Self {
             listener: listener.to_owned(),
             begins_at: certificate.not_before,
@@ -33,7 +36,7 @@ impl CertificateState {
     }
 
     /// Returns an alarm if the certificate is invalid, expires soon, or could not be replaced.
-    pub(crate) fn alarm(&self, now: Timestamp) -> Option<Alarm> {
+    pub fn alarm(&self, now: Timestamp) -> Option<Alarm> {
         let lifetime = self.expires_at.millis() - self.begins_at.millis();
         let notice = NOTICE_MAX_MS.min(lifetime / NOTICE_DIVISOR);
         let (is_problem, mut state) = match now {

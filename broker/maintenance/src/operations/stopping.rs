@@ -19,7 +19,7 @@ const RESERVED_FOR: Duration = Duration::from_secs(60);
 const STAGGER: Duration = Duration::from_millis(30);
 
 /// Checks whether this broker may stop. If so, no other one passes that check for a while.
-pub(crate) async fn reserve(operations: &Rc<Operations>, accepts_pause: bool) -> Response {
+pub async fn reserve(operations: &Rc<Operations>, accepts_pause: bool) -> Response {
     let broker = operations.shard.node_id;
     let query = Query::BeforeStop {
         broker,

@@ -11,7 +11,7 @@ use super::Operations;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the check on every reachable broker, and answers with the status, which shows its progress.
-pub(crate) async fn start(operations: &Rc<Operations>) -> Response {
+pub async fn start(operations: &Rc<Operations>) -> Response {
     let shard = &operations.shard;
     operations.repairs.check_all();
     let mut rejection = None;

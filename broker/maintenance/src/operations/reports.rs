@@ -55,7 +55,7 @@ pub(super) async fn collect(operations: &Rc<Operations>, timeout: Duration) -> R
 }
 
 /// The report of this broker.
-pub(crate) async fn own(operations: &Operations) -> Report {
+pub async fn own(operations: &Operations) -> Report {
     let shard = &operations.shard;
     let now = shard.clock.now();
     let mut copies = operations.copies.progress();

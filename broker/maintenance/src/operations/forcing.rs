@@ -28,7 +28,7 @@ const ELECTIONS_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Carries out the command, and returns the status of the cluster.
-pub(crate) async fn force_election(
+pub async fn force_election(
     operations: &Rc<Operations>,
     recovery: &Rc<Recovery>,
     accepts_loss: bool,

@@ -14,13 +14,17 @@ use super::{Operations, reports};
 
 /// The number of records that a group has yet to read in a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct GroupLag {
-    pub(crate) group: String,
-    pub(crate) topic: String,
-    pub(crate) lag: u64,
+pub struct GroupLag {
+    /// The group's id.
+    pub group: String,
+    /// The topic's name.
+    pub topic: String,
+    /// The sum over the topic's partitions.
+    pub lag: u64,
 }
 
-pub(crate) type GroupLags = Vec<GroupLag>;
+/// The lag of each group in each of its topics.
+pub type GroupLags = Vec<GroupLag>;
 
 /// The last result of [`of_groups`].
 pub(super) struct LagCache {
@@ -28,7 +32,8 @@ pub(super) struct LagCache {
     lags: GroupLags,
 }
 
-pub(crate) type EndOffsets = BTreeMap<PartitionKey, i64>;
+/// The end offset of each partition whose leader has reported it.
+pub type EndOffsets = BTreeMap<PartitionKey, i64>;
 
 /// How long a result is reused, so that frequent scrapes do not keep all brokers busy.
 const CACHE_LIFETIME: Duration = Duration::from_secs(5);
@@ -41,10 +46,7 @@ const OTHERS: &str = "(others)";
 
 /// Compares committed offsets with the ends of their partitions. A topic is left out for a group
 /// while one of its partitions has no leader: a partial sum would look like progress.
-pub(crate) async fn of_groups(
-    operations: &Rc<Operations>,
-    coordinators: &Coordinators,
-) -> GroupLags {
+pub async fn of_groups(operations: &Rc<Operations>, coordinators: &Coordinators) -> GroupLags {
     let now = operations.shard.clock.now();
     if let Some(cache) = &*operations.lag_cache.borrow()
         && now.since(cache.computed_at) < CACHE_LIFETIME
@@ -82,7 +84,7 @@ pub(crate) async fn of_groups(
 }
 
 /// The end offsets of all partitions whose leaders report them in time.
-pub(crate) async fn end_offsets(operations: &Rc<Operations>, timeout: Duration) -> EndOffsets {
+pub async fn end_offsets(operations: &Rc<Operations>, timeout: Duration) -> EndOffsets {
     let reports = reports::collect(operations, timeout).await;
     let replicas = reports.values().flat_map(|report| &report.replicas);
     replicas

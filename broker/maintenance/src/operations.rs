@@ -7,15 +7,15 @@
 
 mod alarms;
 mod certificates;
-pub(crate) mod commands;
-pub(crate) mod forcing;
-pub(crate) mod lag;
-pub(crate) mod log_check;
-pub(crate) mod outages;
-pub(crate) mod reports;
-pub(crate) mod rounds;
+pub mod commands;
+pub mod forcing;
+pub mod lag;
+pub mod log_check;
+pub mod outages;
+pub mod reports;
+pub mod rounds;
 mod snapshot;
-pub(crate) mod stopping;
+pub mod stopping;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
@@ -28,13 +28,13 @@ use klamm_model::Instant;
 use klamm_operations::{MoveCounts, Query, Response, Round, Snapshot, Supervisor, removed_broker};
 use tokio::sync::{Mutex, Notify};
 
-pub(crate) use self::certificates::CertificateState;
+pub use self::certificates::CertificateState;
 use self::lag::LagCache;
 use crate::log_copies::Copies;
 use crate::repairs::Repairs;
 
 /// The supervisor of the cluster, and the reports that it works with.
-pub(crate) struct Operations {
+pub struct Operations {
     shard: Rc<Shard>,
     controller: Rc<Controller>,
     archiver: Rc<Archiver>,
@@ -52,7 +52,7 @@ pub(crate) struct Operations {
     /// Until when this broker tells the others that it is about to stop.
     stop_reserved_until: Cell<Option<Instant>>,
     /// The certificates of TLS listeners.
-    pub(crate) certificates: RefCell<Vec<CertificateState>>,
+    pub certificates: RefCell<Vec<CertificateState>>,
     lag_cache: RefCell<Option<LagCache>>,
     /// Set only by simulations, which check the planner's decisions.
     round_watcher: OnceCell<RoundWatcher>,
@@ -61,7 +61,8 @@ pub(crate) struct Operations {
 type RoundWatcher = Box<dyn Fn(&Snapshot, &Round)>;
 
 impl Operations {
-    pub(crate) fn new(
+    /// Starts no task. [`rounds::run`] and [`outages::watch`] are its tasks.
+    pub fn new(
         controller: Rc<Controller>,
         archiver: Rc<Archiver>,
         copies: Rc<Copies>,
@@ -85,18 +86,18 @@ impl Operations {
     }
 
     /// Calls `watcher` after each round of the planner.
-    pub(crate) fn watch_rounds(&self, watcher: RoundWatcher) {
+    pub fn watch_rounds(&self, watcher: RoundWatcher) {
         self.round_watcher.get_or_init(|| watcher);
     }
 
     /// Takes a snapshot of the cluster, with fresh reports from all reachable brokers.
-    pub(crate) async fn snapshot(self: &Rc<Self>) -> Snapshot {
+    pub async fn snapshot(self: &Rc<Self>) -> Snapshot {
         let reports = reports::collect(self, reports::TIMEOUT).await;
         snapshot::take(self, reports).await
     }
 
     /// Answers a query from a fresh snapshot.
-    pub(crate) async fn answer(self: &Rc<Self>, query: Query) -> Response {
+    pub async fn answer(self: &Rc<Self>, query: Query) -> Response {
         let snapshot = self.snapshot().await;
         // A removed broker gets no more metadata, so its image may lack the removal.
         let own_id = self.shard.node_id;
@@ -113,7 +114,7 @@ impl Operations {
     }
 
     /// Carries out a client's reassignment of these topics, and keeps the planner away from them.
-    pub(crate) async fn reassigning<'a, T>(
+    pub async fn reassigning<'a, T>(
         &self,
         topics: impl Iterator<Item = &'a str>,
         change: impl Future<Output = T>,
@@ -126,13 +127,13 @@ impl Operations {
     }
 
     /// The unfinished moves, if this broker is the controller.
-    pub(crate) fn moves(&self) -> MoveCounts {
+    pub fn moves(&self) -> MoveCounts {
         self.moves.get()
     }
 
     /// How long all brokers have supported a higher level of `klamm.version` than the cluster's, as
     /// far as this process has seen it.
-    pub(crate) fn upgraded_for(&self) -> Option<Duration> {
+    pub fn upgraded_for(&self) -> Option<Duration> {
         let image = self.shard.image();
         let now = self.shard.clock.now();
         let is_upgraded = image.common_level() > image.level();

@@ -10,7 +10,7 @@ mod serving;
 mod wire;
 
 pub(crate) use self::pulling::{Pull, PullError, Source, discard, pull};
-pub(crate) use self::serving::serve;
+pub use self::serving::serve;
 
 /// Blocks the calling thread, which must belong to a bulk connection.
 #[expect(clippy::disallowed_methods, reason = "these threads may block")]

@@ -190,7 +190,7 @@ impl Piece {
 }
 
 /// The answer to [`Request::ReadBatches`]. It is empty if this replica does not have the records intact.
-pub(crate) async fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> Answer {
+pub async fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> Answer {
     let unavailable = || Answer::Refused {
         code: ErrorCode::KafkaStorageError.code(),
         reason: "the replica cannot be read at the moment".to_owned(),

@@ -28,7 +28,7 @@ pub(super) enum Pace {
 }
 
 /// Checks all logs again and again, until the runtime ends.
-pub(crate) async fn in_background(shard: Rc<Shard>) {
+pub async fn in_background(shard: Rc<Shard>) {
     let Some(rate) = shard.config().log.check_bytes_per_second else {
         return;
     };
@@ -53,7 +53,7 @@ pub(crate) async fn in_background(shard: Rc<Shard>) {
 
 impl Repairs {
     /// Starts to check all logs at full speed, unless that is in progress.
-    pub(crate) fn check_all(self: &Rc<Self>) {
+    pub fn check_all(self: &Rc<Self>) {
         if self.unchecked.get().is_some() {
             return;
         }

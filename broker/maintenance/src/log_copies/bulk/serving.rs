@@ -46,7 +46,7 @@ enum ExportStart {
 }
 
 /// Serves a connection until it ends. `count` is called with the size of each part that is sent.
-pub(crate) async fn serve(shard: &Rc<Shard>, channel: Channel, count: impl Fn(usize)) -> LinkError {
+pub async fn serve(shard: &Rc<Shard>, channel: Channel, count: impl Fn(usize)) -> LinkError {
     let channel = match channel.into_blocking(SILENCE_MAX) {
         Ok(channel) => channel,
         Err(error) => return error.into(),

@@ -61,24 +61,21 @@ enum NotMoved {
 }
 
 /// The moves between log directories that are requested or running.
-pub(crate) struct Mover {
+pub struct Mover {
     shard: Rc<Shard>,
     cleaner: Rc<Cleaner>,
 }
 
 impl Mover {
-    pub(crate) fn new(shard: Rc<Shard>, cleaner: Rc<Cleaner>) -> Self {
+    /// Starts no move. [`resume`](Self::resume) continues those that a restart has interrupted.
+    pub fn new(shard: Rc<Shard>, cleaner: Rc<Cleaner>) -> Self {
         Self { shard, cleaner }
     }
 
     /// Starts to move a replica to the log directory with this path. If the replica is already
     /// there, it stays, and a move to another directory is cancelled. If this broker does not have
     /// the replica yet, it will be created there.
-    pub(crate) fn alter(
-        self: &Rc<Self>,
-        partition: &TopicPartition,
-        path: &str,
-    ) -> Result<(), ErrorCode> {
+    pub fn alter(self: &Rc<Self>, partition: &TopicPartition, path: &str) -> Result<(), ErrorCode> {
         let shard = &self.shard;
         let to = shard.log_dirs.number_at(path);
         let to = to.ok_or(ErrorCode::LogDirNotFound)?;
@@ -103,7 +100,7 @@ impl Mover {
     }
 
     /// Restarts the moves that were in progress when the broker stopped.
-    pub(crate) fn resume(self: &Rc<Self>) {
+    pub fn resume(self: &Rc<Self>) {
         let log_dirs = &self.shard.log_dirs;
         for (to, dir) in log_dirs.iter().enumerate() {
             for partition in dir.interrupted_moves() {

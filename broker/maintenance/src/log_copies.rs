@@ -5,7 +5,7 @@
 //! leader still has the entries, the copy is discarded. The partition is closed only while the
 //! files are swapped, and is then opened as after a restart.
 
-pub(crate) mod bulk;
+pub mod bulk;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 const DAMAGE_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The copies of logs that this broker receives.
-pub(crate) struct Copies {
+pub struct Copies {
     shard: Rc<Shard>,
     in_progress: RefCell<BTreeMap<TopicPartition, CopyProgress>>,
     small_slots: Semaphore,
@@ -89,7 +89,8 @@ pub(crate) enum CopyingError {
 }
 
 impl Copies {
-    pub(crate) fn new(shard: Rc<Shard>) -> Self {
+    /// Starts without any copy in progress.
+    pub fn new(shard: Rc<Shard>) -> Self {
         Self {
             shard,
             in_progress: RefCell::default(),
@@ -100,7 +101,7 @@ impl Copies {
 
     /// Starts to copy the log of the replica `from` for a partition on this broker, unless a copy
     /// is in progress.
-    pub(crate) fn begin(self: &Rc<Self>, partition: Rc<Partition>, from: ReplicaId) {
+    pub fn begin(self: &Rc<Self>, partition: Rc<Partition>, from: ReplicaId) {
         if self.reserve(&partition) {
             tasks::spawn(self.clone().catch_up(partition, from));
         }

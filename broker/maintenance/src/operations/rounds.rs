@@ -21,7 +21,7 @@ const BUSY_PAUSE: Duration = Duration::from_millis(500);
 const IDLE_PAUSE: Duration = Duration::from_secs(5);
 
 /// Runs rounds whenever this broker is the controller, until the process ends.
-pub(crate) async fn run(operations: Rc<Operations>) {
+pub async fn run(operations: Rc<Operations>) {
     let shard = &operations.shard;
     let mut announcements = Announcements::default();
     let mut next_round_at = Instant::START;

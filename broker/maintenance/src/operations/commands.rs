@@ -42,7 +42,7 @@ impl From<ErrorCode> for CommandError {
 }
 
 /// Passes a command to the controller, which may be this broker, and returns its response.
-pub(crate) async fn submit(operations: &Rc<Operations>, request: Value) -> Response {
+pub async fn submit(operations: &Rc<Operations>, request: Value) -> Response {
     let shard = &operations.shard;
     let controller = &operations.controller;
     let bytes = Bytes::from(request.to_string());
@@ -84,7 +84,7 @@ fn unconfirmed(reason: &str) -> Rejection {
 }
 
 /// Carries out a command, on the controller.
-pub(crate) async fn answer(operations: &Rc<Operations>, request: &[u8]) -> Answer {
+pub async fn answer(operations: &Rc<Operations>, request: &[u8]) -> Answer {
     let request = serde_json::from_slice(request).unwrap_or_default();
     let result = match Command::parse(request) {
         Ok(command) => execute(operations, command).await,

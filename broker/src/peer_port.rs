@@ -147,7 +147,7 @@ async fn serve(
         (Purpose::Link, Some(from)) => read_link(broker, channel, from, greeting).await,
         (Purpose::Bulk, Some(to)) => {
             let count = |bytes| broker.zone_traffic.count_copied(to, bytes);
-            bulk::serve(shard, channel, count).await
+            bulk::serve(shard, channel, &count).await
         }
         (Purpose::Link | Purpose::Requests | Purpose::Bulk, _) => {
             let Channel { reader, writer } = channel;

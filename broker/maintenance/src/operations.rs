@@ -21,6 +21,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_archive::Archiver;
 use klamm_control_plane::controller::Controller;
 use klamm_data_plane::shard::Shard;
@@ -91,26 +92,30 @@ impl Operations {
     }
 
     /// Takes a snapshot of the cluster, with fresh reports from all reachable brokers.
-    pub async fn snapshot(self: &Rc<Self>) -> Snapshot {
-        let reports = reports::collect(self, reports::TIMEOUT).await;
-        snapshot::take(self, reports).await
+    pub fn snapshot(self: &Rc<Self>) -> LocalBoxFuture<'_, Snapshot> {
+        Box::pin(async move {
+            let reports = reports::collect(self, reports::TIMEOUT).await;
+            snapshot::take(self, reports).await
+        })
     }
 
     /// Answers a query from a fresh snapshot.
-    pub async fn answer(self: &Rc<Self>, query: Query) -> Response {
-        let snapshot = self.snapshot().await;
-        // A removed broker gets no more metadata, so its image may lack the removal.
-        let own_id = self.shard.node_id;
-        if query == Query::Broker(own_id) && self.shard.peers.is_removed() {
-            return Ok(removed_broker(own_id)).into();
-        }
-        // If a disk hangs, all background threads may be waiting for it. The answer matters most in that
-        // case, so compute it on this thread.
-        if self.shard.disks.hanging().next().is_some() {
-            return query.answer(&snapshot);
-        }
-        let answering = move || query.answer(&snapshot);
-        self.shard.background.run(answering).await
+    pub fn answer(self: &Rc<Self>, query: Query) -> LocalBoxFuture<'_, Response> {
+        Box::pin(async move {
+            let snapshot = self.snapshot().await;
+            // A removed broker gets no more metadata, so its image may lack the removal.
+            let own_id = self.shard.node_id;
+            if query == Query::Broker(own_id) && self.shard.peers.is_removed() {
+                return Ok(removed_broker(own_id)).into();
+            }
+            // If a disk hangs, all background threads may be waiting for it. The answer matters most in that
+            // case, so compute it on this thread.
+            if self.shard.disks.hanging().next().is_some() {
+                return query.answer(&snapshot);
+            }
+            let answering = move || query.answer(&snapshot);
+            self.shard.background.run(answering).await
+        })
     }
 
     /// Carries out a client's reassignment of these topics, and keeps the planner away from them.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_control_plane::controller::catching_up::catch_up;
 use klamm_control_plane::controller::removal::{self, Guard};
 use klamm_control_plane::controller::requests::{self, ControllerRefusal};
@@ -42,40 +43,44 @@ impl From<ErrorCode> for CommandError {
 }
 
 /// Passes a command to the controller, which may be this broker, and returns its response.
-pub async fn submit(operations: &Rc<Operations>, request: Value) -> Response {
-    let shard = &operations.shard;
-    let controller = &operations.controller;
-    let bytes = Bytes::from(request.to_string());
-    let is_own_removal = match Command::parse(request) {
-        Ok(command) => matches!(command, Command::Remove { broker, .. } if broker == shard.node_id),
-        Err(rejection) => return rejection.into(),
-    };
-    if !shard.reaches_metadata_majority() {
-        return Rejection::from(Reason::no_controller()).into();
-    }
-    let request = Request::Operate(bytes.clone());
-    let asked = requests::ask_with(controller, &request, || answer(operations, &bytes));
-    let answered = tokio::select! {
-        biased;
-        answered = tokio::time::timeout(TIMEOUT, asked) => answered,
-        // The others close their connections to a removed broker, possibly before the response.
-        _ = shard.peers.removed(), if is_own_removal => {
-            return Ok(removed_broker(shard.node_id)).into();
+pub fn submit(operations: &Rc<Operations>, request: Value) -> LocalBoxFuture<'_, Response> {
+    Box::pin(async move {
+        let shard = &operations.shard;
+        let controller = &operations.controller;
+        let bytes = Bytes::from(request.to_string());
+        let is_own_removal = match Command::parse(request) {
+            Ok(command) => {
+                matches!(command, Command::Remove { broker, .. } if broker == shard.node_id)
+            }
+            Err(rejection) => return rejection.into(),
+        };
+        if !shard.reaches_metadata_majority() {
+            return Rejection::from(Reason::no_controller()).into();
         }
-    };
-    let rejection = match answered {
-        Ok(Ok(Answer::Document(bytes))) => match Response::decode(&bytes) {
-            Some(response) => return response,
-            None => unconfirmed("its response is malformed"),
-        },
-        Ok(Ok(_)) => unconfirmed("its response is malformed"),
-        Ok(Err(refusal)) if refusal.error() == ErrorCode::UnsupportedVersion => {
-            Rejection::new(Code::BrokerOutdated, refusal.reason)
-        }
-        Ok(Err(refusal)) => unconfirmed(&refusal.reason),
-        Err(_) => unconfirmed("it takes too long"),
-    };
-    rejection.into()
+        let request = Request::Operate(bytes.clone());
+        let asked = requests::ask_with(controller, &request, || answer(operations, &bytes));
+        let answered = tokio::select! {
+            biased;
+            answered = tokio::time::timeout(TIMEOUT, asked) => answered,
+            // The others close their connections to a removed broker, possibly before the response.
+            _ = shard.peers.removed(), if is_own_removal => {
+                return Ok(removed_broker(shard.node_id)).into();
+            }
+        };
+        let rejection = match answered {
+            Ok(Ok(Answer::Document(bytes))) => match Response::decode(&bytes) {
+                Some(response) => return response,
+                None => unconfirmed("its response is malformed"),
+            },
+            Ok(Ok(_)) => unconfirmed("its response is malformed"),
+            Ok(Err(refusal)) if refusal.error() == ErrorCode::UnsupportedVersion => {
+                Rejection::new(Code::BrokerOutdated, refusal.reason)
+            }
+            Ok(Err(refusal)) => unconfirmed(&refusal.reason),
+            Err(_) => unconfirmed("it takes too long"),
+        };
+        rejection.into()
+    })
 }
 
 fn unconfirmed(reason: &str) -> Rejection {
@@ -84,18 +89,20 @@ fn unconfirmed(reason: &str) -> Rejection {
 }
 
 /// Carries out a command, on the controller.
-pub async fn answer(operations: &Rc<Operations>, request: &[u8]) -> Answer {
-    let request = serde_json::from_slice(request).unwrap_or_default();
-    let result = match Command::parse(request) {
-        Ok(command) => execute(operations, command).await,
-        Err(rejection) => Err(CommandError::Rejected(rejection)),
-    };
-    let response = match result {
-        Ok(response) => Ok(response),
-        Err(CommandError::Rejected(rejection)) => Ok(rejection.into()),
-        Err(CommandError::Unfinished(code)) => Err(code),
-    };
-    requests::settled(response.map(|response| Answer::Document(response.encode().into())))
+pub fn answer<'a>(operations: &'a Rc<Operations>, request: &'a [u8]) -> LocalBoxFuture<'a, Answer> {
+    Box::pin(async move {
+        let request = serde_json::from_slice(request).unwrap_or_default();
+        let result = match Command::parse(request) {
+            Ok(command) => execute(operations, command).await,
+            Err(rejection) => Err(CommandError::Rejected(rejection)),
+        };
+        let response = match result {
+            Ok(response) => Ok(response),
+            Err(CommandError::Rejected(rejection)) => Ok(rejection.into()),
+            Err(CommandError::Unfinished(code)) => Err(code),
+        };
+        requests::settled(response.map(|response| Answer::Document(response.encode().into())))
+    })
 }
 
 /// The maximum number of times that a command is decided, if the metadata keeps changing meanwhile.

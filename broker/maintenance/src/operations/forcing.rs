@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_control_plane::controller::{Controller, forced, requests, unclean};
 use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::peer::{Answer, Group, Request};
@@ -28,15 +29,17 @@ const ELECTIONS_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Carries out the command, and returns the status of the cluster.
-pub async fn force_election(
-    operations: &Rc<Operations>,
-    recovery: &Rc<Recovery>,
+pub fn force_election<'a>(
+    operations: &'a Rc<Operations>,
+    recovery: &'a Rc<Recovery>,
     accepts_loss: bool,
-) -> Response {
-    match execute(operations, recovery, accepts_loss).await {
-        Ok(()) => operations.answer(Query::Status).await,
-        Err(rejection) => rejection.into(),
-    }
+) -> LocalBoxFuture<'a, Response> {
+    Box::pin(async move {
+        match execute(operations, recovery, accepts_loss).await {
+            Ok(()) => operations.answer(Query::Status).await,
+            Err(rejection) => rejection.into(),
+        }
+    })
 }
 
 async fn execute(

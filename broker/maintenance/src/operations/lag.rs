@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_control_plane::coordinator::{Coordinators, topic_ids};
 use klamm_coordinator::GroupOffsets;
 use klamm_model::{Instant, PartitionIndex};
@@ -46,50 +47,60 @@ const OTHERS: &str = "(others)";
 
 /// Compares committed offsets with the ends of their partitions. A topic is left out for a group
 /// while one of its partitions has no leader: a partial sum would look like progress.
-pub async fn of_groups(operations: &Rc<Operations>, coordinators: &Coordinators) -> GroupLags {
-    let now = operations.shard.clock.now();
-    if let Some(cache) = &*operations.lag_cache.borrow()
-        && now.since(cache.computed_at) < CACHE_LIFETIME
-    {
-        return cache.lags.clone();
-    }
-    let committed = coordinators.committed_offsets().await;
-    if committed.is_empty() {
-        return Vec::new();
-    }
-    let ends = end_offsets(operations, TIMEOUT).await;
-    let id_of = topic_ids(&operations.shard);
-    let lags = committed.into_iter().filter_map(|committed| {
-        let GroupOffsets {
-            group,
-            topic,
-            offsets,
-        } = committed;
-        let id = id_of(&topic);
-        let lag = |(partition, offset): (i32, i64)| {
-            let end = ends.get(&(id, PartitionIndex(partition)))?;
-            // A negative offset means that the group has no position.
-            let lag = if offset < 0 { 0 } else { end - offset };
-            Some(u64::try_from(lag).unwrap_or(0))
-        };
-        let lag = offsets.into_iter().map(lag).sum::<Option<u64>>()?;
-        Some(GroupLag { group, topic, lag })
-    });
-    let lags = limit_series(lags.collect());
-    operations.lag_cache.replace(Some(LagCache {
-        computed_at: now,
-        lags: lags.clone(),
-    }));
-    lags
+pub fn of_groups<'a>(
+    operations: &'a Rc<Operations>,
+    coordinators: &'a Coordinators,
+) -> LocalBoxFuture<'a, GroupLags> {
+    Box::pin(async move {
+        let now = operations.shard.clock.now();
+        if let Some(cache) = &*operations.lag_cache.borrow()
+            && now.since(cache.computed_at) < CACHE_LIFETIME
+        {
+            return cache.lags.clone();
+        }
+        let committed = coordinators.committed_offsets().await;
+        if committed.is_empty() {
+            return Vec::new();
+        }
+        let ends = end_offsets(operations, TIMEOUT).await;
+        let id_of = topic_ids(&operations.shard);
+        let lags = committed.into_iter().filter_map(|committed| {
+            let GroupOffsets {
+                group,
+                topic,
+                offsets,
+            } = committed;
+            let id = id_of(&topic);
+            let lag = |(partition, offset): (i32, i64)| {
+                let end = ends.get(&(id, PartitionIndex(partition)))?;
+                // A negative offset means that the group has no position.
+                let lag = if offset < 0 { 0 } else { end - offset };
+                Some(u64::try_from(lag).unwrap_or(0))
+            };
+            let lag = offsets.into_iter().map(lag).sum::<Option<u64>>()?;
+            Some(GroupLag { group, topic, lag })
+        });
+        let lags = limit_series(lags.collect());
+        operations.lag_cache.replace(Some(LagCache {
+            computed_at: now,
+            lags: lags.clone(),
+        }));
+        lags
+    })
 }
 
 /// The end offsets of all partitions whose leaders report them in time.
-pub async fn end_offsets(operations: &Rc<Operations>, timeout: Duration) -> EndOffsets {
-    let reports = reports::collect(operations, timeout).await;
-    let replicas = reports.values().flat_map(|report| &report.replicas);
-    replicas
-        .filter_map(|replica| Some((replica.key, replica.end_offset?.get())))
-        .collect()
+pub fn end_offsets(
+    operations: &Rc<Operations>,
+    timeout: Duration,
+) -> LocalBoxFuture<'_, EndOffsets> {
+    Box::pin(async move {
+        let reports = reports::collect(operations, timeout).await;
+        let replicas = reports.values().flat_map(|report| &report.replicas);
+        replicas
+            .filter_map(|replica| Some((replica.key, replica.end_offset?.get())))
+            .collect()
+    })
 }
 
 fn limit_series(mut lags: GroupLags) -> GroupLags {

@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::log_limit::LogLimit;
 use klamm_model::Instant;
 use klamm_operations::{Code, Reason, words};
@@ -17,29 +18,31 @@ const LOG_AFTER: Duration = Duration::from_secs(4);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Watches the cluster until the process ends.
-pub async fn watch(operations: Rc<Operations>) {
-    let shard = &operations.shard;
-    let mut outages = [
-        Outage::new(Code::NoLeader, "all partitions have leaders again"),
-        Outage::new(Code::NoController, "the metadata can change again"),
-    ];
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        // Skip the snapshot in a healthy cluster. A reachable broker logs its own failed replicas.
-        let image = shard.image();
-        let are_all_alive = image
-            .brokers()
-            .all(|broker| shard.peers.is_alive(broker.id));
-        if are_all_alive && outages.iter().all(|outage| outage.state.is_none()) {
-            continue;
+pub fn watch(operations: Rc<Operations>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let shard = &operations.shard;
+        let mut outages = [
+            Outage::new(Code::NoLeader, "all partitions have leaders again"),
+            Outage::new(Code::NoController, "the metadata can change again"),
+        ];
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            // Skip the snapshot in a healthy cluster. A reachable broker logs its own failed replicas.
+            let image = shard.image();
+            let are_all_alive = image
+                .brokers()
+                .all(|broker| shard.peers.is_alive(broker.id));
+            if are_all_alive && outages.iter().all(|outage| outage.state.is_none()) {
+                continue;
+            }
+            let snapshot = snapshot::take(&operations, Reports::new()).await;
+            let checking = move || klamm_operations::outages(&snapshot);
+            let reasons = shard.background.run(checking).await;
+            for outage in &mut outages {
+                outage.update(shard.clock.now(), &reasons);
+            }
         }
-        let snapshot = snapshot::take(&operations, Reports::new()).await;
-        let checking = move || klamm_operations::outages(&snapshot);
-        let reasons = shard.background.run(checking).await;
-        for outage in &mut outages {
-            outage.update(shard.clock.now(), &reasons);
-        }
-    }
+    })
 }
 
 /// One kind of outage.

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::health::HealthProblem;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Group, Request};
@@ -55,46 +56,48 @@ pub(super) async fn collect(operations: &Rc<Operations>, timeout: Duration) -> R
 }
 
 /// The report of this broker.
-pub async fn own(operations: &Operations) -> Report {
-    let shard = &operations.shard;
-    let now = shard.clock.now();
-    let mut copies = operations.copies.progress();
-    let mut replicas = Vec::new();
-    for chunk in shard.partitions().chunks(REPLICAS_PER_YIELD) {
-        replicas.extend(chunk.iter().map(|partition| {
-            let copied = copies.remove(&partition.group());
-            replica_report(partition, now, copied.unwrap_or(0))
-        }));
-        tokio::task::yield_now().await;
-    }
-    // These partitions are closed while their copies replace their logs.
-    replicas.extend(
-        copies
-            .into_iter()
-            .map(|(group, bytes)| report_without_traffic(group, bytes)),
-    );
-    let mut total_bytes = 0_u64;
-    let mut free_bytes = 0_u64;
-    for space in shard.disks.spaces().flatten() {
-        // Without the space that is reserved for the system.
-        let usable_bytes = space.used_bytes.saturating_add(space.available_bytes);
-        total_bytes = total_bytes.saturating_add(usable_bytes);
-        free_bytes = free_bytes.saturating_add(space.available_bytes);
-    }
-    Report {
-        condition: match stopping::is_reserved(operations, now) {
-            true => Condition::Stopping,
-            false => condition(operations.shard.health.ready(now)),
-        },
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        total_bytes,
-        free_bytes,
-        deleted_bytes: shard.disks.deleted_bytes(now),
-        moved_bytes: shard.counters().moved_bytes.load(Ordering::Relaxed),
-        replicas,
-        replicas_max: operations.controller.replicas_max(),
-        alarms: alarms::all(operations),
-    }
+pub fn own(operations: &Operations) -> LocalBoxFuture<'_, Report> {
+    Box::pin(async move {
+        let shard = &operations.shard;
+        let now = shard.clock.now();
+        let mut copies = operations.copies.progress();
+        let mut replicas = Vec::new();
+        for chunk in shard.partitions().chunks(REPLICAS_PER_YIELD) {
+            replicas.extend(chunk.iter().map(|partition| {
+                let copied = copies.remove(&partition.group());
+                replica_report(partition, now, copied.unwrap_or(0))
+            }));
+            tokio::task::yield_now().await;
+        }
+        // These partitions are closed while their copies replace their logs.
+        replicas.extend(
+            copies
+                .into_iter()
+                .map(|(group, bytes)| report_without_traffic(group, bytes)),
+        );
+        let mut total_bytes = 0_u64;
+        let mut free_bytes = 0_u64;
+        for space in shard.disks.spaces().flatten() {
+            // Without the space that is reserved for the system.
+            let usable_bytes = space.used_bytes.saturating_add(space.available_bytes);
+            total_bytes = total_bytes.saturating_add(usable_bytes);
+            free_bytes = free_bytes.saturating_add(space.available_bytes);
+        }
+        Report {
+            condition: match stopping::is_reserved(operations, now) {
+                true => Condition::Stopping,
+                false => condition(operations.shard.health.ready(now)),
+            },
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            total_bytes,
+            free_bytes,
+            deleted_bytes: shard.disks.deleted_bytes(now),
+            moved_bytes: shard.counters().moved_bytes.load(Ordering::Relaxed),
+            replicas,
+            replicas_max: operations.controller.replicas_max(),
+            alarms: alarms::all(operations),
+        }
+    })
 }
 
 fn replica_report(partition: &Partition, now: Instant, copied_bytes: u64) -> ReplicaReport {

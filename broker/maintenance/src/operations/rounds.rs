@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_control_plane::controller::catching_up::catch_up;
 use klamm_control_plane::controller::change_topics;
 use klamm_control_plane::controller::removal::{self, Guard};
@@ -21,27 +22,29 @@ const BUSY_PAUSE: Duration = Duration::from_millis(500);
 const IDLE_PAUSE: Duration = Duration::from_secs(5);
 
 /// Runs rounds whenever this broker is the controller, until the process ends.
-pub async fn run(operations: Rc<Operations>) {
-    let shard = &operations.shard;
-    let mut announcements = Announcements::default();
-    let mut next_round_at = Instant::START;
-    loop {
-        let wanted = operations.round_wanted.notified();
-        let is_wanted = tokio::time::timeout(BUSY_PAUSE, wanted).await.is_ok();
-        if !shard.is_controller() {
-            *operations.supervisor.lock().await = Supervisor::default();
-            operations.moves.set(MoveCounts::default());
-            announcements = Announcements::default();
-            next_round_at = Instant::START;
-        } else if is_wanted || next_round_at <= shard.clock.now() {
-            let pause = run_round(&operations, &mut announcements).await;
-            let pause = pause.unwrap_or_else(|error| {
-                tracing::debug!(%error, "the planner's round is repeated");
-                Duration::ZERO
-            });
-            next_round_at = shard.clock.now() + pause;
+pub fn run(operations: Rc<Operations>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let shard = &operations.shard;
+        let mut announcements = Announcements::default();
+        let mut next_round_at = Instant::START;
+        loop {
+            let wanted = operations.round_wanted.notified();
+            let is_wanted = tokio::time::timeout(BUSY_PAUSE, wanted).await.is_ok();
+            if !shard.is_controller() {
+                *operations.supervisor.lock().await = Supervisor::default();
+                operations.moves.set(MoveCounts::default());
+                announcements = Announcements::default();
+                next_round_at = Instant::START;
+            } else if is_wanted || next_round_at <= shard.clock.now() {
+                let pause = run_round(&operations, &mut announcements).await;
+                let pause = pause.unwrap_or_else(|error| {
+                    tracing::debug!(%error, "the planner's round is repeated");
+                    Duration::ZERO
+                });
+                next_round_at = shard.clock.now() + pause;
+            }
         }
-    }
+    })
 }
 
 /// Runs one round. Returns the minimum pause before the next one.

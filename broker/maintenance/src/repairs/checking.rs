@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::partition::{Partition, WHOLE_LOG};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::{entropy, tasks};
@@ -28,27 +29,29 @@ pub(super) enum Pace {
 }
 
 /// Checks all logs again and again, until the runtime ends.
-pub async fn in_background(shard: Rc<Shard>) {
-    let Some(rate) = shard.config().log.check_bytes_per_second else {
-        return;
-    };
-    tokio::time::sleep(FIRST_ROUND_AFTER).await;
-    loop {
-        let next_round = tokio::time::Instant::now() + ROUND_INTERVAL;
-        // Hold ids instead of partitions: a round can take weeks, and must not keep deleted logs open.
-        let mut groups: Vec<_> = shard
-            .all_partitions()
-            .iter()
-            .map(|partition| partition.group())
-            .collect();
-        // Start at a random log. A broker that restarts often would otherwise never reach its last logs.
-        let first = entropy::seed() as usize % groups.len();
-        groups.rotate_left(first);
-        for partition in groups.into_iter().filter_map(|group| shard.hosted(group)) {
-            check(&shard, &partition, WHOLE_LOG, Pace::BytesPerSecond(rate)).await;
+pub fn in_background(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let Some(rate) = shard.config().log.check_bytes_per_second else {
+            return;
+        };
+        tokio::time::sleep(FIRST_ROUND_AFTER).await;
+        loop {
+            let next_round = tokio::time::Instant::now() + ROUND_INTERVAL;
+            // Hold ids instead of partitions: a round can take weeks, and must not keep deleted logs open.
+            let mut groups: Vec<_> = shard
+                .all_partitions()
+                .iter()
+                .map(|partition| partition.group())
+                .collect();
+            // Start at a random log. A broker that restarts often would otherwise never reach its last logs.
+            let first = entropy::seed() as usize % groups.len();
+            groups.rotate_left(first);
+            for partition in groups.into_iter().filter_map(|group| shard.hosted(group)) {
+                check(&shard, &partition, WHOLE_LOG, Pace::BytesPerSecond(rate)).await;
+            }
+            tokio::time::sleep_until(next_round).await;
         }
-        tokio::time::sleep_until(next_round).await;
-    }
+    })
 }
 
 impl Repairs {

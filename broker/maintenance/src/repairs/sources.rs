@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::LocalBoxFuture;
 use klamm_archive::Archiver;
 use klamm_archive::reading::{self, ArchiveFetch};
 use klamm_data_plane::partition::Partition;
@@ -190,21 +191,25 @@ impl Piece {
 }
 
 /// The answer to [`Request::ReadBatches`]. It is empty if this replica does not have the records intact.
-pub async fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> Answer {
-    let unavailable = || Answer::Refused {
-        code: ErrorCode::KafkaStorageError.code(),
-        reason: "the replica cannot be read at the moment".to_owned(),
-    };
-    let Some(partition) = shard.hosted(group) else {
-        return unavailable();
-    };
-    // In a compacted log, the next batch may begin beyond the range.
-    let from_here = offsets.start..Offset::new(i64::MAX);
-    match shard.read_log(&partition, from_here, PIECE_BYTES).await {
-        Ok(Some(read)) => Answer::Document(read.records),
-        Err(
-            ReadError::Corrupt(_) | ReadError::Unreadable(_) | ReadError::OffsetOutOfRange { .. },
-        ) => Answer::Document(Bytes::new()),
-        Ok(None) | Err(ReadError::Offline(_)) => unavailable(),
-    }
+pub fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> LocalBoxFuture<'_, Answer> {
+    Box::pin(async move {
+        let unavailable = || Answer::Refused {
+            code: ErrorCode::KafkaStorageError.code(),
+            reason: "the replica cannot be read at the moment".to_owned(),
+        };
+        let Some(partition) = shard.hosted(group) else {
+            return unavailable();
+        };
+        // In a compacted log, the next batch may begin beyond the range.
+        let from_here = offsets.start..Offset::new(i64::MAX);
+        match shard.read_log(&partition, from_here, PIECE_BYTES).await {
+            Ok(Some(read)) => Answer::Document(read.records),
+            Err(
+                ReadError::Corrupt(_)
+                | ReadError::Unreadable(_)
+                | ReadError::OffsetOutOfRange { .. },
+            ) => Answer::Document(Bytes::new()),
+            Ok(None) | Err(ReadError::Offline(_)) => unavailable(),
+        }
+    })
 }

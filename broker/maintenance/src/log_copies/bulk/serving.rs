@@ -11,6 +11,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::background;
 use klamm_data_plane::channel::{BlockingChannel, Channel};
 use klamm_data_plane::peer::socket::LinkError;
@@ -46,25 +47,31 @@ enum ExportStart {
 }
 
 /// Serves a connection until it ends. `count` is called with the size of each part that is sent.
-pub async fn serve(shard: &Rc<Shard>, channel: Channel, count: impl Fn(usize)) -> LinkError {
-    let channel = match channel.into_blocking(SILENCE_MAX) {
-        Ok(channel) => channel,
-        Err(error) => return error.into(),
-    };
-    let (data_plane, requests) = unbounded_channel();
-    let (result_sender, result) = tokio::sync::oneshot::channel();
-    let thread = std::thread::Builder::new().name("klamm-copy-out".to_owned());
-    let work = move || {
-        // The receiver is dropped if the process is stopping.
-        result_sender
-            .send(serve_requests(channel, &data_plane))
-            .ok();
-    };
-    if let Err(error) = thread.spawn(work) {
-        return error.into();
-    }
-    answer_thread(shard, requests, count).await;
-    result.await.unwrap_or(LinkError::Closed)
+pub fn serve<'a>(
+    shard: &'a Rc<Shard>,
+    channel: Channel,
+    count: &'a dyn Fn(usize),
+) -> LocalBoxFuture<'a, LinkError> {
+    Box::pin(async move {
+        let channel = match channel.into_blocking(SILENCE_MAX) {
+            Ok(channel) => channel,
+            Err(error) => return error.into(),
+        };
+        let (data_plane, requests) = unbounded_channel();
+        let (result_sender, result) = tokio::sync::oneshot::channel();
+        let thread = std::thread::Builder::new().name("klamm-copy-out".to_owned());
+        let work = move || {
+            // The receiver is dropped if the process is stopping.
+            result_sender
+                .send(serve_requests(channel, &data_plane))
+                .ok();
+        };
+        if let Err(error) = thread.spawn(work) {
+            return error.into();
+        }
+        answer_thread(shard, requests, count).await;
+        result.await.unwrap_or(LinkError::Closed)
+    })
 }
 
 // ---- The data plane ----

@@ -34,12 +34,12 @@ use klamm_protocol::fetch_session::FetchSessions;
 use klamm_recovery::Recovery;
 use klamm_registry_service::{Inbox, RegistryHandle};
 use klamm_settings::logging::LogControl;
+use klamm_supervisor::push::PushSupervisor;
+use klamm_supervisor::replays::Replays;
 
 use crate::access::AuditLog;
 use crate::accounts::Accounts;
 use crate::admin_channel::AdminChannel;
-use crate::push::PushSupervisor;
-use crate::replays::Replays;
 use crate::schema_validation::SchemaValidation;
 use crate::sharing::ShareQueues;
 use crate::zone_traffic::ZoneTraffic;

@@ -48,6 +48,7 @@ use klamm_recovery::{lost_cluster, old_disks};
 use klamm_settings::logging::LogControl;
 use klamm_settings::{ADMIN_LISTENER, BrokerConfig, InitialUsersError};
 use klamm_storage::{JournalError, LogDirError};
+pub use klamm_supervisor::replays::ReplayProgram;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, LocalSet};
@@ -69,7 +70,6 @@ use crate::broker::data_plane_handle::{self, DataPlaneHandle, Question};
 use crate::broker::{Broker, follow};
 use crate::gateway::BrokerHost;
 use crate::registry_host::{self, RegistryHost};
-pub use crate::replays::ReplayProgram;
 use crate::upkeep;
 
 /// Why the broker cannot start, or was not stopped cleanly. The texts say what to do.

@@ -21,10 +21,10 @@ use klamm_maintenance::repairs::{self, Repairs, checking};
 use klamm_metadata::Decision;
 use klamm_model::Backoff;
 use klamm_recovery::snapshot;
+use klamm_supervisor::replays;
 
 use crate::broker::Broker;
 use crate::registry;
-use crate::replays;
 use crate::zone_traffic;
 
 /// Starts to tick the replicas. This comes before all other tasks: without the votes of others

@@ -66,9 +66,10 @@ const MAY_USE: &[(&str, &str)] = &[
     ("broker/mirrors", "admin-api archive control-plane coordinator data-plane metadata mirror mirror-client model partition protocol storage"),
     ("broker/recovery", "admin-api archive control-plane coordinator data-plane metadata model protocol push settings storage table tiering"),
     ("broker/maintenance", "archive control-plane coordinator data-plane identity metadata model operations protocol recovery replication storage"),
+    ("broker/supervisor", "admin-api control-plane data-plane metadata model protocol push"),
     ("broker", "admin-api archive cli client coordinator data-plane push gateway http identity ingest lake metadata \
                 mirror model operations partition protocol push-worker registry registry-service relay replication s3 settings mirror-client storage table tiering \
-                control-plane mirror-service recovery maintenance"),
+                control-plane mirror-service recovery maintenance supervisor"),
 ];
 
 /// External crates, each with the only folders whose crates may use it directly.
@@ -78,7 +79,7 @@ const HOMES: &[(&str, &str)] = &[
     ("raft slog", "cluster/replication"),
     ("memmap2", "storage"),
     // The interface of object storage is async, and its SDK runs on tokio.
-    ("tokio", "broker broker/archive broker/client broker/control-plane broker/data-plane broker/gateway broker/http broker/ingest broker/maintenance broker/mirror-client broker/mirrors broker/recovery broker/registry cli/push-worker tiering tiering/lake tiering/s3"),
+    ("tokio", "broker broker/archive broker/client broker/control-plane broker/data-plane broker/gateway broker/http broker/ingest broker/maintenance broker/mirror-client broker/mirrors broker/recovery broker/registry broker/supervisor cli/push-worker tiering tiering/lake tiering/s3"),
     ("socket2", "broker broker/data-plane broker/gateway broker/ingest cli/push-worker"),
     ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest cli/push-worker"),
     ("matchit", "broker/http"),

@@ -16,6 +16,7 @@ const CRATES: &[(&str, &[Layer])] = &[
     ("broker/src/", BROKER),
     ("broker/control-plane/src/", CONTROL_PLANE),
     ("broker/maintenance/src/", MAINTENANCE),
+    ("broker/supervisor/src/", SUPERVISOR),
     (ARCHIVE_SOURCES, ARCHIVE),
     ("broker/data-plane/src/", DATA_PLANE),
 ];
@@ -51,15 +52,12 @@ const BROKER: &[Layer] = &[
     &[
         ("access", "what clients may do"),
         ("accounts", "what clients log in with"),
-        ("push", "the process that delivers push subscriptions"),
         ("registry", "the topic of the schema registry"),
-        ("replays", "processes that replay old records"),
         ("schema_validation", "the schema ids that topics accept"),
         ("sharing", "hands out records to share groups"),
         ("zone_traffic", "measures the traffic between zones"),
     ],
     &[
-        ("jobs", "starts processes that are clients of the cluster"),
         (
             "admin_channel",
             "carries requests to the admin port's thread",
@@ -91,6 +89,14 @@ const MAINTENANCE: &[Layer] = &[
         ("log_dir_moves", "moves replicas between log directories"),
     ],
     &[("cleaner", "log compaction")],
+];
+
+const SUPERVISOR: &[Layer] = &[
+    &[
+        ("push", "the process that delivers push subscriptions"),
+        ("replays", "processes that replay old records"),
+    ],
+    &[("jobs", "starts processes that are clients of the cluster")],
 ];
 
 const ARCHIVE: &[Layer] = &[

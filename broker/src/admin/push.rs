@@ -13,6 +13,8 @@ use klamm_metadata::acl::Operation;
 use klamm_model::TopicName;
 use klamm_protocol::OffsetSpec;
 use klamm_push::{GROUP_PREFIX, Options, check_name, masked};
+use klamm_supervisor::push::changes::{self, NewPush, PushError, definition_of};
+use klamm_supervisor::push::{GONE, credentials};
 use serde_json::{Map, Value};
 
 use super::access_check::Client;
@@ -20,8 +22,6 @@ use super::call::{Call, Failure, Outcome, json, malformed};
 use super::gathering;
 use super::route::Permission;
 use crate::broker::Broker;
-use crate::push::changes::{self, NewPush, PushError, definition_of};
-use crate::push::{GONE, credentials};
 
 /// The largest body of a request. Options have a few hundred bytes.
 const BODY_BYTES_MAX: usize = 64 << 10;

@@ -3,12 +3,12 @@
 use hyper::StatusCode;
 use klamm_metadata::acl::Operation;
 use klamm_metadata::{Refusal, ReplayState};
+use klamm_supervisor::replays::{self, ReplayError, ReplayTopics};
 
 use super::access_check::{Client, PermissionDenial};
 use super::call::{Call, Failure, Outcome, json};
 use super::route::Permission;
 use crate::broker::Broker;
-use crate::replays::{self, ReplayError, ReplayTopics};
 
 /// The largest body of a request. Options have a few hundred bytes.
 const BODY_BYTES_MAX: usize = 64 << 10;

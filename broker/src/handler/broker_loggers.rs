@@ -145,7 +145,11 @@ mod tests {
         let modules = concat!(
             include_str!("../lib.rs"),
             include_str!("../../data-plane/src/lib.rs"),
-            "mod archive;", // a separate crate
+            include_str!("../../control-plane/src/lib.rs"),
+            include_str!("../../maintenance/src/lib.rs"),
+            include_str!("../../supervisor/src/lib.rs"),
+            // Each of these is a whole crate.
+            "mod archive; mod mirrors; mod recovery;",
         );
         let (_, control) = logging::prepare(&BrokerConfig::of_defaults().diagnostics);
         let loggers = control.loggers();

@@ -43,6 +43,8 @@ use klamm_replication::Members;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{BrokerConfig, PeerSecurity};
 use klamm_storage::FirstLog;
+use klamm_supervisor::push::PushSupervisor;
+use klamm_supervisor::replays::Replays;
 
 pub(super) use self::announcing::{announce, announce_addresses, announce_obstacle};
 pub(super) use self::registering::register_late;
@@ -54,9 +56,7 @@ use crate::accounts::Accounts;
 use crate::broker::{Broker, events};
 use crate::dispatch::{Dispatcher, ForwardedRequests};
 use crate::peer_port::{self, ClientHandlers};
-use crate::push::PushSupervisor;
 use crate::relay_store::RelayObjects;
-use crate::replays::Replays;
 use crate::upkeep;
 
 /// Stands for "never" where a setting has no limit.

@@ -79,6 +79,7 @@ const PARTS: &[(&str, &str)] = &[
     ("klamm_mirror_service", "klamm_broker::mirrors"),
     ("klamm_recovery", "klamm_broker::recovery"),
     ("klamm_maintenance", "klamm_broker"),
+    ("klamm_supervisor", "klamm_broker"),
 ];
 
 /// Log4j's levels. Klamm logs nothing at FATAL, so that level is the same as OFF.
@@ -384,6 +385,16 @@ mod tests {
             "klamm_maintenance::log_copies::bulk",
             "klamm_broker::log_copies::bulk",
             "klamm_broker::copies",
+        );
+        check(
+            "klamm_supervisor::push::process",
+            "klamm_broker::push::process",
+            "klamm_broker::pushes",
+        );
+        check(
+            "klamm_supervisor::replays",
+            "klamm_broker::replays",
+            "klamm_broker::replays",
         );
         // Lines of other crates keep their module path.
         assert_eq!(path_in_broker("klamm_storage::log"), None);

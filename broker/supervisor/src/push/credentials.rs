@@ -5,11 +5,13 @@ use klamm_push::{Credentials, Definition, StoredCredentials};
 
 /// Why a subscription's credentials cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CredentialsError {
+pub enum CredentialsError {
+    /// They were encrypted with another secret.
     #[error(
         "its credentials were stored with another klamm.cluster.secret: give them again with `klamm push create --replace`"
     )]
     OtherSecret,
+    /// The subscription was restored from the archive without them.
     #[error(
         "the recovery could not restore its credentials: give them again with `klamm push create --replace`"
     )]
@@ -29,10 +31,8 @@ pub(super) fn seal(shard: &Shard, credentials: Credentials) -> Option<StoredCred
     }
 }
 
-pub(crate) fn open(
-    shard: &Shard,
-    definition: &Definition,
-) -> Result<Credentials, CredentialsError> {
+/// A subscription's credentials, decrypted if necessary.
+pub fn open(shard: &Shard, definition: &Definition) -> Result<Credentials, CredentialsError> {
     match &definition.credentials {
         None => Ok(Credentials::default()),
         Some(StoredCredentials::Plain(credentials)) => Ok(credentials.clone()),

@@ -19,43 +19,54 @@ const OLD_SECRET_MS: i64 = 24 * 60 * 60 * 1_000;
 
 /// Why a change was refused.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum PushError {
+pub enum PushError {
+    /// The request is wrong.
     #[error("{0}")]
     Request(String),
+    /// No subscription has this name.
     #[error("there is no subscription with this name")]
     Missing,
+    /// The name is taken.
     #[error("another subscription has this name: choose another name, or replace it")]
     Exists,
+    /// The stored definition is damaged, or a newer Klamm has written it.
     #[error(
         "the subscription's definition cannot be read, so nothing is delivered: upgrade this broker, or delete the subscription and create it again ({0})"
     )]
     Unreadable(serde_json::Error),
+    /// The stored credentials cannot be used.
     #[error(transparent)]
     Credentials(#[from] CredentialsError),
+    /// The rules of the metadata forbid the change.
     #[error(transparent)]
     Refused(#[from] Refusal),
+    /// Only the controller can make the change.
     #[error("this broker is not the controller, and reaches none: see `klamm cluster status`")]
     NoController,
+    /// The change could not be written. It may still take effect.
     #[error("{}", .0.message())]
     Metadata(ErrorCode),
 }
 
 /// A request for a subscription.
-pub(crate) struct NewPush {
-    pub(crate) name: String,
+pub struct NewPush {
+    /// The subscription's name.
+    pub name: String,
     /// The result of [`Options::completed`].
-    pub(crate) options: Options,
+    pub options: Options,
     /// `None` keeps the credentials of the subscription that is replaced.
-    pub(crate) credentials: Option<Credentials>,
-    pub(crate) user: Principal,
+    pub credentials: Option<Credentials>,
+    /// The user with whose permissions the records are read.
+    pub user: Principal,
     /// Whether the user has said where to begin.
-    pub(crate) has_start: bool,
-    pub(crate) replaces: bool,
+    pub has_start: bool,
+    /// Whether an existing subscription with this name is replaced.
+    pub replaces: bool,
 }
 
 /// The stored definition. One that cannot be read must not be edited: a later version may have written it,
 /// and its secret and positions would be lost.
-pub(crate) fn definition_of(push: &PushImage) -> Result<Definition, PushError> {
+pub fn definition_of(push: &PushImage) -> Result<Definition, PushError> {
     serde_json::from_str(&push.definition).map_err(PushError::Unreadable)
 }
 
@@ -67,7 +78,7 @@ pub(super) fn dead_letter_topic_id(image: &MetadataImage, definition: &Definitio
 }
 
 /// Checks that this cluster allows the destination, supports the options, and has the topics.
-pub(crate) fn check(controller: &Controller, options: &Options) -> Result<(), PushError> {
+pub fn check(controller: &Controller, options: &Options) -> Result<(), PushError> {
     let shard = &controller.shard;
     jobs::bootstrap(shard).map_err(PushError::Request)?;
     let destination = options.to.parse().map_err(PushError::Request)?;
@@ -90,7 +101,7 @@ pub(crate) fn check(controller: &Controller, options: &Options) -> Result<(), Pu
 
 /// Creates a subscription that begins at `starts`, or returns the existing one if the same request was
 /// made before.
-pub(crate) async fn create(
+pub async fn create(
     controller: &Rc<Controller>,
     mut new: NewPush,
     starts: Vec<i64>,
@@ -221,7 +232,7 @@ pub(super) async fn reseal_credentials(controller: &Rc<Controller>) {
 }
 
 /// Pauses a subscription for a reason, or resumes it.
-pub(crate) async fn set_pause(
+pub async fn set_pause(
     controller: &Rc<Controller>,
     name: &str,
     pause: Option<String>,
@@ -243,10 +254,7 @@ pub(crate) async fn set_pause(
 }
 
 /// Gives a subscription a new secret.
-pub(crate) async fn rotate(
-    controller: &Rc<Controller>,
-    name: &str,
-) -> Result<PushImage, PushError> {
+pub async fn rotate(controller: &Rc<Controller>, name: &str) -> Result<PushImage, PushError> {
     let until = controller.shard.clock.wall().millis() + OLD_SECRET_MS;
     let rotated = update(controller, name, |definition| {
         definition.previous_secret = Some((
@@ -258,7 +266,7 @@ pub(crate) async fn rotate(
 }
 
 /// Starts a redrive of the dead letters below `ends`, which has an offset for each partition.
-pub(crate) async fn redrive(
+pub async fn redrive(
     controller: &Rc<Controller>,
     name: &str,
     ends: Vec<i64>,
@@ -271,17 +279,14 @@ pub(crate) async fn redrive(
 }
 
 /// Deletes a subscription, and returns it.
-pub(crate) async fn delete(
-    controller: &Rc<Controller>,
-    name: &str,
-) -> Result<PushImage, PushError> {
+pub async fn delete(controller: &Rc<Controller>, name: &str) -> Result<PushImage, PushError> {
     let old = find(controller, name)?;
     replace(controller, name, Some(&old), None).await?;
     Ok(old)
 }
 
 /// Finds a subscription. Only the controller knows for sure that there is none.
-pub(crate) fn find(controller: &Controller, name: &str) -> Result<PushImage, PushError> {
+pub fn find(controller: &Controller, name: &str) -> Result<PushImage, PushError> {
     if !controller.shard.is_controller() {
         return Err(PushError::NoController);
     }

@@ -3,8 +3,8 @@
 //! The metadata lists the subscriptions. The processes of all brokers share the partitions of each as
 //! a consumer group, so a process can end at any time.
 
-pub(crate) mod changes;
-pub(crate) mod credentials;
+pub mod changes;
+pub mod credentials;
 mod dead_letter_topics;
 mod process;
 mod worker_configs;
@@ -36,13 +36,13 @@ const WAIT_TIME: Duration = Duration::from_secs(3);
 /// How soon credentials are encrypted again after the cluster's secret or the controller has changed.
 const SEALING_INTERVAL: Duration = Duration::from_secs(2);
 /// Why a subscription is paused when its endpoint has answered with 410.
-pub(crate) const GONE: &str = "the endpoint has answered 410 Gone";
+pub const GONE: &str = "the endpoint has answered 410 Gone";
 
 /// The last progress of each subscription on one broker.
-pub(crate) type Reports = BTreeMap<String, PushProgress>;
+pub type Reports = BTreeMap<String, PushProgress>;
 
 /// The supervisor of the process.
-pub(crate) struct PushSupervisor {
+pub struct PushSupervisor {
     controller: Rc<Controller>,
     /// Starts the process, which inherits the low priority of its threads.
     runtime: Handle,
@@ -58,7 +58,8 @@ pub(crate) struct PushSupervisor {
 }
 
 impl PushSupervisor {
-    pub(crate) fn new(controller: Rc<Controller>, runtime: Handle) -> Self {
+    /// Starts no process. [`supervise`](Self::supervise) does that.
+    pub fn new(controller: Rc<Controller>, runtime: Handle) -> Self {
         Self {
             controller,
             runtime,
@@ -72,17 +73,18 @@ impl PushSupervisor {
     }
 
     /// Called after each change of the metadata.
-    pub(crate) fn metadata_changed(&self) {
+    pub fn metadata_changed(&self) {
         self.may_have_subscriptions.notify_one();
         self.changed.notify_one();
     }
 
-    pub(crate) fn reports(&self) -> Reports {
+    /// The last progress that this broker's process has reported.
+    pub fn reports(&self) -> Reports {
         self.reports.borrow().clone()
     }
 
     /// Lets the process finish its calls, commit, and leave its groups.
-    pub(crate) async fn stop(&self) {
+    pub async fn stop(&self) {
         self.is_stopping.set(true);
         self.changed.notify_one();
         timeout(WAIT_TIME, self.running.lock()).await.ok();
@@ -90,7 +92,7 @@ impl PushSupervisor {
 
     /// Runs the process whenever it is needed. `own_ports` are those of this broker that are not for
     /// Kafka clients.
-    pub(crate) async fn supervise(self: Rc<Self>, own_ports: Vec<u16>) {
+    pub async fn supervise(self: Rc<Self>, own_ports: Vec<u16>) {
         tasks::spawn(self.clone().keep_credentials_sealed());
         let mut worker_configs = WorkerConfigs::new(self.controller.shard.clone(), own_ports);
         loop {

@@ -2,12 +2,13 @@
 
 /// The topics of a replay.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ReplayTopics {
-    pub(crate) source: String,
+pub struct ReplayTopics {
+    /// The topic whose records are copied.
+    pub source: String,
     /// `None` if the copies go to another cluster.
-    pub(crate) target: Option<String>,
+    pub target: Option<String>,
     /// Whether to create the target if it does not exist.
-    pub(crate) creates_target: bool,
+    pub creates_target: bool,
     /// The source partitions that are named in the options.
     partitions: Vec<i32>,
 }

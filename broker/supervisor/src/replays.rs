@@ -30,7 +30,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use self::process::{Launch, Process, ProcessResult};
-pub(crate) use self::topics::ReplayTopics;
+pub use self::topics::ReplayTopics;
 use crate::jobs;
 
 /// Returns the command line arguments that run a replay, or why the request is invalid. Receives
@@ -39,7 +39,7 @@ use crate::jobs;
 pub type ReplayProgram = fn(&str, &str) -> Result<Vec<String>, String>;
 
 /// How often to start and stop replays, and to send heartbeats to running ones.
-pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
+pub const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a new controller waits before it starts replays: longer than the processes of an
 /// earlier controller survive without heartbeats.
@@ -56,7 +56,7 @@ const REFUSALS_MAX: u32 = 4;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// The supervisor of replay processes.
-pub(crate) struct Replays {
+pub struct Replays {
     shard: Rc<Shard>,
     controller: Rc<Controller>,
     program: ReplayProgram,
@@ -77,19 +77,24 @@ struct RunningReplay {
 
 /// Why a request about a replay was refused.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ReplayError {
+pub enum ReplayError {
+    /// The request is wrong.
     #[error("{0}")]
     Request(String),
+    /// The rules of the metadata forbid the change.
     #[error(transparent)]
     Refused(#[from] Refusal),
+    /// Only the controller can make the change.
     #[error("this broker is not the controller, and reaches none: see `klamm cluster status`")]
     NoController,
+    /// The change could not be written. It may still take effect.
     #[error("{}", .0.message())]
     Metadata(ErrorCode),
 }
 
 impl Replays {
-    pub(crate) fn new(
+    /// Starts no process. [`reconcile`] does that.
+    pub fn new(
         shard: Rc<Shard>,
         controller: Rc<Controller>,
         program: ReplayProgram,
@@ -107,7 +112,7 @@ impl Replays {
 }
 
 /// Starts missing replays, and ends those that should not run. Only the controller runs replays.
-pub(crate) fn reconcile(replays: &Rc<Replays>) {
+pub fn reconcile(replays: &Rc<Replays>) {
     if !replays.shard.is_controller() {
         replays.controller_since.take();
         drop(replays.running.take());
@@ -238,7 +243,7 @@ async fn run_to_end(
 }
 
 /// Lists all replays, with the progress of those that run here.
-pub(crate) fn list(replays: &Replays) -> Value {
+pub fn list(replays: &Replays) -> Value {
     let image = replays.shard.image();
     image
         .replays()
@@ -247,13 +252,13 @@ pub(crate) fn list(replays: &Replays) -> Value {
 }
 
 /// The topics of a request, exactly as the process will use them.
-pub(crate) fn topics_of(replays: &Replays, request: &str) -> Result<ReplayTopics, ReplayError> {
+pub fn topics_of(replays: &Replays, request: &str) -> Result<ReplayTopics, ReplayError> {
     let arguments = arguments(replays, request).map_err(ReplayError::Request)?;
     Ok(ReplayTopics::of(&arguments))
 }
 
 /// Creates a replay of a user, or returns the existing one if the same request was made before.
-pub(crate) async fn create(
+pub async fn create(
     replays: &Rc<Replays>,
     request: &str,
     user: &Principal,
@@ -278,7 +283,7 @@ pub(crate) async fn create(
 }
 
 /// Resumes or pauses a replay.
-pub(crate) async fn set_state(
+pub async fn set_state(
     replays: &Rc<Replays>,
     name: &str,
     state: ReplayState,
@@ -292,7 +297,7 @@ pub(crate) async fn set_state(
 }
 
 /// Stops and deletes a replay.
-pub(crate) async fn cancel(replays: &Rc<Replays>, name: &str) -> Result<Value, ReplayError> {
+pub async fn cancel(replays: &Rc<Replays>, name: &str) -> Result<Value, ReplayError> {
     let replay = change(replays, |decider| decider.cancel_replay(name)).await?;
     reconcile(replays);
     Ok(to_json(&Replay {

@@ -15,6 +15,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::push::PushProgress;
 use klamm_control_plane::controller::Controller;
 use klamm_data_plane::log_limit::LogLimits;
@@ -84,30 +85,34 @@ impl PushSupervisor {
     }
 
     /// Lets the process finish its calls, commit, and leave its groups.
-    pub async fn stop(&self) {
-        self.is_stopping.set(true);
-        self.changed.notify_one();
-        timeout(WAIT_TIME, self.running.lock()).await.ok();
+    pub fn stop(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.is_stopping.set(true);
+            self.changed.notify_one();
+            timeout(WAIT_TIME, self.running.lock()).await.ok();
+        })
     }
 
     /// Runs the process whenever it is needed. `own_ports` are those of this broker that are not for
     /// Kafka clients.
-    pub async fn supervise(self: Rc<Self>, own_ports: Vec<u16>) {
-        tasks::spawn(self.clone().keep_credentials_sealed());
-        let mut worker_configs = WorkerConfigs::new(self.controller.shard.clone(), own_ports);
-        loop {
-            let Some(worker_config) = self.current_config(&mut worker_configs) else {
-                self.changed.notified().await;
-                continue;
-            };
-            let running = self.running.lock().await;
-            let ended = self.run_process(worker_config, &mut worker_configs).await;
-            drop(running);
-            let reports = self.reports.take();
-            if let Err(failure) = ended {
-                self.pause_after_failure(reports, &failure).await;
+    pub fn supervise(self: Rc<Self>, own_ports: Vec<u16>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            tasks::spawn(self.clone().keep_credentials_sealed());
+            let mut worker_configs = WorkerConfigs::new(self.controller.shard.clone(), own_ports);
+            loop {
+                let Some(worker_config) = self.current_config(&mut worker_configs) else {
+                    self.changed.notified().await;
+                    continue;
+                };
+                let running = self.running.lock().await;
+                let ended = self.run_process(worker_config, &mut worker_configs).await;
+                drop(running);
+                let reports = self.reports.take();
+                if let Err(failure) = ended {
+                    self.pause_after_failure(reports, &failure).await;
+                }
             }
-        }
+        })
     }
 
     /// Shows the subscriptions in the last `reports` as failing, until the process may be started again.

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::replay::{self as api, Replay, ReplayProgress};
 use klamm_admin_api::to_json;
 use klamm_control_plane::controller::{self, Controller};
@@ -258,52 +259,61 @@ pub fn topics_of(replays: &Replays, request: &str) -> Result<ReplayTopics, Repla
 }
 
 /// Creates a replay of a user, or returns the existing one if the same request was made before.
-pub async fn create(
-    replays: &Rc<Replays>,
-    request: &str,
-    user: &Principal,
-) -> Result<Value, ReplayError> {
-    let topics = topics_of(replays, request)?;
-    let request: Value = serde_json::from_str(request).expect("its arguments were parsed");
-    let name = request["name"].as_str().unwrap_or_default().to_owned();
-    let request = request.to_string();
-    // Only the controller knows for sure that a topic is missing.
-    let image = replays.shard.image();
-    if replays.shard.is_controller() && image.replay(&name).is_none() {
-        let partition_count = |topic: &str| Some(image.topic(topic)?.partitions.len());
-        topics
-            .check(partition_count)
-            .map_err(ReplayError::Request)?;
-    }
-    let created = change(replays, |decider| {
-        decider.create_replay(&name, &request, user)
-    });
-    let replay = created.await?;
-    Ok(to_json(&describe(replays, &name, &replay)))
+pub fn create<'a>(
+    replays: &'a Rc<Replays>,
+    request: &'a str,
+    user: &'a Principal,
+) -> LocalBoxFuture<'a, Result<Value, ReplayError>> {
+    Box::pin(async move {
+        let topics = topics_of(replays, request)?;
+        let request: Value = serde_json::from_str(request).expect("its arguments were parsed");
+        let name = request["name"].as_str().unwrap_or_default().to_owned();
+        let request = request.to_string();
+        // Only the controller knows for sure that a topic is missing.
+        let image = replays.shard.image();
+        if replays.shard.is_controller() && image.replay(&name).is_none() {
+            let partition_count = |topic: &str| Some(image.topic(topic)?.partitions.len());
+            topics
+                .check(partition_count)
+                .map_err(ReplayError::Request)?;
+        }
+        let created = change(replays, |decider| {
+            decider.create_replay(&name, &request, user)
+        });
+        let replay = created.await?;
+        Ok(to_json(&describe(replays, &name, &replay)))
+    })
 }
 
 /// Resumes or pauses a replay.
-pub async fn set_state(
-    replays: &Rc<Replays>,
-    name: &str,
+pub fn set_state<'a>(
+    replays: &'a Rc<Replays>,
+    name: &'a str,
     state: ReplayState,
-) -> Result<Value, ReplayError> {
-    let moved = change(replays, |decider| {
-        decider.move_replay(name, state, String::new())
-    });
-    let replay = moved.await?;
-    reconcile(replays);
-    Ok(to_json(&describe(replays, name, &replay)))
+) -> LocalBoxFuture<'a, Result<Value, ReplayError>> {
+    Box::pin(async move {
+        let moved = change(replays, |decider| {
+            decider.move_replay(name, state, String::new())
+        });
+        let replay = moved.await?;
+        reconcile(replays);
+        Ok(to_json(&describe(replays, name, &replay)))
+    })
 }
 
 /// Stops and deletes a replay.
-pub async fn cancel(replays: &Rc<Replays>, name: &str) -> Result<Value, ReplayError> {
-    let replay = change(replays, |decider| decider.cancel_replay(name)).await?;
-    reconcile(replays);
-    Ok(to_json(&Replay {
-        state: api::ReplayState::Cancelled,
-        ..describe(replays, name, &replay)
-    }))
+pub fn cancel<'a>(
+    replays: &'a Rc<Replays>,
+    name: &'a str,
+) -> LocalBoxFuture<'a, Result<Value, ReplayError>> {
+    Box::pin(async move {
+        let replay = change(replays, |decider| decider.cancel_replay(name)).await?;
+        reconcile(replays);
+        Ok(to_json(&Replay {
+            state: api::ReplayState::Cancelled,
+            ..describe(replays, name, &replay)
+        }))
+    })
 }
 
 async fn change(

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::entropy;
 use klamm_metadata::controller::Decision;
@@ -101,53 +102,55 @@ pub fn check(controller: &Controller, options: &Options) -> Result<(), PushError
 
 /// Creates a subscription that begins at `starts`, or returns the existing one if the same request was
 /// made before.
-pub async fn create(
+pub fn create(
     controller: &Rc<Controller>,
     mut new: NewPush,
     starts: Vec<i64>,
-) -> Result<PushImage, PushError> {
-    let image = controller.shard.image();
-    let old = image.push(&new.name).map(|old| &**old);
-    let mut definition = old.map(definition_of).transpose()?.unwrap_or_default();
-    // The user may have copied the destination from the status, which masks its secrets.
-    if new.options.to == masked(&definition.options.to) {
-        new.options.to.clone_from(&definition.options.to);
-    }
-    if let Some(old) = old.filter(|_| !new.replaces) {
-        let is_repeated = definition.options == new.options
-            && credentials::open(&controller.shard, &definition).ok()
-                == Some(new.credentials.unwrap_or_default())
-            && definition.resets == new.has_start
-            && old.user == new.user;
-        return is_repeated.then(|| old.clone()).ok_or(PushError::Exists);
-    }
-    if old.is_none() && new.replaces {
-        return Err(PushError::Missing);
-    }
-    check_unmasked(&new.options)?;
-    update_credentials(controller, &mut definition, new.credentials, &new.options)?;
-    if old.is_none() {
-        definition.secret = new_secret(entropy::random_bytes());
-    }
-    if new.has_start || definition.options.topic != new.options.topic {
-        let topic = image
-            .topic(&new.options.topic)
-            .map(|topic| topic.id.to_string());
-        definition.topic_id = topic.unwrap_or_default();
-        definition.starts = starts;
-        // The group keeps its offsets. A new id lets the consumers recognise them as those of a predecessor.
-        definition.id = entropy::seed();
-        definition.resets = new.has_start;
-    }
-    definition.options = new.options;
-    let push = PushImage {
-        definition: to_json(&definition),
-        user: new.user,
-        pause: old.and_then(|old| old.pause.clone()),
-    };
-    replace(controller, &new.name, old, Some(push.clone())).await?;
-    dead_letter_topics::raise_size_limit(controller, &definition.options).await;
-    Ok(push)
+) -> LocalBoxFuture<'_, Result<PushImage, PushError>> {
+    Box::pin(async move {
+        let image = controller.shard.image();
+        let old = image.push(&new.name).map(|old| &**old);
+        let mut definition = old.map(definition_of).transpose()?.unwrap_or_default();
+        // The user may have copied the destination from the status, which masks its secrets.
+        if new.options.to == masked(&definition.options.to) {
+            new.options.to.clone_from(&definition.options.to);
+        }
+        if let Some(old) = old.filter(|_| !new.replaces) {
+            let is_repeated = definition.options == new.options
+                && credentials::open(&controller.shard, &definition).ok()
+                    == Some(new.credentials.unwrap_or_default())
+                && definition.resets == new.has_start
+                && old.user == new.user;
+            return is_repeated.then(|| old.clone()).ok_or(PushError::Exists);
+        }
+        if old.is_none() && new.replaces {
+            return Err(PushError::Missing);
+        }
+        check_unmasked(&new.options)?;
+        update_credentials(controller, &mut definition, new.credentials, &new.options)?;
+        if old.is_none() {
+            definition.secret = new_secret(entropy::random_bytes());
+        }
+        if new.has_start || definition.options.topic != new.options.topic {
+            let topic = image
+                .topic(&new.options.topic)
+                .map(|topic| topic.id.to_string());
+            definition.topic_id = topic.unwrap_or_default();
+            definition.starts = starts;
+            // The group keeps its offsets. A new id lets the consumers recognise them as those of a predecessor.
+            definition.id = entropy::seed();
+            definition.resets = new.has_start;
+        }
+        definition.options = new.options;
+        let push = PushImage {
+            definition: to_json(&definition),
+            user: new.user,
+            pause: old.and_then(|old| old.pause.clone()),
+        };
+        replace(controller, &new.name, old, Some(push.clone())).await?;
+        dead_letter_topics::raise_size_limit(controller, &definition.options).await;
+        Ok(push)
+    })
 }
 
 /// Stores the given credentials, or keeps the old ones. `definition` must still have its old options.
@@ -232,57 +235,72 @@ pub(super) async fn reseal_credentials(controller: &Rc<Controller>) {
 }
 
 /// Pauses a subscription for a reason, or resumes it.
-pub async fn set_pause(
-    controller: &Rc<Controller>,
-    name: &str,
+pub fn set_pause<'a>(
+    controller: &'a Rc<Controller>,
+    name: &'a str,
     pause: Option<String>,
-) -> Result<PushImage, PushError> {
-    let old = find(controller, name)?;
-    if pause.is_none()
-        && let Ok(definition) = definition_of(&old)
-    {
-        // A recovery may have lost the URL's secrets or the credentials. The endpoint would then refuse all records.
-        check_unmasked(&definition.options)?;
-        credentials::open(&controller.shard, &definition)?;
-    }
-    let push = PushImage {
-        pause,
-        ..old.clone()
-    };
-    replace(controller, name, Some(&old), Some(push.clone())).await?;
-    Ok(push)
+) -> LocalBoxFuture<'a, Result<PushImage, PushError>> {
+    Box::pin(async move {
+        let old = find(controller, name)?;
+        if pause.is_none()
+            && let Ok(definition) = definition_of(&old)
+        {
+            // A recovery may have lost the URL's secrets or the credentials. The endpoint would then refuse all records.
+            check_unmasked(&definition.options)?;
+            credentials::open(&controller.shard, &definition)?;
+        }
+        let push = PushImage {
+            pause,
+            ..old.clone()
+        };
+        replace(controller, name, Some(&old), Some(push.clone())).await?;
+        Ok(push)
+    })
 }
 
 /// Gives a subscription a new secret.
-pub async fn rotate(controller: &Rc<Controller>, name: &str) -> Result<PushImage, PushError> {
-    let until = controller.shard.clock.wall().millis() + OLD_SECRET_MS;
-    let rotated = update(controller, name, |definition| {
-        definition.previous_secret = Some((
-            std::mem::replace(&mut definition.secret, new_secret(entropy::random_bytes())),
-            until,
-        ));
-    });
-    rotated.await
+pub fn rotate<'a>(
+    controller: &'a Rc<Controller>,
+    name: &'a str,
+) -> LocalBoxFuture<'a, Result<PushImage, PushError>> {
+    Box::pin(async move {
+        let until = controller.shard.clock.wall().millis() + OLD_SECRET_MS;
+        let rotated = update(controller, name, |definition| {
+            definition.previous_secret = Some((
+                std::mem::replace(&mut definition.secret, new_secret(entropy::random_bytes())),
+                until,
+            ));
+        });
+        rotated.await
+    })
 }
 
 /// Starts a redrive of the dead letters below `ends`, which has an offset for each partition.
-pub async fn redrive(
-    controller: &Rc<Controller>,
-    name: &str,
+pub fn redrive<'a>(
+    controller: &'a Rc<Controller>,
+    name: &'a str,
     ends: Vec<i64>,
-) -> Result<PushImage, PushError> {
-    update(controller, name, |definition| {
-        definition.redrive_topic_id = dead_letter_topic_id(&controller.shard.image(), definition);
-        definition.redrive_ends = ends;
+) -> LocalBoxFuture<'a, Result<PushImage, PushError>> {
+    Box::pin(async move {
+        update(controller, name, |definition| {
+            definition.redrive_topic_id =
+                dead_letter_topic_id(&controller.shard.image(), definition);
+            definition.redrive_ends = ends;
+        })
+        .await
     })
-    .await
 }
 
 /// Deletes a subscription, and returns it.
-pub async fn delete(controller: &Rc<Controller>, name: &str) -> Result<PushImage, PushError> {
-    let old = find(controller, name)?;
-    replace(controller, name, Some(&old), None).await?;
-    Ok(old)
+pub fn delete<'a>(
+    controller: &'a Rc<Controller>,
+    name: &'a str,
+) -> LocalBoxFuture<'a, Result<PushImage, PushError>> {
+    Box::pin(async move {
+        let old = find(controller, name)?;
+        replace(controller, name, Some(&old), None).await?;
+        Ok(old)
+    })
 }
 
 /// Finds a subscription. Only the controller knows for sure that there is none.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::{SourceQuota, SourceSettings};
 use klamm_mirror::fence::BACKUP_SETTING;
@@ -25,6 +26,9 @@ use klamm_protocol::messages::text_of;
 
 use crate::error::printable;
 use crate::{Address, Source, SourceError};
+
+/// The settings of each topic or group, or why the source has refused them.
+type SettingsByName = BTreeMap<String, Result<SourceSettings, SourceError>>;
 
 /// The value in a filter of ACLs that matches everything.
 const ANY: i8 = 1;
@@ -66,33 +70,35 @@ fn describe(kind: i8, names: &[String]) -> DescribeConfigsRequest {
 
 impl Source {
     /// The effective settings of each topic, according to `broker`, or to any broker if that is `None`.
-    pub async fn settings(
-        &self,
-        broker: Option<&Address>,
-        topics: &[String],
-    ) -> Result<BTreeMap<String, Result<SourceSettings, SourceError>>, SourceError> {
-        self.settings_of_kind(TOPIC_RESOURCE, broker, topics).await
+    pub fn settings<'a>(
+        &'a self,
+        broker: Option<&'a Address>,
+        topics: &'a [String],
+    ) -> LocalBoxFuture<'a, Result<SettingsByName, SourceError>> {
+        Box::pin(async move { self.settings_of_kind(TOPIC_RESOURCE, broker, topics).await })
     }
 
     /// The effective settings of each group. Kafka has them since 4.0.
-    pub async fn group_settings(
-        &self,
-        groups: &[String],
-    ) -> Result<BTreeMap<String, Result<SourceSettings, SourceError>>, SourceError> {
-        self.settings_of_kind(GROUP_RESOURCE, None, groups).await
+    pub fn group_settings<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> LocalBoxFuture<'a, Result<SettingsByName, SourceError>> {
+        Box::pin(async move { self.settings_of_kind(GROUP_RESOURCE, None, groups).await })
     }
 
     /// The groups that have settings of their own, also if they have never run. Kafka lists them since 4.1.
-    pub async fn configured_groups(&self) -> Result<Vec<String>, SourceError> {
-        let request =
-            |_| ListConfigResourcesRequest::default().with_resource_types(vec![GROUP_RESOURCE]);
-        let response = self.call_any(request).await?;
-        SourceError::check(response.error_code, None)?;
-        Ok(response
-            .config_resources
-            .iter()
-            .map(|group| group.resource_name.to_string())
-            .collect())
+    pub fn configured_groups(&self) -> LocalBoxFuture<'_, Result<Vec<String>, SourceError>> {
+        Box::pin(async move {
+            let request =
+                |_| ListConfigResourcesRequest::default().with_resource_types(vec![GROUP_RESOURCE]);
+            let response = self.call_any(request).await?;
+            SourceError::check(response.error_code, None)?;
+            Ok(response
+                .config_resources
+                .iter()
+                .map(|group| group.resource_name.to_string())
+                .collect())
+        })
     }
 
     async fn settings_of_kind(
@@ -100,7 +106,7 @@ impl Source {
         kind: i8,
         broker: Option<&Address>,
         names: &[String],
-    ) -> Result<BTreeMap<String, Result<SourceSettings, SourceError>>, SourceError> {
+    ) -> Result<SettingsByName, SourceError> {
         let mut by_name = BTreeMap::from_iter(
             names
                 .iter()
@@ -137,157 +143,173 @@ impl Source {
     }
 
     /// Gives each topic a value for one setting; `None` removes it. Topics that no longer exist are left out.
-    pub async fn configure(
-        &self,
-        setting: &str,
-        values: &[(String, Option<String>)],
-    ) -> Result<(), SourceError> {
-        for chunk in values.chunks(TOPICS_AT_ONCE) {
-            let resource = |(topic, value): &(String, Option<String>)| {
-                let change = AlterableConfig::default()
-                    .with_name(text_of(setting))
-                    .with_value(value.as_deref().map(text_of));
-                let change = change.with_config_operation(operation_for(value.as_ref()));
-                AlterConfigsResource::default()
-                    .with_resource_type(TOPIC_RESOURCE)
-                    .with_resource_name(text_of(topic))
-                    .with_configs(vec![change])
-            };
-            let request = |_| {
-                IncrementalAlterConfigsRequest::default()
-                    .with_resources(chunk.iter().map(resource).collect())
-            };
-            let results = self.call_any(request).await?.responses;
-            let mut existing = results
-                .iter()
-                .filter(|result| result.error_code != ErrorCode::UnknownTopicOrPartition.code());
-            existing.try_for_each(|result| {
-                SourceError::check(result.error_code, result.error_message.as_deref())
-            })?;
-        }
-        Ok(())
+    pub fn configure<'a>(
+        &'a self,
+        setting: &'a str,
+        values: &'a [(String, Option<String>)],
+    ) -> LocalBoxFuture<'a, Result<(), SourceError>> {
+        Box::pin(async move {
+            for chunk in values.chunks(TOPICS_AT_ONCE) {
+                let resource = |(topic, value): &(String, Option<String>)| {
+                    let change = AlterableConfig::default()
+                        .with_name(text_of(setting))
+                        .with_value(value.as_deref().map(text_of));
+                    let change = change.with_config_operation(operation_for(value.as_ref()));
+                    AlterConfigsResource::default()
+                        .with_resource_type(TOPIC_RESOURCE)
+                        .with_resource_name(text_of(topic))
+                        .with_configs(vec![change])
+                };
+                let request = |_| {
+                    IncrementalAlterConfigsRequest::default()
+                        .with_resources(chunk.iter().map(resource).collect())
+                };
+                let results = self.call_any(request).await?.responses;
+                let mut existing = results.iter().filter(|result| {
+                    result.error_code != ErrorCode::UnknownTopicOrPartition.code()
+                });
+                existing.try_for_each(|result| {
+                    SourceError::check(result.error_code, result.error_message.as_deref())
+                })?;
+            }
+            Ok(())
+        })
     }
 
     /// All ACLs, according to `broker`, or to any broker. Returns `None` if the source has no authorizer.
-    pub async fn acls(
-        &self,
-        broker: Option<&Address>,
-    ) -> Result<Option<Vec<AclEntry>>, SourceError> {
-        let request = |_| {
-            let filter = DescribeAclsRequest::default()
-                .with_resource_type_filter(ANY)
-                .with_pattern_type_filter(ANY);
-            filter
-                .with_operation(ANY)
-                .with_permission_type(ANY)
-                .with_resource_name_filter(None)
-                .with_principal_filter(None)
-                .with_host_filter(None)
-        };
-        let response = match broker {
-            Some(address) => self.call(address, request).await,
-            None => self.call_any(request).await,
-        };
-        let response = match response {
-            Err(SourceError::Unsupported(_)) => return Ok(None),
-            Ok(response) if response.error_code == ErrorCode::SecurityDisabled.code() => {
-                return Ok(None);
-            }
-            response => response?,
-        };
-        SourceError::check(response.error_code, response.error_message.as_deref())?;
-        let acls = response.resources.iter().flat_map(|resource| {
-            resource.acls.iter().map(|acl| AclEntry {
-                resource_type: resource.resource_type,
-                pattern_type: resource.pattern_type,
-                name: resource.resource_name.to_string(),
-                principal: acl.principal.to_string(),
-                host: acl.host.to_string(),
-                operation: acl.operation,
-                permission: acl.permission_type,
-            })
-        });
-        Ok(Some(acls.collect()))
+    pub fn acls<'a>(
+        &'a self,
+        broker: Option<&'a Address>,
+    ) -> LocalBoxFuture<'a, Result<Option<Vec<AclEntry>>, SourceError>> {
+        Box::pin(async move {
+            let request = |_| {
+                let filter = DescribeAclsRequest::default()
+                    .with_resource_type_filter(ANY)
+                    .with_pattern_type_filter(ANY);
+                filter
+                    .with_operation(ANY)
+                    .with_permission_type(ANY)
+                    .with_resource_name_filter(None)
+                    .with_principal_filter(None)
+                    .with_host_filter(None)
+            };
+            let response = match broker {
+                Some(address) => self.call(address, request).await,
+                None => self.call_any(request).await,
+            };
+            let response = match response {
+                Err(SourceError::Unsupported(_)) => return Ok(None),
+                Ok(response) if response.error_code == ErrorCode::SecurityDisabled.code() => {
+                    return Ok(None);
+                }
+                response => response?,
+            };
+            SourceError::check(response.error_code, response.error_message.as_deref())?;
+            let acls = response.resources.iter().flat_map(|resource| {
+                resource.acls.iter().map(|acl| AclEntry {
+                    resource_type: resource.resource_type,
+                    pattern_type: resource.pattern_type,
+                    name: resource.resource_name.to_string(),
+                    principal: acl.principal.to_string(),
+                    host: acl.host.to_string(),
+                    operation: acl.operation,
+                    permission: acl.permission_type,
+                })
+            });
+            Ok(Some(acls.collect()))
+        })
     }
 
     /// Creates ACLs.
-    pub async fn add_acls(&self, acls: &[AclEntry]) -> Result<(), SourceError> {
-        if acls.is_empty() {
-            return Ok(());
-        }
-        let creation = |acl: &AclEntry| {
-            let resource = AclCreation::default()
-                .with_resource_type(acl.resource_type)
-                .with_resource_pattern_type(acl.pattern_type);
-            let named = resource
-                .with_resource_name(text_of(&acl.name))
-                .with_principal(text_of(&acl.principal))
-                .with_host(text_of(&acl.host));
-            named
-                .with_operation(acl.operation)
-                .with_permission_type(acl.permission)
-        };
-        let response = self
-            .call_any(|_| {
-                CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect())
+    pub fn add_acls<'a>(
+        &'a self,
+        acls: &'a [AclEntry],
+    ) -> LocalBoxFuture<'a, Result<(), SourceError>> {
+        Box::pin(async move {
+            if acls.is_empty() {
+                return Ok(());
+            }
+            let creation = |acl: &AclEntry| {
+                let resource = AclCreation::default()
+                    .with_resource_type(acl.resource_type)
+                    .with_resource_pattern_type(acl.pattern_type);
+                let named = resource
+                    .with_resource_name(text_of(&acl.name))
+                    .with_principal(text_of(&acl.principal))
+                    .with_host(text_of(&acl.host));
+                named
+                    .with_operation(acl.operation)
+                    .with_permission_type(acl.permission)
+            };
+            let response = self
+                .call_any(|_| {
+                    CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect())
+                })
+                .await?;
+            response.results.iter().try_for_each(|result| {
+                SourceError::check(result.error_code, result.error_message.as_deref())
             })
-            .await?;
-        response.results.iter().try_for_each(|result| {
-            SourceError::check(result.error_code, result.error_message.as_deref())
         })
     }
 
     /// Deletes exactly these ACLs.
-    pub async fn remove_acls(&self, acls: &[AclEntry]) -> Result<(), SourceError> {
-        if acls.is_empty() {
-            return Ok(());
-        }
-        let filter = |acl: &AclEntry| {
-            let text = |text: &str| Some(text_of(text));
-            let resource = DeleteAclsFilter::default()
-                .with_resource_type_filter(acl.resource_type)
-                .with_pattern_type_filter(acl.pattern_type);
-            let named = resource
-                .with_resource_name_filter(text(&acl.name))
-                .with_principal_filter(text(&acl.principal))
-                .with_host_filter(text(&acl.host));
-            named
-                .with_operation(acl.operation)
-                .with_permission_type(acl.permission)
-        };
-        let response = self
-            .call_any(|_| {
-                DeleteAclsRequest::default().with_filters(acls.iter().map(filter).collect())
+    pub fn remove_acls<'a>(
+        &'a self,
+        acls: &'a [AclEntry],
+    ) -> LocalBoxFuture<'a, Result<(), SourceError>> {
+        Box::pin(async move {
+            if acls.is_empty() {
+                return Ok(());
+            }
+            let filter = |acl: &AclEntry| {
+                let text = |text: &str| Some(text_of(text));
+                let resource = DeleteAclsFilter::default()
+                    .with_resource_type_filter(acl.resource_type)
+                    .with_pattern_type_filter(acl.pattern_type);
+                let named = resource
+                    .with_resource_name_filter(text(&acl.name))
+                    .with_principal_filter(text(&acl.principal))
+                    .with_host_filter(text(&acl.host));
+                named
+                    .with_operation(acl.operation)
+                    .with_permission_type(acl.permission)
+            };
+            let response = self
+                .call_any(|_| {
+                    DeleteAclsRequest::default().with_filters(acls.iter().map(filter).collect())
+                })
+                .await?;
+            response.filter_results.iter().try_for_each(|result| {
+                SourceError::check(result.error_code, result.error_message.as_deref())
             })
-            .await?;
-        response.filter_results.iter().try_for_each(|result| {
-            SourceError::check(result.error_code, result.error_message.as_deref())
         })
     }
 
     /// All quotas.
-    pub async fn quotas(&self) -> Result<Vec<SourceQuota>, SourceError> {
-        let response = self
-            .call_any(|_| DescribeClientQuotasRequest::default())
-            .await?;
-        SourceError::check(response.error_code, response.error_message.as_deref())?;
-        let quotas = response.entries.iter().flatten().map(|entry| SourceQuota {
-            entity: entry
-                .entity
-                .iter()
-                .map(|part| {
-                    (
-                        part.entity_type.to_string(),
-                        part.entity_name.as_ref().map(ToString::to_string),
-                    )
-                })
-                .collect(),
-            limits: entry
-                .values
-                .iter()
-                .map(|limit| (printable(&limit.key), limit.value))
-                .collect(),
-        });
-        Ok(quotas.collect())
+    pub fn quotas(&self) -> LocalBoxFuture<'_, Result<Vec<SourceQuota>, SourceError>> {
+        Box::pin(async move {
+            let response = self
+                .call_any(|_| DescribeClientQuotasRequest::default())
+                .await?;
+            SourceError::check(response.error_code, response.error_message.as_deref())?;
+            let quotas = response.entries.iter().flatten().map(|entry| SourceQuota {
+                entity: entry
+                    .entity
+                    .iter()
+                    .map(|part| {
+                        (
+                            part.entity_type.to_string(),
+                            part.entity_name.as_ref().map(ToString::to_string),
+                        )
+                    })
+                    .collect(),
+                limits: entry
+                    .values
+                    .iter()
+                    .map(|limit| (printable(&limit.key), limit.value))
+                    .collect(),
+            });
+            Ok(quotas.collect())
+        })
     }
 }

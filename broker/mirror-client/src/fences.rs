@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::{BACKUP_SETTING, SIZE_SETTING, with_backup};
 use klamm_protocol::ErrorCode;
@@ -14,52 +15,69 @@ pub type SizeLimits = BTreeMap<String, Option<String>>;
 impl Source {
     /// Fences topics. Their limits are backed up at the source first, so that a fence can be lifted without this
     /// cluster at any moment.
-    pub async fn set_size_fences(&self, limits: &SizeLimits) -> Result<(), SourceError> {
-        let topics = self
-            .existing_settings(&Vec::from_iter(limits.keys().cloned()))
-            .await?;
-        self.write_backups(&topics, limits).await?;
-        let fences = topics
-            .into_iter()
-            .map(|(name, settings)| (name, Some(settings.size_fence().to_string())));
-        self.configure(SIZE_SETTING, &Vec::from_iter(fences)).await
+    pub fn set_size_fences<'a>(
+        &'a self,
+        limits: &'a SizeLimits,
+    ) -> LocalBoxFuture<'a, Result<(), SourceError>> {
+        Box::pin(async move {
+            let topics = self
+                .existing_settings(&Vec::from_iter(limits.keys().cloned()))
+                .await?;
+            self.write_backups(&topics, limits).await?;
+            let fences = topics
+                .into_iter()
+                .map(|(name, settings)| (name, Some(settings.size_fence().to_string())));
+            self.configure(SIZE_SETTING, &Vec::from_iter(fences)).await
+        })
     }
 
     /// Restores the topics' limits. The backups are removed afterwards, so that no fence is left without one.
-    pub async fn lift_size_fences(&self, limits: &SizeLimits) -> Result<(), SourceError> {
-        // Do not check for the fence first: the broker that answers may not have applied it yet.
-        let lifted = self
-            .configure(SIZE_SETTING, &Vec::from_iter(limits.clone()))
-            .await;
-        let mut topics = self
-            .existing_settings(&Vec::from_iter(limits.keys().cloned()))
-            .await?;
-        // The source may have refused only some of the topics.
-        topics.retain(|_, settings| lifted.is_ok() || !settings.has_size_fence());
-        lifted.and(self.write_backups(&topics, &SizeLimits::new()).await)
+    pub fn lift_size_fences<'a>(
+        &'a self,
+        limits: &'a SizeLimits,
+    ) -> LocalBoxFuture<'a, Result<(), SourceError>> {
+        Box::pin(async move {
+            // Do not check for the fence first: the broker that answers may not have applied it yet.
+            let lifted = self
+                .configure(SIZE_SETTING, &Vec::from_iter(limits.clone()))
+                .await;
+            let mut topics = self
+                .existing_settings(&Vec::from_iter(limits.keys().cloned()))
+                .await?;
+            // The source may have refused only some of the topics.
+            topics.retain(|_, settings| lifted.is_ok() || !settings.has_size_fence());
+            lifted.and(self.write_backups(&topics, &SizeLimits::new()).await)
+        })
     }
 
     /// Removes the backups of topics whose fences are lifted.
-    pub async fn remove_size_backups(&self, topics: &[String]) -> Result<(), SourceError> {
-        self.write_backups(&self.existing_settings(topics).await?, &SizeLimits::new())
-            .await
+    pub fn remove_size_backups<'a>(
+        &'a self,
+        topics: &'a [String],
+    ) -> LocalBoxFuture<'a, Result<(), SourceError>> {
+        Box::pin(async move {
+            self.write_backups(&self.existing_settings(topics).await?, &SizeLimits::new())
+                .await
+        })
     }
 
     /// The settings of those topics that still exist.
-    pub async fn existing_settings(
-        &self,
-        topics: &[String],
-    ) -> Result<BTreeMap<String, SourceSettings>, SourceError> {
-        let mut existing = BTreeMap::new();
-        for (name, settings) in self.settings(None, topics).await? {
-            match settings {
-                Err(SourceError::Refused(ErrorCode::UnknownTopicOrPartition, _)) => {}
-                settings => {
-                    existing.insert(name, settings?);
+    pub fn existing_settings<'a>(
+        &'a self,
+        topics: &'a [String],
+    ) -> LocalBoxFuture<'a, Result<BTreeMap<String, SourceSettings>, SourceError>> {
+        Box::pin(async move {
+            let mut existing = BTreeMap::new();
+            for (name, settings) in self.settings(None, topics).await? {
+                match settings {
+                    Err(SourceError::Refused(ErrorCode::UnknownTopicOrPartition, _)) => {}
+                    settings => {
+                        existing.insert(name, settings?);
+                    }
                 }
             }
-        }
-        Ok(existing)
+            Ok(existing)
+        })
     }
 
     async fn write_backups(

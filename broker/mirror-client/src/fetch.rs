@@ -4,6 +4,7 @@ mod session;
 
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_mirror::following::SourceBatches;
 use klamm_model::{LeaderEpoch, Offset};
 use klamm_protocol::ErrorCode;
@@ -74,33 +75,38 @@ pub struct FetchReply {
 
 impl Connection {
     /// Fetches as a consumer. The broker fills its response in the order of the partitions.
-    pub async fn fetch(&mut self, spec: &FetchSpec) -> Result<FetchReply, SourceError> {
-        self.send_fetch(spec.request(&spec.partitions)).await
+    pub fn fetch<'a>(
+        &'a mut self,
+        spec: &'a FetchSpec,
+    ) -> LocalBoxFuture<'a, Result<FetchReply, SourceError>> {
+        Box::pin(async move { self.send_fetch(spec.request(&spec.partitions)).await })
     }
 
     /// Like [`fetch`](Self::fetch), but only the partitions that have changed cross the network. The returned reply
     /// has all partitions.
-    pub async fn fetch_in_session(
-        &mut self,
-        session: &mut FetchSession,
-        spec: &FetchSpec,
-    ) -> Result<FetchReply, SourceError> {
-        if self.version::<FetchRequest>()? < SESSIONS_FROM {
-            return self.fetch(spec).await;
-        }
-        let mut reply = match self.send_fetch(session.request(spec)).await {
-            // The broker has evicted the session from its cache.
-            Err(SourceError::Refused(
-                ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch,
-                _,
-            )) => {
-                *session = FetchSession::default();
-                self.send_fetch(session.request(spec)).await?
+    pub fn fetch_in_session<'a>(
+        &'a mut self,
+        session: &'a mut FetchSession,
+        spec: &'a FetchSpec,
+    ) -> LocalBoxFuture<'a, Result<FetchReply, SourceError>> {
+        Box::pin(async move {
+            if self.version::<FetchRequest>()? < SESSIONS_FROM {
+                return self.fetch(spec).await;
             }
-            reply => reply?,
-        };
-        session.complete(&mut reply);
-        Ok(reply)
+            let mut reply = match self.send_fetch(session.request(spec)).await {
+                // The broker has evicted the session from its cache.
+                Err(SourceError::Refused(
+                    ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch,
+                    _,
+                )) => {
+                    *session = FetchSession::default();
+                    self.send_fetch(session.request(spec)).await?
+                }
+                reply => reply?,
+            };
+            session.complete(&mut reply);
+            Ok(reply)
+        })
     }
 
     async fn send_fetch(&mut self, request: FetchRequest) -> Result<FetchReply, SourceError> {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use klamm_mirror::handover::{GroupSide, OffsetKind, Offsets};
 use klamm_model::{ByteReader, TopicName};
 use klamm_protocol::ErrorCode;
@@ -49,31 +49,38 @@ pub struct GroupList {
 
 impl Source {
     /// The groups that the user may see.
-    pub async fn groups(&self) -> Result<Vec<ListedGroup>, SourceError> {
-        let list = self.reachable_groups(Duration::MAX).await?;
-        list.failure.map_or(Ok(list.groups), Err)
+    pub fn groups(&self) -> LocalBoxFuture<'_, Result<Vec<ListedGroup>, SourceError>> {
+        Box::pin(async move {
+            let list = self.reachable_groups(Duration::MAX).await?;
+            list.failure.map_or(Ok(list.groups), Err)
+        })
     }
 
     /// The groups of the coordinators that answer within `limit`.
-    pub async fn reachable_groups(&self, limit: Duration) -> Result<GroupList, SourceError> {
-        let brokers = self.metadata(Some(&[])).await?.brokers;
-        let requests = brokers.values().map(async |address| {
-            let listed = tokio::time::timeout(limit, self.groups_of(address)).await;
-            listed.unwrap_or_else(|_| {
-                Err(SourceError::Interrupted(
-                    address.clone(),
-                    "timed out".to_owned(),
-                ))
-            })
-        });
-        let mut list = GroupList::default();
-        for listed in join_all(requests).await {
-            match listed {
-                Ok(groups) => list.groups.extend(groups),
-                Err(error) => list.failure = Some(error),
+    pub fn reachable_groups(
+        &self,
+        limit: Duration,
+    ) -> LocalBoxFuture<'_, Result<GroupList, SourceError>> {
+        Box::pin(async move {
+            let brokers = self.metadata(Some(&[])).await?.brokers;
+            let requests = brokers.values().map(async |address| {
+                let listed = tokio::time::timeout(limit, self.groups_of(address)).await;
+                listed.unwrap_or_else(|_| {
+                    Err(SourceError::Interrupted(
+                        address.clone(),
+                        "timed out".to_owned(),
+                    ))
+                })
+            });
+            let mut list = GroupList::default();
+            for listed in join_all(requests).await {
+                match listed {
+                    Ok(groups) => list.groups.extend(groups),
+                    Err(error) => list.failure = Some(error),
+                }
             }
-        }
-        Ok(list)
+            Ok(list)
+        })
     }
 
     async fn groups_of(&self, coordinator: &Address) -> Result<Vec<ListedGroup>, SourceError> {
@@ -103,41 +110,45 @@ impl Source {
     /// last commit of its last member.
     ///
     /// `listed` is the group's entry in a recent list, which saves requests.
-    pub async fn group(
-        &self,
-        id: &str,
-        listed: Option<&ListedGroup>,
-    ) -> Result<GroupSide, SourceError> {
-        let coordinator = match listed {
-            Some(listed) => listed.coordinator.clone(),
-            None => self.coordinator(id).await?,
-        };
-        let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text_of(id))]);
-        let mut response = self.call(&coordinator, |_| request).await?;
-        let described = response.groups.pop().ok_or_else(SourceError::incomplete)?;
-        let mut group = classic_members(&described);
-        let is_classic = described.error_code != ErrorCode::GroupIdNotFound.code()
-            && described.group_state.as_str() != "Dead";
-        if is_classic {
-            SourceError::check(described.error_code, None)?;
-        } else {
-            // DescribeGroups only knows classic groups. ListGroups has the state of all types.
-            let listed = match listed {
-                Some(listed) => Some(listed.clone()),
-                None => self.find_listed(&coordinator, id).await?,
+    pub fn group<'a>(
+        &'a self,
+        id: &'a str,
+        listed: Option<&'a ListedGroup>,
+    ) -> LocalBoxFuture<'a, Result<GroupSide, SourceError>> {
+        Box::pin(async move {
+            let coordinator = match listed {
+                Some(listed) => listed.coordinator.clone(),
+                None => self.coordinator(id).await?,
             };
-            group.has_members = listed.as_ref().is_some_and(|listed| listed.has_members);
-            match listed {
-                Some(listed) if listed.kind == "share" => return self.share_group(&listed).await,
-                Some(listed) if listed.kind == "consumer" && listed.has_members => {
-                    group
-                        .assigned
-                        .extend(self.topics_of_consumer_group(&listed).await?);
+            let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text_of(id))]);
+            let mut response = self.call(&coordinator, |_| request).await?;
+            let described = response.groups.pop().ok_or_else(SourceError::incomplete)?;
+            let mut group = classic_members(&described);
+            let is_classic = described.error_code != ErrorCode::GroupIdNotFound.code()
+                && described.group_state.as_str() != "Dead";
+            if is_classic {
+                SourceError::check(described.error_code, None)?;
+            } else {
+                // DescribeGroups only knows classic groups. ListGroups has the state of all types.
+                let listed = match listed {
+                    Some(listed) => Some(listed.clone()),
+                    None => self.find_listed(&coordinator, id).await?,
+                };
+                group.has_members = listed.as_ref().is_some_and(|listed| listed.has_members);
+                match listed {
+                    Some(listed) if listed.kind == "share" => {
+                        return self.share_group(&listed).await;
+                    }
+                    Some(listed) if listed.kind == "consumer" && listed.has_members => {
+                        group
+                            .assigned
+                            .extend(self.topics_of_consumer_group(&listed).await?);
+                    }
+                    _ => {}
                 }
-                _ => {}
             }
-        }
-        self.with_offsets(&coordinator, id, group).await
+            self.with_offsets(&coordinator, id, group).await
+        })
     }
 
     async fn find_listed(
@@ -225,38 +236,40 @@ impl Source {
     }
 
     /// Commits offsets for a group without members.
-    pub async fn commit(
-        &self,
-        id: &str,
+    pub fn commit<'a>(
+        &'a self,
+        id: &'a str,
         kind: OffsetKind,
-        offsets: &Offsets,
-    ) -> Result<(), SourceError> {
-        if kind == OffsetKind::ShareStart {
-            return self.set_share_starts(id, offsets).await;
-        }
-        let topics = offsets.iter().map(|(topic, offsets)| {
-            let partitions = offsets.iter().map(|(index, (offset, metadata))| {
-                let partition =
-                    OffsetCommitRequestPartition::default().with_partition_index(*index);
-                partition
-                    .with_committed_offset(*offset)
-                    .with_committed_metadata(Some(text_of(metadata)))
+        offsets: &'a Offsets,
+    ) -> LocalBoxFuture<'a, Result<(), SourceError>> {
+        Box::pin(async move {
+            if kind == OffsetKind::ShareStart {
+                return self.set_share_starts(id, offsets).await;
+            }
+            let topics = offsets.iter().map(|(topic, offsets)| {
+                let partitions = offsets.iter().map(|(index, (offset, metadata))| {
+                    let partition =
+                        OffsetCommitRequestPartition::default().with_partition_index(*index);
+                    partition
+                        .with_committed_offset(*offset)
+                        .with_committed_metadata(Some(text_of(metadata)))
+                });
+                OffsetCommitRequestTopic::default()
+                    .with_name(name_of(topic))
+                    .with_partitions(partitions.collect())
             });
-            OffsetCommitRequestTopic::default()
-                .with_name(name_of(topic))
-                .with_partitions(partitions.collect())
-        });
-        let request = OffsetCommitRequest::default()
-            .with_group_id(GroupId(text_of(id)))
-            .with_topics(topics.collect());
-        let response = self.call(&self.coordinator(id).await?, |_| request).await?;
-        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        partitions.try_for_each(|partition| {
-            let has_members = partition.error_code == ErrorCode::UnknownMemberId.code();
-            SourceError::check(
-                partition.error_code,
-                has_members.then_some("the group has members there"),
-            )
+            let request = OffsetCommitRequest::default()
+                .with_group_id(GroupId(text_of(id)))
+                .with_topics(topics.collect());
+            let response = self.call(&self.coordinator(id).await?, |_| request).await?;
+            let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+            partitions.try_for_each(|partition| {
+                let has_members = partition.error_code == ErrorCode::UnknownMemberId.code();
+                SourceError::check(
+                    partition.error_code,
+                    has_members.then_some("the group has members there"),
+                )
+            })
         })
     }
 }

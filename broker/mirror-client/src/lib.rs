@@ -25,6 +25,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::mirror::{SourceAccess, SourceSecrets};
 use klamm_protocol::foreign::ForeignRequest;
 use tokio::time::Instant;
@@ -101,8 +102,11 @@ impl Source {
     }
 
     /// Opens a connection that the caller keeps.
-    pub async fn connect(&self, address: &Address) -> Result<Connection, SourceError> {
-        self.dialer.connect(address).await
+    pub fn connect<'a>(
+        &'a self,
+        address: &'a Address,
+    ) -> LocalBoxFuture<'a, Result<Connection, SourceError>> {
+        Box::pin(async move { self.dialer.connect(address).await })
     }
 
     /// Uses a connection, which is kept for later unless the work fails or is cancelled.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use klamm_model::{LeaderEpoch, TopicId, TopicName};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
@@ -135,8 +135,11 @@ impl SourceTopic {
 
 impl Source {
     /// Asks for the metadata of some topics, or of all that the user may see.
-    pub async fn metadata(&self, topics: Option<&[String]>) -> Result<SourceMetadata, SourceError> {
-        self.request_metadata(topics, Operations::Omit).await
+    pub fn metadata<'a>(
+        &'a self,
+        topics: Option<&'a [String]>,
+    ) -> LocalBoxFuture<'a, Result<SourceMetadata, SourceError>> {
+        Box::pin(async move { self.request_metadata(topics, Operations::Omit).await })
     }
 
     pub(crate) async fn request_metadata(
@@ -187,22 +190,27 @@ impl Source {
     }
 
     /// The route to each partition's leader. The source is asked only about topics that are not cached.
-    pub async fn routes(&self, partitions: &[PartitionKey]) -> Vec<Result<Route, SourceError>> {
-        let topics = self.cached_or_fetched_topics(partitions).await;
-        let route = |(name, index): &PartitionKey| {
-            let topic = topics[name].clone()?;
-            let route = match usize::try_from(*index)
-                .ok()
-                .and_then(|index| topic.leaders.get(index))
-            {
-                None => Err(ErrorCode::UnknownTopicOrPartition),
-                Some(leader) => leader.clone().ok_or(ErrorCode::LeaderNotAvailable),
+    pub fn routes<'a>(
+        &'a self,
+        partitions: &'a [PartitionKey],
+    ) -> LocalBoxFuture<'a, Vec<Result<Route, SourceError>>> {
+        Box::pin(async move {
+            let topics = self.cached_or_fetched_topics(partitions).await;
+            let route = |(name, index): &PartitionKey| {
+                let topic = topics[name].clone()?;
+                let route = match usize::try_from(*index)
+                    .ok()
+                    .and_then(|index| topic.leaders.get(index))
+                {
+                    None => Err(ErrorCode::UnknownTopicOrPartition),
+                    Some(leader) => leader.clone().ok_or(ErrorCode::LeaderNotAvailable),
+                };
+                route
+                    .map_err(|code| SourceError::Refused(code, None))
+                    .inspect_err(|_| self.invalidate_routes(name))
             };
-            route
-                .map_err(|code| SourceError::Refused(code, None))
-                .inspect_err(|_| self.invalidate_routes(name))
-        };
-        partitions.iter().map(route).collect()
+            partitions.iter().map(route).collect()
+        })
     }
 
     async fn cached_or_fetched_topics(

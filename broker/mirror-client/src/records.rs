@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_mirror::following::{OFFSET_MAX, SourceBatches};
 use klamm_model::{Offset, Timestamp};
 use klamm_protocol::OffsetSpec;
@@ -52,101 +53,111 @@ pub(crate) fn offset_of(number: i64) -> Option<Offset> {
 impl Source {
     /// Reads one partition: up to `bytes`, and at least one batch. If there is none from `from` on, that takes
     /// [`SLOW_READ_MS`].
-    pub async fn read(
-        &self,
-        key: &PartitionKey,
+    pub fn read<'a>(
+        &'a self,
+        key: &'a PartitionKey,
         from: Offset,
         bytes: i32,
         is_committed: bool,
-    ) -> Result<FetchedPartition, SourceError> {
-        let read = self.call_leaders(std::slice::from_ref(key), async |address, routed| {
-            let partitions = vec![FetchPosition {
-                key: key.clone(),
-                offset: from,
-                leader_epoch: routed[0].leader_epoch,
-            }];
-            let mut spec = FetchSpec {
-                partitions,
-                partition_bytes: bytes,
-                bytes,
-                wait_ms: SLOW_READ_MS,
-                is_committed,
-            };
-            let started_at = Instant::now();
-            while started_at.elapsed() < THROTTLED_READ_TIMEOUT {
-                let reply = self
-                    .with_connection(address, async |connection| connection.fetch(&spec).await)
-                    .await?;
-                if !reply.pause.is_zero() {
-                    tokio::time::sleep(reply.pause).await;
+    ) -> LocalBoxFuture<'a, Result<FetchedPartition, SourceError>> {
+        Box::pin(async move {
+            let read = self.call_leaders(std::slice::from_ref(key), async |address, routed| {
+                let partitions = vec![FetchPosition {
+                    key: key.clone(),
+                    offset: from,
+                    leader_epoch: routed[0].leader_epoch,
+                }];
+                let mut spec = FetchSpec {
+                    partitions,
+                    partition_bytes: bytes,
+                    bytes,
+                    wait_ms: SLOW_READ_MS,
+                    is_committed,
+                };
+                let started_at = Instant::now();
+                while started_at.elapsed() < THROTTLED_READ_TIMEOUT {
+                    let reply = self
+                        .with_connection(address, async |connection| connection.fetch(&spec).await)
+                        .await?;
+                    if !reply.pause.is_zero() {
+                        tokio::time::sleep(reply.pause).await;
+                    }
+                    if !reply.is_throttled() {
+                        return Ok(reply.partitions);
+                    }
+                    spec.bytes = (spec.bytes / 2).max(1);
                 }
-                if !reply.is_throttled() {
-                    return Ok(reply.partitions);
-                }
-                spec.bytes = (spec.bytes / 2).max(1);
-            }
-            Err(SourceError::Throttled)
-        });
-        read.await.remove(0)
+                Err(SourceError::Throttled)
+            });
+            read.await.remove(0)
+        })
     }
 
     /// Reads the batch that contains `offset`, whether it is committed or not.
-    pub async fn read_batch(
-        &self,
-        key: &PartitionKey,
+    pub fn read_batch<'a>(
+        &'a self,
+        key: &'a PartitionKey,
         offset: Offset,
-    ) -> Result<SourceBatches, SourceError> {
-        // A broker sends the first batch even if it exceeds the limit.
-        let bytes = 1;
-        let is_committed = false;
-        Ok(self.read(key, offset, bytes, is_committed).await?.parsed)
+    ) -> LocalBoxFuture<'a, Result<SourceBatches, SourceError>> {
+        Box::pin(async move {
+            // A broker sends the first batch even if it exceeds the limit.
+            let bytes = 1;
+            let is_committed = false;
+            Ok(self.read(key, offset, bytes, is_committed).await?.parsed)
+        })
     }
 
     /// The offset of a spec in each partition; `None` only for a time after the last record.
-    pub async fn offsets(
-        &self,
-        partitions: &[PartitionKey],
+    pub fn offsets<'a>(
+        &'a self,
+        partitions: &'a [PartitionKey],
         spec: OffsetSpec,
-    ) -> Vec<Result<Option<Offset>, SourceError>> {
-        self.call_leaders(partitions, async |address, routed| {
-            let request = |version| list_offsets_request(partitions, routed, spec, version);
-            let response = self.call(address, request).await?;
-            Ok(listed_offsets(&response, spec))
+    ) -> LocalBoxFuture<'a, Vec<Result<Option<Offset>, SourceError>>> {
+        Box::pin(async move {
+            self.call_leaders(partitions, async |address, routed| {
+                let request = |version| list_offsets_request(partitions, routed, spec, version);
+                let response = self.call(address, request).await?;
+                Ok(listed_offsets(&response, spec))
+            })
+            .await
         })
-        .await
     }
 
     /// Like [`offsets`](Self::offsets), for one partition, and not for a time.
-    pub async fn offset(
-        &self,
-        key: &PartitionKey,
+    pub fn offset<'a>(
+        &'a self,
+        key: &'a PartitionKey,
         spec: OffsetSpec,
-    ) -> Result<Offset, SourceError> {
-        let found = self
-            .offsets(std::slice::from_ref(key), spec)
-            .await
-            .remove(0);
-        found?.ok_or_else(SourceError::incomplete)
+    ) -> LocalBoxFuture<'a, Result<Offset, SourceError>> {
+        Box::pin(async move {
+            let found = self
+                .offsets(std::slice::from_ref(key), spec)
+                .await
+                .remove(0);
+            found?.ok_or_else(SourceError::incomplete)
+        })
     }
 
     /// Writes a list of batches to each partition with `acks=all`, in order and without waiting in between. Returns the
     /// result of each batch. A batch may be written although an earlier one has failed.
-    pub async fn produce(
-        &self,
-        partitions: &[PartitionKey],
-        batches: &[Vec<Bytes>],
-    ) -> Vec<Vec<ProduceResult>> {
-        let produced = self.call_leaders(partitions, async |address, routed| {
-            let indexes = routed.iter().map(|partition| partition.list_index);
-            let lists = BTreeMap::from_iter(
-                indexes.map(|index| (&partitions[index], batches[index].as_slice())),
-            );
-            self.produce_at(address, &lists).await
-        });
-        let results = produced.await.into_iter().zip(batches);
-        results
-            .map(|(results, list)| results.unwrap_or_else(|error| vec![Err(error); list.len()]))
-            .collect()
+    pub fn produce<'a>(
+        &'a self,
+        partitions: &'a [PartitionKey],
+        batches: &'a [Vec<Bytes>],
+    ) -> LocalBoxFuture<'a, Vec<Vec<ProduceResult>>> {
+        Box::pin(async move {
+            let produced = self.call_leaders(partitions, async |address, routed| {
+                let indexes = routed.iter().map(|partition| partition.list_index);
+                let lists = BTreeMap::from_iter(
+                    indexes.map(|index| (&partitions[index], batches[index].as_slice())),
+                );
+                self.produce_at(address, &lists).await
+            });
+            let results = produced.await.into_iter().zip(batches);
+            results
+                .map(|(results, list)| results.unwrap_or_else(|error| vec![Err(error); list.len()]))
+                .collect()
+        })
     }
 
     /// Like [`produce`](Self::produce), for the partitions of one leader.
@@ -190,29 +201,31 @@ impl Source {
     ///
     /// A request has only one batch of a partition, and a broker takes the next request after its response. So
     /// all but the last have `acks=0`. If one of them is refused, the broker closes the connection.
-    pub async fn produce_pipelined(
-        &self,
-        key: &PartitionKey,
-        earlier: &[Bytes],
-        last: &Bytes,
-    ) -> Result<AppendedBatch, SourceError> {
-        let produced = self.call_leaders(std::slice::from_ref(key), async |address, _| {
-            let earlier: Vec<_> = earlier
-                .iter()
-                .map(|batch| produce_request([(key, batch)]).with_acks(0))
-                .collect();
-            let call = async |connection: &mut Connection| {
-                connection
-                    .call_and_read(
-                        &earlier,
-                        |_| produce_request([(key, last)]),
-                        produce_results,
-                    )
-                    .await
-            };
-            self.with_connection(address, call).await
-        });
-        produced.await.remove(0)
+    pub fn produce_pipelined<'a>(
+        &'a self,
+        key: &'a PartitionKey,
+        earlier: &'a [Bytes],
+        last: &'a Bytes,
+    ) -> LocalBoxFuture<'a, Result<AppendedBatch, SourceError>> {
+        Box::pin(async move {
+            let produced = self.call_leaders(std::slice::from_ref(key), async |address, _| {
+                let earlier: Vec<_> = earlier
+                    .iter()
+                    .map(|batch| produce_request([(key, batch)]).with_acks(0))
+                    .collect();
+                let call = async |connection: &mut Connection| {
+                    connection
+                        .call_and_read(
+                            &earlier,
+                            |_| produce_request([(key, last)]),
+                            produce_results,
+                        )
+                        .await
+                };
+                self.with_connection(address, call).await
+            });
+            produced.await.remove(0)
+        })
     }
 }
 

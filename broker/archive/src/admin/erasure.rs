@@ -29,6 +29,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::job::{Erasure, ErasureRequest, ErasureStep, FoundRecords};
 use klamm_admin_api::to_json;
 use klamm_lake::RowSearch;
@@ -49,30 +50,32 @@ use crate::table::places;
 const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// Starts a step. Fails if one is running, or if there is no such topic and none has left a table.
-pub async fn begin(
+pub fn begin(
     archiver: &Rc<Archiver>,
     request: ErasureRequest,
     selection: Selection,
-) -> Result<Value, JobStartError> {
-    if is_for_deleted_topic(archiver, &request)
-        && deleted::candidates(archiver, &request)
-            .await
-            .is_ok_and(|ids| ids.is_empty())
-    {
-        return Err(JobStartError::NoTopic(match request.deleted_id {
-            Some(id) => format!(
-                "{} that had the id {id} and has left a table",
-                request.topic
-            ),
-            None => request.topic,
-        }));
-    }
-    archiver.open_when_needed();
-    job::begin(
-        archiver,
-        |archiver| &archiver.erasure,
-        run(archiver.clone(), request, selection),
-    )
+) -> LocalBoxFuture<'_, Result<Value, JobStartError>> {
+    Box::pin(async move {
+        if is_for_deleted_topic(archiver, &request)
+            && deleted::candidates(archiver, &request)
+                .await
+                .is_ok_and(|ids| ids.is_empty())
+        {
+            return Err(JobStartError::NoTopic(match request.deleted_id {
+                Some(id) => format!(
+                    "{} that had the id {id} and has left a table",
+                    request.topic
+                ),
+                None => request.topic,
+            }));
+        }
+        archiver.open_when_needed();
+        job::begin(
+            archiver,
+            |archiver| &archiver.erasure,
+            run(archiver.clone(), request, selection),
+        )
+    })
 }
 
 fn is_for_deleted_topic(archiver: &Archiver, request: &ErasureRequest) -> bool {

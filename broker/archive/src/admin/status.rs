@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::archive::{
     ArchiveStatus, Bill, PartitionStatus, RowCounts, RowError, TableProgress, TaskProgress,
 };
@@ -24,42 +25,45 @@ use crate::table;
 const STEP: usize = 256;
 
 /// Returns the [`ArchiveStatus`] of this broker.
-pub async fn take(archiver: &Rc<Archiver>) -> Value {
-    let mut found = Vec::new();
-    let partitions = archiver.shard.partitions();
-    for step in partitions.chunks(STEP) {
-        let archived = step.iter().filter(|partition| {
-            let driver = partition.driver();
-            driver.is_leader()
-                && (partition.config().remote.is_enabled || driver.archive().is_some())
+pub fn take(archiver: &Rc<Archiver>) -> LocalBoxFuture<'_, Value> {
+    Box::pin(async move {
+        let mut found = Vec::new();
+        let partitions = archiver.shard.partitions();
+        for step in partitions.chunks(STEP) {
+            let archived = step.iter().filter(|partition| {
+                let driver = partition.driver();
+                driver.is_leader()
+                    && (partition.config().remote.is_enabled || driver.archive().is_some())
+            });
+            found.extend(
+                archived
+                    .map(|partition| partition_status(archiver, &archiver.partition(partition))),
+            );
+            tokio::task::yield_now().await;
+        }
+        let requests = &archiver.shard.counters().archive_requests;
+        let image = archiver.shard.image();
+        let now = archiver.shard.clock.now();
+        let topics = image.topics().filter_map(|topic| {
+            let bill = archiver
+                .request_samples
+                .bill_of_topic(now, requests, topic.id)?;
+            let topic = Some(topic.name.to_string());
+            Some(Bill { topic, ..bill })
         });
-        found.extend(
-            archived.map(|partition| partition_status(archiver, &archiver.partition(partition))),
-        );
-        tokio::task::yield_now().await;
-    }
-    let requests = &archiver.shard.counters().archive_requests;
-    let image = archiver.shard.image();
-    let now = archiver.shard.clock.now();
-    let topics = image.topics().filter_map(|topic| {
-        let bill = archiver
-            .request_samples
-            .bill_of_topic(now, requests, topic.id)?;
-        let topic = Some(topic.name.to_string());
-        Some(Bill { topic, ..bill })
-    });
-    let failed = Verb::ALL.map(|verb| requests.failed(verb));
-    to_json(&ArchiveStatus {
-        broker: archiver.shard.node_id.0,
-        archive: archiver.place.as_ref().map(described),
-        trouble: archiver.trouble.borrow().clone(),
-        disk: pressure::highest(archiver).level(),
-        requests: Bill {
-            failed: Some(failed.iter().sum()),
-            ..archiver.request_samples.bill(now, requests)
-        },
-        topics: topics.collect(),
-        partitions: found,
+        let failed = Verb::ALL.map(|verb| requests.failed(verb));
+        to_json(&ArchiveStatus {
+            broker: archiver.shard.node_id.0,
+            archive: archiver.place.as_ref().map(described),
+            trouble: archiver.trouble.borrow().clone(),
+            disk: pressure::highest(archiver).level(),
+            requests: Bill {
+                failed: Some(failed.iter().sum()),
+                ..archiver.request_samples.bill(now, requests)
+            },
+            topics: topics.collect(),
+            partitions: found,
+        })
     })
 }
 

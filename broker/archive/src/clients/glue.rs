@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use klamm_lake::{CatalogClient, CatalogReply, send_to_glue};
 use klamm_table::{Reference, RegisteredSchema, Relation, SchemaId, SchemaKind};
 use serde_json::{Value, json};
@@ -43,15 +44,20 @@ impl GlueSchemas {
     ///
     /// # Errors
     /// Glue does not answer, or refuses.
-    pub async fn schema(&self, id: SchemaId) -> Result<Option<RegisteredSchema>, GlueError> {
-        let body = json!({"SchemaVersionId": id.to_string()});
-        let reply = send_to_glue(
-            &*self.client,
-            self.endpoint.as_deref(),
-            "GetSchemaVersion",
-            &body,
-        );
-        parse_reply(&reply.await.map_err(GlueError::Unavailable)?)
+    pub fn schema(
+        &self,
+        id: SchemaId,
+    ) -> BoxFuture<'_, Result<Option<RegisteredSchema>, GlueError>> {
+        Box::pin(async move {
+            let body = json!({"SchemaVersionId": id.to_string()});
+            let reply = send_to_glue(
+                &*self.client,
+                self.endpoint.as_deref(),
+                "GetSchemaVersion",
+                &body,
+            );
+            parse_reply(&reply.await.map_err(GlueError::Unavailable)?)
+        })
     }
 }
 

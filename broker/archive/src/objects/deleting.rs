@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::log_starts;
 use klamm_model::Offset;
@@ -15,18 +16,20 @@ use crate::state::Archiver;
 /// deletion is durable before this returns, also on the followers that are reachable and in sync. Other
 /// followers learn it within seconds of catching up; if one becomes the leader before that, it serves the
 /// records again. Panics if the offset is beyond the log end.
-pub async fn delete_before(
-    archiver: &Rc<Archiver>,
-    partition: &Rc<Partition>,
+pub fn delete_before<'a>(
+    archiver: &'a Rc<Archiver>,
+    partition: &'a Rc<Partition>,
     before: Offset,
-) -> Result<Offset, ErrorCode> {
-    // The archive first: records deleted only here could still be read from there.
-    if !agreement::delete_records(archiver, partition, before).await {
-        return Err(ErrorCode::NotLeaderOrFollower);
-    }
-    delete_from_disk(archiver, partition, before).await?;
-    log_starts::await_followers(&archiver.shard, partition, before).await?;
-    Ok(partition.driver().earliest_offset())
+) -> LocalBoxFuture<'a, Result<Offset, ErrorCode>> {
+    Box::pin(async move {
+        // The archive first: records deleted only here could still be read from there.
+        if !agreement::delete_records(archiver, partition, before).await {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        delete_from_disk(archiver, partition, before).await?;
+        log_starts::await_followers(&archiver.shard, partition, before).await?;
+        Ok(partition.driver().earliest_offset())
+    })
 }
 
 /// Deletes records of a partition that is led here from the disks, but not from the archive. Followers that are

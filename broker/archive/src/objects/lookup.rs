@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::partition::Partition;
 use klamm_model::{Offset, Timestamp};
 use klamm_protocol::ErrorCode;
@@ -22,27 +23,29 @@ pub fn is_needed(partition: &Partition) -> bool {
 /// # Errors
 ///
 /// The error code for the client, if the archive is not open or does not answer in time.
-pub async fn offset_for_timestamp(
-    archiver: &Rc<Archiver>,
-    partition: &Rc<Partition>,
+pub fn offset_for_timestamp<'a>(
+    archiver: &'a Rc<Archiver>,
+    partition: &'a Rc<Partition>,
     timestamp: Timestamp,
-) -> Result<Option<TimestampOffset>, ErrorCode> {
-    archiver.open_when_needed();
-    let Some(archive) = archiver.opened() else {
-        return Err(ErrorCode::KafkaStorageError);
-    };
-    let held = archiver.partition(partition);
-    let limit = archiver.shard.config().archive.lookup_limit;
-    let looked_up = tokio::time::timeout(limit, look_up(&archive, &held, timestamp)).await;
-    match looked_up {
-        Ok(Ok(found)) => Ok(found),
-        Ok(Err(error)) => {
-            tracing::warn!(partition = %partition.id(), %error,
-                "an offset cannot be looked up in the archive at the moment");
-            Err(ErrorCode::KafkaStorageError)
+) -> LocalBoxFuture<'a, Result<Option<TimestampOffset>, ErrorCode>> {
+    Box::pin(async move {
+        archiver.open_when_needed();
+        let Some(archive) = archiver.opened() else {
+            return Err(ErrorCode::KafkaStorageError);
+        };
+        let held = archiver.partition(partition);
+        let limit = archiver.shard.config().archive.lookup_limit;
+        let looked_up = tokio::time::timeout(limit, look_up(&archive, &held, timestamp)).await;
+        match looked_up {
+            Ok(Ok(found)) => Ok(found),
+            Ok(Err(error)) => {
+                tracing::warn!(partition = %partition.id(), %error,
+                    "an offset cannot be looked up in the archive at the moment");
+                Err(ErrorCode::KafkaStorageError)
+            }
+            Err(_) => Err(ErrorCode::RequestTimedOut),
         }
-        Err(_) => Err(ErrorCode::RequestTimedOut),
-    }
+    })
 }
 
 /// Why a lookup failed.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use klamm_data_plane::counters::store_requests::Requests;
 use klamm_settings::ArchivePlace;
 use klamm_storage::{Disk, FileDisk};
@@ -12,14 +13,16 @@ use super::open_error::OpenError;
 use crate::clients::bucket::BucketOpener;
 
 /// Opens and checks the store, whichever cluster owns the archive.
-pub async fn open_store(
+pub fn open_store(
     place: ArchivePlace,
     open_bucket: BucketOpener,
     requests: Arc<Requests>,
-) -> Result<Arc<dyn ObjectStore>, OpenError> {
-    let store = open_without_probe(place, open_bucket, requests).await?;
-    probe(&*store).await?;
-    Ok(store)
+) -> BoxFuture<'static, Result<Arc<dyn ObjectStore>, OpenError>> {
+    Box::pin(async move {
+        let store = open_without_probe(place, open_bucket, requests).await?;
+        probe(&*store).await?;
+        Ok(store)
+    })
 }
 
 /// Opens the store for reading only; `None` if it is a directory that does not exist.
@@ -40,19 +43,21 @@ pub(crate) async fn connect(
 }
 
 /// Opens a store without checking that it can hold an archive. `requests` counts its requests.
-pub async fn open_without_probe(
+pub fn open_without_probe(
     place: ArchivePlace,
     open_bucket: BucketOpener,
     requests: Arc<Requests>,
-) -> Result<Arc<dyn ObjectStore>, OpenError> {
-    let store: Arc<dyn ObjectStore> = match place {
-        ArchivePlace::Directory(path) => {
-            let opened = tokio::task::block_in_place(|| DirStore::open(&path));
-            Arc::new(opened.map_err(OpenError::Directory)?)
-        }
-        ArchivePlace::Bucket(settings) => open_bucket(*settings).await?,
-    };
-    Ok(Arc::new(CountingStore::new(store, requests)))
+) -> BoxFuture<'static, Result<Arc<dyn ObjectStore>, OpenError>> {
+    Box::pin(async move {
+        let store: Arc<dyn ObjectStore> = match place {
+            ArchivePlace::Directory(path) => {
+                let opened = tokio::task::block_in_place(|| DirStore::open(&path));
+                Arc::new(opened.map_err(OpenError::Directory)?)
+            }
+            ArchivePlace::Bucket(settings) => open_bucket(*settings).await?,
+        };
+        Ok(Arc::new(CountingStore::new(store, requests)) as Arc<dyn ObjectStore>)
+    })
 }
 
 /// Describes the place as `klamm.archive.url` does.

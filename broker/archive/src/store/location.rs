@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::entropy;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::Shard;
@@ -63,24 +64,28 @@ impl Archiver {
     ///
     /// # Errors
     /// The mark is invalid, or the store does not answer.
-    pub async fn read_mark(
-        &self,
-        store: &Arc<dyn ObjectStore>,
-    ) -> Result<Option<ArchiveMark>, ArchiveMarkError> {
-        let store = store.clone();
-        self.run(async move { archive_mark(&*store).await }).await
+    pub fn read_mark<'a>(
+        &'a self,
+        store: &'a Arc<dyn ObjectStore>,
+    ) -> LocalBoxFuture<'a, Result<Option<ArchiveMark>, ArchiveMarkError>> {
+        Box::pin(async move {
+            let store = store.clone();
+            self.run(async move { archive_mark(&*store).await }).await
+        })
     }
 
     /// Connects to the location in the settings without changing it; `None` if there is none.
     ///
     /// # Errors
     /// The settings are invalid, or the directory cannot be read.
-    pub async fn connect(&self) -> Result<Option<Arc<dyn ObjectStore>>, OpenError> {
-        let Some(place) = self.place.clone() else {
-            return Ok(None);
-        };
-        let requests = self.shard.counters().archive_requests.clone();
-        self.run(connect(place, self.open_bucket, requests)).await
+    pub fn connect(&self) -> LocalBoxFuture<'_, Result<Option<Arc<dyn ObjectStore>>, OpenError>> {
+        Box::pin(async move {
+            let Some(place) = self.place.clone() else {
+                return Ok(None);
+            };
+            let requests = self.shard.counters().archive_requests.clone();
+            self.run(connect(place, self.open_bucket, requests)).await
+        })
     }
 }
 
@@ -158,29 +163,31 @@ async fn ask_for_token(shard: &Rc<Shard>, token: TopicId) -> Result<(), WrongLoc
 const TOKEN_MISSING: ErrorCode = ErrorCode::ResourceNotFound;
 
 /// The answer to [`Request::FindToken`].
-pub async fn find_token(archiver: &Archiver, token: TopicId) -> Answer {
-    let find = async {
-        let store = match archiver.opened() {
-            Some(archive) => archive.store.clone(),
-            None => archiver.connect().await.ok()??,
-        };
-        let mark = archiver.read_mark(&store).await.ok()??;
-        let key = layout::token_key(token);
-        match archiver.run(async move { store.head(&key).await }).await {
-            Ok(_) => Some(true),
-            Err(StoreError::NotFound(_)) if mark.cluster_id == archiver.shard.cluster_id() => {
-                Some(false)
+pub fn find_token(archiver: &Archiver, token: TopicId) -> LocalBoxFuture<'_, Answer> {
+    Box::pin(async move {
+        let find = async {
+            let store = match archiver.opened() {
+                Some(archive) => archive.store.clone(),
+                None => archiver.connect().await.ok()??,
+            };
+            let mark = archiver.read_mark(&store).await.ok()??;
+            let key = layout::token_key(token);
+            match archiver.run(async move { store.head(&key).await }).await {
+                Ok(_) => Some(true),
+                Err(StoreError::NotFound(_)) if mark.cluster_id == archiver.shard.cluster_id() => {
+                    Some(false)
+                }
+                Err(_) => None,
             }
-            Err(_) => None,
+        };
+        let code = match find.await {
+            Some(true) => return Answer::Done,
+            Some(false) => TOKEN_MISSING,
+            None => ErrorCode::KafkaStorageError,
+        };
+        Answer::Refused {
+            code: code.code(),
+            reason: "the token was not found".to_owned(),
         }
-    };
-    let code = match find.await {
-        Some(true) => return Answer::Done,
-        Some(false) => TOKEN_MISSING,
-        None => ErrorCode::KafkaStorageError,
-    };
-    Answer::Refused {
-        code: code.code(),
-        reason: "the token was not found".to_owned(),
-    }
+    })
 }

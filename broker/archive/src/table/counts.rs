@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use klamm_model::Offset;
 use klamm_storage::GroupId;
 use klamm_table::TableCounts;
@@ -65,21 +66,23 @@ pub(super) async fn stored_end(
 ///
 /// # Errors
 /// The store does not answer.
-pub async fn counted_end(
+pub fn counted_end(
     store: &dyn ObjectStore,
     group: GroupId,
-) -> Result<Option<Offset>, StoreError> {
-    match store
-        .get_range(
-            &layout::counts_key(group.topic_id, group.partition),
-            0..BYTES_MAX,
-        )
-        .await
-    {
-        Ok(text) => Ok(TableCounts::parse(&text).map(|counts| counts.end)),
-        Err(StoreError::NotFound(_)) => Ok(None),
-        Err(error) => Err(error),
-    }
+) -> BoxFuture<'_, Result<Option<Offset>, StoreError>> {
+    Box::pin(async move {
+        match store
+            .get_range(
+                &layout::counts_key(group.topic_id, group.partition),
+                0..BYTES_MAX,
+            )
+            .await
+        {
+            Ok(text) => Ok(TableCounts::parse(&text).map(|counts| counts.end)),
+            Err(StoreError::NotFound(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    })
 }
 
 /// Changes the counts in the store. `end` is the end of the table before the change.

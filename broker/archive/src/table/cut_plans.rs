@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use klamm_storage::GroupId;
 use klamm_tiering::{ObjectName, ObjectStore, StoreError, layout};
 use serde_json::{Value, json};
@@ -17,18 +18,20 @@ const NOTE_BYTES_MAX: u64 = 64 << 10;
 /// # Errors
 ///
 /// If the note cannot be written.
-pub async fn note(
-    store: &dyn ObjectStore,
+pub fn note<'a>(
+    store: &'a dyn ObjectStore,
     group: GroupId,
-    plan: &ObjectName,
+    plan: &'a ObjectName,
     files: usize,
-) -> Result<(), StoreError> {
-    let note = Bytes::from(json!({ "files": files }).to_string());
-    let key = layout::cut_plan_key(group, plan);
-    match store.put_if_absent(&key, Arc::new(note)).await {
-        Ok(_) | Err(StoreError::ConditionFailed(_)) => Ok(()),
-        Err(error) => Err(error),
-    }
+) -> BoxFuture<'a, Result<(), StoreError>> {
+    Box::pin(async move {
+        let note = Bytes::from(json!({ "files": files }).to_string());
+        let key = layout::cut_plan_key(group, plan);
+        match store.put_if_absent(&key, Arc::new(note)).await {
+            Ok(_) | Err(StoreError::ConditionFailed(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    })
 }
 
 /// Returns the noted number of files; `None` if there is no note.
@@ -36,18 +39,20 @@ pub async fn note(
 /// # Errors
 ///
 /// If the note cannot be read.
-pub async fn noted(
-    store: &dyn ObjectStore,
+pub fn noted<'a>(
+    store: &'a dyn ObjectStore,
     group: GroupId,
-    plan: &ObjectName,
-) -> Result<Option<u64>, StoreError> {
-    let key = layout::cut_plan_key(group, plan);
-    match store.get_range(&key, 0..NOTE_BYTES_MAX).await {
-        Ok(note) => {
-            let note: Value = serde_json::from_slice(&note).unwrap_or_default();
-            Ok(note["files"].as_u64())
+    plan: &'a ObjectName,
+) -> BoxFuture<'a, Result<Option<u64>, StoreError>> {
+    Box::pin(async move {
+        let key = layout::cut_plan_key(group, plan);
+        match store.get_range(&key, 0..NOTE_BYTES_MAX).await {
+            Ok(note) => {
+                let note: Value = serde_json::from_slice(&note).unwrap_or_default();
+                Ok(note["files"].as_u64())
+            }
+            Err(StoreError::NotFound(_)) => Ok(None),
+            Err(error) => Err(error),
         }
-        Err(StoreError::NotFound(_)) => Ok(None),
-        Err(error) => Err(error),
-    }
+    })
 }

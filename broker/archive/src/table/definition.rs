@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::opening;
 use klamm_lake::Side;
 use klamm_metadata::{TableSettings, TopicConfig};
@@ -62,66 +63,68 @@ pub struct DefinitionRequest {
 }
 
 /// Returns the SQL statements or the resource that define the table for an engine.
-pub async fn definition(
-    archiver: &Rc<Archiver>,
-    topic: &str,
+pub fn definition<'a>(
+    archiver: &'a Rc<Archiver>,
+    topic: &'a str,
     wanted: DefinitionRequest,
-) -> Result<String, DefinitionError> {
-    let (name, topic_id, config) = find(archiver, topic)?;
-    let DefinitionRequest {
-        engine,
-        side,
-        has_latest,
-        catalog_url,
-    } = wanted;
-    archiver.open_when_needed();
-    let served = iceberg::served_tables(archiver);
-    let (ddl, latest) = match served
-        .into_iter()
-        .find(|table| table.topic == name && table.side == side)
-    {
-        Some(served) => {
-            let in_glue = match CatalogName::of(&config.table) {
-                Some(CatalogName::Glue { database }) if engine == Engine::Athena => {
-                    let version = iceberg::load(archiver, &served).await?;
-                    Some(AthenaTable {
-                        database: database.to_owned(),
-                        name: version.name().to_owned(),
-                        view_columns: version.athena_view_columns(),
-                    })
-                }
-                _ => None,
-            };
-            let table = IcebergDefinition {
-                catalog_url,
-                name: served.name,
-                in_glue,
-            };
-            (table.ddl(engine), table.latest(engine))
-        }
-        None => {
-            let archive = archiver.opened().ok_or(DefinitionError::NoArchive)?;
-            // DuckDB cannot read a location without files.
-            let empty_location = match engine {
-                Engine::DuckDb => EmptyLocation::Omit,
-                _ => EmptyLocation::Include,
-            };
-            let table = of_folders(
-                archiver,
-                &archive,
-                &name,
-                topic_id,
-                &config.table,
-                side,
-                empty_location,
-            )
-            .await?;
-            (table.ddl(engine), table.latest(engine))
-        }
-    };
-    Ok(match has_latest {
-        true => format!("{}\n{}", ddl?.trim_end(), latest?),
-        false => ddl?,
+) -> LocalBoxFuture<'a, Result<String, DefinitionError>> {
+    Box::pin(async move {
+        let (name, topic_id, config) = find(archiver, topic)?;
+        let DefinitionRequest {
+            engine,
+            side,
+            has_latest,
+            catalog_url,
+        } = wanted;
+        archiver.open_when_needed();
+        let served = iceberg::served_tables(archiver);
+        let (ddl, latest) = match served
+            .into_iter()
+            .find(|table| table.topic == name && table.side == side)
+        {
+            Some(served) => {
+                let in_glue = match CatalogName::of(&config.table) {
+                    Some(CatalogName::Glue { database }) if engine == Engine::Athena => {
+                        let version = iceberg::load(archiver, &served).await?;
+                        Some(AthenaTable {
+                            database: database.to_owned(),
+                            name: version.name().to_owned(),
+                            view_columns: version.athena_view_columns(),
+                        })
+                    }
+                    _ => None,
+                };
+                let table = IcebergDefinition {
+                    catalog_url,
+                    name: served.name,
+                    in_glue,
+                };
+                (table.ddl(engine), table.latest(engine))
+            }
+            None => {
+                let archive = archiver.opened().ok_or(DefinitionError::NoArchive)?;
+                // DuckDB cannot read a location without files.
+                let empty_location = match engine {
+                    Engine::DuckDb => EmptyLocation::Omit,
+                    _ => EmptyLocation::Include,
+                };
+                let table = of_folders(
+                    archiver,
+                    &archive,
+                    &name,
+                    topic_id,
+                    &config.table,
+                    side,
+                    empty_location,
+                )
+                .await?;
+                (table.ddl(engine), table.latest(engine))
+            }
+        };
+        Ok(match has_latest {
+            true => format!("{}\n{}", ddl?.trim_end(), latest?),
+            false => ddl?,
+        })
     })
 }
 

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use klamm_model::archive::ArchiveState;
 use klamm_partition::PartitionDriver;
 use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
@@ -76,15 +77,17 @@ pub(super) async fn remove(
 ///
 /// # Errors
 /// The store fails, or the new key would be too long.
-pub async fn move_to_lost(
-    store: &dyn ObjectStore,
-    file: &ObjectKey,
-) -> Result<ObjectKey, TableError> {
-    let place = layout::lost_key(file).map_err(|_| TableError::Immovable(file.clone()))?;
-    let content = store.get_range(file, 0..FILE_BYTES_MAX).await?;
-    match store.put_if_absent(&place, Arc::new(content)).await {
-        Ok(_) | Err(StoreError::ConditionFailed(_)) => store.delete(file).await?,
-        Err(error) => return Err(error.into()),
-    }
-    Ok(place)
+pub fn move_to_lost<'a>(
+    store: &'a dyn ObjectStore,
+    file: &'a ObjectKey,
+) -> BoxFuture<'a, Result<ObjectKey, TableError>> {
+    Box::pin(async move {
+        let place = layout::lost_key(file).map_err(|_| TableError::Immovable(file.clone()))?;
+        let content = store.get_range(file, 0..FILE_BYTES_MAX).await?;
+        match store.put_if_absent(&place, Arc::new(content)).await {
+            Ok(_) | Err(StoreError::ConditionFailed(_)) => store.delete(file).await?,
+            Err(error) => return Err(error.into()),
+        }
+        Ok(place)
+    })
 }

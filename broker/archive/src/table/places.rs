@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use klamm_lake::Side;
 use klamm_metadata::TableSettings;
 use klamm_model::{Timestamp, TopicId, TopicName};
@@ -92,23 +93,25 @@ pub(super) async fn remember(
 /// # Errors
 ///
 /// If the notes cannot be written.
-pub async fn record(
-    store: &dyn ObjectStore,
+pub fn record<'a>(
+    store: &'a dyn ObjectStore,
     topic_id: TopicId,
-    prefixes: &[String; 2],
-) -> Result<(), StoreError> {
-    for (side, prefix) in Side::ALL.into_iter().zip(prefixes) {
-        if prefix.is_empty() {
-            continue;
+    prefixes: &'a [String; 2],
+) -> BoxFuture<'a, Result<(), StoreError>> {
+    Box::pin(async move {
+        for (side, prefix) in Side::ALL.into_iter().zip(prefixes) {
+            if prefix.is_empty() {
+                continue;
+            }
+            let note = json!({"of": side.name(), "prefix": prefix}).to_string();
+            let key = layout::prefix_key(topic_id, note.as_bytes());
+            match store.put_if_absent(&key, Arc::new(Bytes::from(note))).await {
+                Ok(_) | Err(StoreError::ConditionFailed(_)) => {}
+                Err(error) => return Err(error),
+            }
         }
-        let note = json!({"of": side.name(), "prefix": prefix}).to_string();
-        let key = layout::prefix_key(topic_id, note.as_bytes());
-        match store.put_if_absent(&key, Arc::new(Bytes::from(note))).await {
-            Ok(_) | Err(StoreError::ConditionFailed(_)) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// The starts of the keys of all rows and of all errors that a topic may have, whatever its settings

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use futures_util::future::BoxFuture;
 use klamm_metadata::TableSettings;
 use klamm_model::{PartitionIndex, TopicId, TopicName};
 use klamm_table::TableFileName;
@@ -63,40 +64,42 @@ pub(crate) async fn plans_of(
 /// # Errors
 ///
 /// If the store cannot list them.
-pub async fn plans(
-    store: &dyn ObjectStore,
-    topic: &TopicName,
+pub fn plans<'a>(
+    store: &'a dyn ObjectStore,
+    topic: &'a TopicName,
     topic_id: TopicId,
-    settings: &TableSettings,
-) -> Result<BTreeMap<PartitionIndex, Plans>, StoreError> {
-    let [rows, errors] = places::roots(store, topic, topic_id, settings).await?;
-    let id = topic_id.to_string();
-    let lake = klamm_lake::folder_of(topic, topic_id);
-    let mut found: BTreeMap<PartitionIndex, Plans> = BTreeMap::new();
-    for root in outermost(rows.iter().chain(&errors)) {
-        for key in list_keys(store, root, |_| true).await? {
-            // A prefix may contain the default folders of other topics, what a recovery has moved away,
-            // and the topic's Iceberg tables.
-            let is_own = key.as_str().contains(&id)
-                && !layout::is_lost(&key)
-                && !key.as_str().starts_with(&lake);
-            let Some(name) = TableFileName::of(&key, topic_id).filter(|_| is_own) else {
-                continue;
-            };
-            let plans = found.entry(name.partition).or_default();
-            let files = plans.entry(name.plan).or_default();
-            files.attempts = files.attempts.max(name.attempt);
-            if name.attempt > 0 {
-                files.redriven.push(key);
-                continue;
+    settings: &'a TableSettings,
+) -> BoxFuture<'a, Result<BTreeMap<PartitionIndex, Plans>, StoreError>> {
+    Box::pin(async move {
+        let [rows, errors] = places::roots(store, topic, topic_id, settings).await?;
+        let id = topic_id.to_string();
+        let lake = klamm_lake::folder_of(topic, topic_id);
+        let mut found: BTreeMap<PartitionIndex, Plans> = BTreeMap::new();
+        for root in outermost(rows.iter().chain(&errors)) {
+            for key in list_keys(store, root, |_| true).await? {
+                // A prefix may contain the default folders of other topics, what a recovery has moved away,
+                // and the topic's Iceberg tables.
+                let is_own = key.as_str().contains(&id)
+                    && !layout::is_lost(&key)
+                    && !key.as_str().starts_with(&lake);
+                let Some(name) = TableFileName::of(&key, topic_id).filter(|_| is_own) else {
+                    continue;
+                };
+                let plans = found.entry(name.partition).or_default();
+                let files = plans.entry(name.plan).or_default();
+                files.attempts = files.attempts.max(name.attempt);
+                if name.attempt > 0 {
+                    files.redriven.push(key);
+                    continue;
+                }
+                if errors.iter().any(|root| key.as_str().starts_with(root)) {
+                    files.errors.push(key.clone());
+                }
+                files.own.push(key);
             }
-            if errors.iter().any(|root| key.as_str().starts_with(root)) {
-                files.errors.push(key.clone());
-            }
-            files.own.push(key);
         }
-    }
-    Ok(found)
+        Ok(found)
+    })
 }
 
 /// Largest file of a table.

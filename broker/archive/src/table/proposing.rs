@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::table::{ProposedColumn, Sample, SampledRecord, TableProposal};
 use klamm_lake::Side;
 use klamm_model::record_batch::{Header, Record};
@@ -56,52 +57,55 @@ pub fn records_of(sample: &Sample) -> Option<Vec<Record>> {
 ///
 /// # Errors
 /// The schema registry does not answer, or another topic has a table of the same name.
-pub async fn propose(
-    archiver: &Archiver,
-    topic: &str,
+pub fn propose<'a>(
+    archiver: &'a Archiver,
+    topic: &'a str,
     records: Vec<Record>,
-) -> Result<TableProposal, TableError> {
-    let names = TopicName::new(topic).map(|topic| Side::ALL.map(|side| side.table_name(&topic)));
-    let mut others = served_tables(archiver)
-        .into_iter()
-        .filter(|table| table.topic.as_str() != topic);
-    let is_taken = |table: &ServedTable| {
-        names
-            .iter()
-            .flatten()
-            .any(|name| *name == table.side.table_name(&table.topic))
-    };
-    if let Some(other) = others.find(is_taken) {
-        return Err(TableError::NameTaken(other.topic));
-    }
-    let registry = archiver.registry.clone();
-    let now = archiver.shard.clock.now();
-    let subject = format!("{topic}-value");
-    let count = records.len() as u64;
-    let proposed = archiver.runtime.spawn_blocking(move || {
-        let ask = |id| registry.schema_for_rows(&subject, id, now);
-        let has_registry = registry.is_configured() || registry.has_glue();
-        Proposal::of(&records, has_registry.then_some(&ask))
-    });
-    let proposal = proposed
-        .await
-        .map_err(|_| TableError::ArchiveUnavailable)??;
-    let own = SETTINGS
-        .into_iter()
-        .map(|(name, value)| (name, value.to_owned()));
-    let settings: BTreeMap<_, _> = own
-        .chain(proposal.settings)
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect();
-    Ok(TableProposal {
-        settings,
-        columns: proposal
-            .columns
+) -> LocalBoxFuture<'a, Result<TableProposal, TableError>> {
+    Box::pin(async move {
+        let names =
+            TopicName::new(topic).map(|topic| Side::ALL.map(|side| side.table_name(&topic)));
+        let mut others = served_tables(archiver)
             .into_iter()
-            .map(|(name, kind)| ProposedColumn { name, kind })
-            .collect(),
-        records: count,
-        errors: proposal.errors,
-        note: proposal.note.map(str::to_owned),
+            .filter(|table| table.topic.as_str() != topic);
+        let is_taken = |table: &ServedTable| {
+            names
+                .iter()
+                .flatten()
+                .any(|name| *name == table.side.table_name(&table.topic))
+        };
+        if let Some(other) = others.find(is_taken) {
+            return Err(TableError::NameTaken(other.topic));
+        }
+        let registry = archiver.registry.clone();
+        let now = archiver.shard.clock.now();
+        let subject = format!("{topic}-value");
+        let count = records.len() as u64;
+        let proposed = archiver.runtime.spawn_blocking(move || {
+            let ask = |id| registry.schema_for_rows(&subject, id, now);
+            let has_registry = registry.is_configured() || registry.has_glue();
+            Proposal::of(&records, has_registry.then_some(&ask))
+        });
+        let proposal = proposed
+            .await
+            .map_err(|_| TableError::ArchiveUnavailable)??;
+        let own = SETTINGS
+            .into_iter()
+            .map(|(name, value)| (name, value.to_owned()));
+        let settings: BTreeMap<_, _> = own
+            .chain(proposal.settings)
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect();
+        Ok(TableProposal {
+            settings,
+            columns: proposal
+                .columns
+                .into_iter()
+                .map(|(name, kind)| ProposedColumn { name, kind })
+                .collect(),
+            records: count,
+            errors: proposal.errors,
+            note: proposal.note.map(str::to_owned),
+        })
     })
 }

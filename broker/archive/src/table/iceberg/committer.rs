@@ -5,6 +5,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
@@ -61,19 +62,21 @@ async fn forward(shard: Rc<Shard>, group: GroupId, pending: PendingQuery) {
 }
 
 /// Answers another broker's query. After a refusal, that broker acts by itself.
-pub async fn answer(archiver: &Rc<Archiver>, group: GroupId, query: Bytes) -> Answer {
-    let answered = async {
-        let archive = archiver.opened()?;
-        // This broker may not know yet that the table was switched on, or in which catalogue it is.
-        let partition = leaders::led_here(&archiver.shard, group)
-            .filter(|partition| partition.config().table.is_iceberg)?;
-        let lake = archiver
-            .lake_of(&archive, &archiver.partition(&partition))
-            .ok()?;
-        archive.run(async move { lake.answer(&query).await }).await
-    };
-    answered.await.map_or_else(
-        || leaders::refusal("it is not the committer"),
-        Answer::Document,
-    )
+pub fn answer(archiver: &Rc<Archiver>, group: GroupId, query: Bytes) -> LocalBoxFuture<'_, Answer> {
+    Box::pin(async move {
+        let answered = async {
+            let archive = archiver.opened()?;
+            // This broker may not know yet that the table was switched on, or in which catalogue it is.
+            let partition = leaders::led_here(&archiver.shard, group)
+                .filter(|partition| partition.config().table.is_iceberg)?;
+            let lake = archiver
+                .lake_of(&archive, &archiver.partition(&partition))
+                .ok()?;
+            archive.run(async move { lake.answer(&query).await }).await
+        };
+        answered.await.map_or_else(
+            || leaders::refusal("it is not the committer"),
+            Answer::Document,
+        )
+    })
 }

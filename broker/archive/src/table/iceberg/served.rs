@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::opening::topic_config;
 use klamm_lake::{Lake, Registration, Side, Version};
 use klamm_metadata::TableSettings;
@@ -63,41 +64,45 @@ pub fn served_tables(archiver: &Archiver) -> Vec<ServedTable> {
 ///
 /// # Errors
 /// The archive or the table's own catalogue fails.
-pub async fn load(
-    archiver: &Rc<Archiver>,
-    table: &ServedTable,
-) -> Result<Arc<Version>, TableError> {
-    let (archive, lake) = open(archiver, table)?;
-    let side = table.side;
-    Ok(archive
-        .run(async move { lake.table(side).current().await })
-        .await?)
+pub fn load<'a>(
+    archiver: &'a Rc<Archiver>,
+    table: &'a ServedTable,
+) -> LocalBoxFuture<'a, Result<Arc<Version>, TableError>> {
+    Box::pin(async move {
+        let (archive, lake) = open(archiver, table)?;
+        let side = table.side;
+        Ok(archive
+            .run(async move { lake.table(side).current().await })
+            .await?)
+    })
 }
 
 /// Adds a table to the catalogue in its topic's settings, after it was dropped there or from another one.
 ///
 /// # Errors
 /// The archive or the catalogue fails.
-pub async fn register(
-    archiver: &Rc<Archiver>,
-    table: &ServedTable,
-) -> Result<Registration, TableError> {
-    let (archive, lake) = open(archiver, table)?;
-    let side = table.side;
-    confirm_location(archiver, &archive).await?;
-    let queried_lake = lake.clone();
-    let noted_catalog = archive
-        .run(async move { queried_lake.table(side).noted_catalog().await })
-        .await?;
-    let settings = noted_catalog.map(|catalog| TableSettings {
-        catalog,
-        ..TableSettings::default()
-    });
-    // The brokers may no longer have the settings of a REST catalogue.
-    let previous = settings.and_then(|settings| archiver.catalog(&settings).ok());
-    Ok(archive
-        .run(async move { lake.table(side).register_again(previous.as_ref()).await })
-        .await?)
+pub fn register<'a>(
+    archiver: &'a Rc<Archiver>,
+    table: &'a ServedTable,
+) -> LocalBoxFuture<'a, Result<Registration, TableError>> {
+    Box::pin(async move {
+        let (archive, lake) = open(archiver, table)?;
+        let side = table.side;
+        confirm_location(archiver, &archive).await?;
+        let queried_lake = lake.clone();
+        let noted_catalog = archive
+            .run(async move { queried_lake.table(side).noted_catalog().await })
+            .await?;
+        let settings = noted_catalog.map(|catalog| TableSettings {
+            catalog,
+            ..TableSettings::default()
+        });
+        // The brokers may no longer have the settings of a REST catalogue.
+        let previous = settings.and_then(|settings| archiver.catalog(&settings).ok());
+        Ok(archive
+            .run(async move { lake.table(side).register_again(previous.as_ref()).await })
+            .await?)
+    })
 }
 
 fn open(

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::peer::Answer;
 use klamm_lake::{BuildOrder, BuildOutput, Progress};
 use klamm_model::{Offset, RecordBatch};
@@ -39,16 +40,22 @@ pub(super) fn encode(message: &impl Serialize) -> Bytes {
 }
 
 /// Answers a query of the broker that runs a rebuild.
-pub async fn answer(archiver: &Rc<Archiver>, group: GroupId, query: &[u8]) -> Answer {
-    let Some(partition) = leaders::led_here(&archiver.shard, group) else {
-        return leaders::refusal("its leader is changing");
-    };
-    match serde_json::from_slice(query) {
-        Ok(query) => carry_out(archiver, &archiver.partition(&partition), query)
-            .await
-            .map_or_else(leaders::refusal, Answer::Document),
-        Err(error) => leaders::refusal(error),
-    }
+pub fn answer<'a>(
+    archiver: &'a Rc<Archiver>,
+    group: GroupId,
+    query: &'a [u8],
+) -> LocalBoxFuture<'a, Answer> {
+    Box::pin(async move {
+        let Some(partition) = leaders::led_here(&archiver.shard, group) else {
+            return leaders::refusal("its leader is changing");
+        };
+        match serde_json::from_slice(query) {
+            Ok(query) => carry_out(archiver, &archiver.partition(&partition), query)
+                .await
+                .map_or_else(leaders::refusal, Answer::Document),
+            Err(error) => leaders::refusal(error),
+        }
+    })
 }
 
 async fn carry_out(

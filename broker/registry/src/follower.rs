@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::{LocalBoxFuture, join};
 use futures_util::{Stream, StreamExt, stream};
 use klamm_data_plane::background::Background;
 use klamm_data_plane::counters::Counters;
@@ -103,15 +103,17 @@ impl Follower {
     }
 
     /// Waits until the copy has every change that was acknowledged before this call.
-    pub(crate) async fn catch_up(&self, limit: Duration) -> Result<(), Unavailable> {
-        let mut last_error = Unavailable::from("this broker is still reading _schemas");
-        let retrying = async {
-            while let Err(error) = self.catch_up_once().await {
-                last_error = error;
-                sleep(RETRY_PAUSE).await;
-            }
-        };
-        timeout(limit, retrying).await.map_err(|_| last_error)
+    pub(crate) fn catch_up(&self, limit: Duration) -> LocalBoxFuture<'_, Result<(), Unavailable>> {
+        Box::pin(async move {
+            let mut last_error = Unavailable::from("this broker is still reading _schemas");
+            let retrying = async {
+                while let Err(error) = self.catch_up_once().await {
+                    last_error = error;
+                    sleep(RETRY_PAUSE).await;
+                }
+            };
+            timeout(limit, retrying).await.map_err(|_| last_error)
+        })
     }
 
     /// Like [`catch_up`](Self::catch_up), but gives up after the first failure.
@@ -124,23 +126,25 @@ impl Follower {
 
     /// If the topic is a mirror, waits until the copy has all that the source had before this call. A record of another topic
     /// can be mirrored before its schema.
-    pub(crate) async fn catch_up_with_source(&self) -> Result<(), Unavailable> {
-        let waiting = async {
-            let Some(end) = self.host.source_end().await? else {
-                return Ok(());
+    pub(crate) fn catch_up_with_source(&self) -> LocalBoxFuture<'_, Result<(), Unavailable>> {
+        Box::pin(async move {
+            let waiting = async {
+                let Some(end) = self.host.source_end().await? else {
+                    return Ok(());
+                };
+                while self
+                    .peek(LogState::next_offset)
+                    .is_none_or(|next| next < end)
+                {
+                    sleep(RETRY_PAUSE).await;
+                    self.catch_up_once().await.ok();
+                }
+                Ok(())
             };
-            while self
-                .peek(LogState::next_offset)
-                .is_none_or(|next| next < end)
-            {
-                sleep(RETRY_PAUSE).await;
-                self.catch_up_once().await.ok();
-            }
-            Ok(())
-        };
-        let result = timeout(MIRROR_TIME, waiting).await;
-        result.unwrap_or_else(|_| {
-            Err("the mirror of _schemas is behind: see `klamm mirror status`".into())
+            let result = timeout(MIRROR_TIME, waiting).await;
+            result.unwrap_or_else(|_| {
+                Err("the mirror of _schemas is behind: see `klamm mirror status`".into())
+            })
         })
     }
 
@@ -149,19 +153,21 @@ impl Follower {
     }
 
     /// Makes sure that there is a copy. Without a leader, it is loaded from this broker's replica.
-    pub(crate) async fn await_copy(&self) -> Result<(), Unavailable> {
-        if self.has_copy() || self.catch_up_once().await.is_ok() {
-            return Ok(());
-        }
-        let _loading = self.loading.lock().await;
-        if !self.has_copy() {
-            let state = self.load(ReadSource::OwnReplica).await?;
-            // The replica may differ from the next leader's. `caught_up_at` stays unset, so this copy is then replaced.
-            if !self.has_copy() {
-                self.publish(state);
+    pub(crate) fn await_copy(&self) -> LocalBoxFuture<'_, Result<(), Unavailable>> {
+        Box::pin(async move {
+            if self.has_copy() || self.catch_up_once().await.is_ok() {
+                return Ok(());
             }
-        }
-        Ok(())
+            let _loading = self.loading.lock().await;
+            if !self.has_copy() {
+                let state = self.load(ReadSource::OwnReplica).await?;
+                // The replica may differ from the next leader's. `caught_up_at` stays unset, so this copy is then replaced.
+                if !self.has_copy() {
+                    self.publish(state);
+                }
+            }
+            Ok(())
+        })
     }
 
     /// Runs quick work on the copy; `None` if there is none yet.

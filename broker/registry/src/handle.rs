@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use klamm_data_plane::background::Background;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
@@ -73,32 +74,38 @@ impl RegistryHandle {
     }
 
     /// Answers a request of Confluent's API, whose sender has been identified.
-    pub async fn serve(&self, request: AdminRequest) -> AdminResponse {
-        let response = self
-            .ask(async |service| Ok(service.serve(request).await))
-            .await;
-        response.unwrap_or_else(|error| ApiError::from(error).response())
+    pub fn serve(&self, request: AdminRequest) -> BoxFuture<'_, AdminResponse> {
+        Box::pin(async move {
+            let response = self
+                .ask(async |service| Ok(service.serve(request).await))
+                .await;
+            response.unwrap_or_else(|error| ApiError::from(error).response())
+        })
     }
 
     /// Carries out a change that another broker has forwarded. After an error, that broker repeats the request.
-    pub async fn serve_forwarded(
+    pub fn serve_forwarded(
         &self,
         request: AdminRequest,
-    ) -> Result<AdminResponse, Unavailable> {
-        self.ask(async |service| service.serve_forwarded(request).await)
-            .await
+    ) -> BoxFuture<'_, Result<AdminResponse, Unavailable>> {
+        Box::pin(async move {
+            self.ask(async |service| service.serve_forwarded(request).await)
+                .await
+        })
     }
 
     /// The schema for decoding a record of a subject, such as `orders-value`; `None` if there is none with this id.
-    pub async fn schema(
+    pub fn schema(
         &self,
         subject: String,
         id: SchemaId,
-    ) -> Result<Option<RegisteredSchema>, Unavailable> {
-        self.ask(async move |service| {
-            decoding::schema(&service.follower, &subject, id, CATCH_UP_TIME).await
+    ) -> BoxFuture<'_, Result<Option<RegisteredSchema>, Unavailable>> {
+        Box::pin(async move {
+            self.ask(async move |service| {
+                decoding::schema(&service.follower, &subject, id, CATCH_UP_TIME).await
+            })
+            .await
         })
-        .await
     }
 
     /// Runs `read` on one of the registry's threads.
@@ -181,30 +188,32 @@ impl Inbox {
     }
 
     /// Runs the registry in the caller's runtime, as a simulation does.
-    pub async fn run(mut self, host: Rc<dyn Host>) {
-        // A registry that nobody uses has no timers and no further threads.
-        let Some(first) = self.jobs.recv().await else {
-            return;
-        };
-        let background = Background::on(Handle::current(), THREAD_NAME, THREADS_MAX);
-        let follower = Follower::new(
-            host.clone(),
-            background,
-            self.counters.clone(),
-            self.generation,
-        );
-        let service = Rc::new(Service::new(host, follower, self.clock, self.counters));
-        first(service.clone());
-        let accepting = async {
-            while let Some(job) = self.jobs.recv().await {
-                job(service.clone());
+    pub fn run(mut self, host: Rc<dyn Host>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            // A registry that nobody uses has no timers and no further threads.
+            let Some(first) = self.jobs.recv().await else {
+                return;
+            };
+            let background = Background::on(Handle::current(), THREAD_NAME, THREADS_MAX);
+            let follower = Follower::new(
+                host.clone(),
+                background,
+                self.counters.clone(),
+                self.generation,
+            );
+            let service = Rc::new(Service::new(host, follower, self.clock, self.counters));
+            first(service.clone());
+            let accepting = async {
+                while let Some(job) = self.jobs.recv().await {
+                    job(service.clone());
+                }
+            };
+            tokio::select! {
+                biased;
+                () = service.follower.run() => {}
+                () = service.writer.skip_ids_after_losses() => {}
+                () = accepting => {}
             }
-        };
-        tokio::select! {
-            biased;
-            () = service.follower.run() => {}
-            () = service.writer.skip_ids_after_losses() => {}
-            () = accepting => {}
-        }
+        })
     }
 }

@@ -3,6 +3,7 @@
 mod compare;
 mod copy;
 mod delete;
+mod diff;
 mod pretty;
 mod read;
 mod register;

@@ -3,8 +3,8 @@
 use clap::Args;
 use klamm_registry::{Subject, Version};
 use serde_json::json;
-use similar::TextDiff;
 
+use super::diff::hunks;
 use super::pretty::pretty;
 use super::read::details;
 use crate::error::{CliError, FAILED};
@@ -42,10 +42,10 @@ impl Compare {
                 pretty(&stored.body.schema)
             )
         };
-        let diff = TextDiff::from_lines(text(&old), text(&new))
-            .unified_diff()
-            .header(&title(&old), &title(&new))
-            .to_string();
+        let mut diff = hunks(&text(&old), &text(&new));
+        if !diff.is_empty() {
+            diff = format!("--- {}\n+++ {}\n{diff}", title(&old), title(&new));
+        }
         let object =
             json!({"subject": new.subject, "old": old.version, "new": new.version, "diff": diff});
         printer.say(&object, diff.strip_suffix('\n').unwrap_or("no differences"))

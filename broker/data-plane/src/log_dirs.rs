@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_metadata::controller::METADATA_TOPIC;
 use klamm_model::{
     BrokerId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
@@ -425,8 +426,10 @@ impl LogDirs {
 
     /// Waits until no partition is being deleted. Needed before [`close`](Self::close), after which
     /// the journals must not change.
-    pub async fn finish_deletions(&self) {
-        drop(self.deleting.write().await);
+    pub fn finish_deletions(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            drop(self.deleting.write().await);
+        })
     }
 
     /// Forgets a partition that is being deleted. Returns the number of its directory.
@@ -456,26 +459,28 @@ impl LogDirs {
     /// Writes the checkpoints of all directories, and restores their ballast where it was released
     /// and there is room again. Returns the checkpoints that were written. Failures are only
     /// logged, since checkpoints merely save time.
-    pub async fn write_checkpoints(
-        &self,
-        background: &Background,
-        checkpoints: &[(TopicPartition, LogCheckpoint)],
-    ) -> Vec<Checkpoints> {
-        let sorted = self.by_dir(checkpoints);
-        let writing: Vec<_> = self
-            .dirs
-            .iter()
-            .zip(sorted)
-            .map(|(dir, checkpoints)| {
-                let dir = Arc::clone(dir);
-                background.start_work(move || restore_and_checkpoint(&dir, checkpoints))
-            })
-            .collect();
-        let mut written = Vec::with_capacity(writing.len());
-        for write in writing {
-            written.push(write.await);
-        }
-        written
+    pub fn write_checkpoints<'a>(
+        &'a self,
+        background: &'a Background,
+        checkpoints: &'a [(TopicPartition, LogCheckpoint)],
+    ) -> LocalBoxFuture<'a, Vec<Checkpoints>> {
+        Box::pin(async move {
+            let sorted = self.by_dir(checkpoints);
+            let writing: Vec<_> = self
+                .dirs
+                .iter()
+                .zip(sorted)
+                .map(|(dir, checkpoints)| {
+                    let dir = Arc::clone(dir);
+                    background.start_work(move || restore_and_checkpoint(&dir, checkpoints))
+                })
+                .collect();
+            let mut written = Vec::with_capacity(writing.len());
+            for write in writing {
+                written.push(write.await);
+            }
+            written
+        })
     }
 
     /// Records that checkpoints are durable, except those of logs that were truncated in the

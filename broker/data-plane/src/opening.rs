@@ -4,6 +4,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_metadata::controller::METADATA_TOPIC;
 use klamm_metadata::{
     LogEnd, MetadataImage, MirrorLink, PartitionImage, ResourceKind, TopicConfig, TopicImage,
@@ -100,37 +101,39 @@ impl Opener<'_> {
     /// Opens partitions and starts their elections. Logs are opened, recovered and synced in
     /// parallel in the background, where the filesystem merges their fsyncs. The elections share
     /// one fsync of each journal.
-    pub async fn open(&self, wanted: Vec<PartitionToOpen>) -> Vec<Rc<Partition>> {
-        let opening: Vec<_> = wanted
-            .into_iter()
-            .map(|wanted| {
-                let config = log_config(&wanted.config, self.config);
-                let open = self.dirs.opening(&wanted.id, wanted.topic_id, config);
-                let first = wanted.first_log();
-                let now = self.wall;
-                let work = move || {
-                    first.map_or(Ok(()), |first| open.begin_if_missing(&first))?;
-                    open_log(open, now)
+    pub fn open(&self, wanted: Vec<PartitionToOpen>) -> LocalBoxFuture<'_, Vec<Rc<Partition>>> {
+        Box::pin(async move {
+            let opening: Vec<_> = wanted
+                .into_iter()
+                .map(|wanted| {
+                    let config = log_config(&wanted.config, self.config);
+                    let open = self.dirs.opening(&wanted.id, wanted.topic_id, config);
+                    let first = wanted.first_log();
+                    let now = self.wall;
+                    let work = move || {
+                        first.map_or(Ok(()), |first| open.begin_if_missing(&first))?;
+                        open_log(open, now)
+                    };
+                    (wanted, self.background.start_work(work))
+                })
+                .collect();
+            let mut opened = Vec::with_capacity(opening.len());
+            for (wanted, log) in opening {
+                let id = wanted.id.clone();
+                let settled = match log.await {
+                    Ok(log) => self.apply_unclean_election(&wanted, log).await,
+                    Err(error) => Err(error),
                 };
-                (wanted, self.background.start_work(work))
-            })
-            .collect();
-        let mut opened = Vec::with_capacity(opening.len());
-        for (wanted, log) in opening {
-            let id = wanted.id.clone();
-            let settled = match log.await {
-                Ok(log) => self.apply_unclean_election(&wanted, log).await,
-                Err(error) => Err(error),
-            };
-            match settled.and_then(|log| self.start(wanted, log)) {
-                Ok(partition) => opened.push(Rc::new(partition)),
-                Err(error) => {
-                    tracing::error!(partition = %id, %error, "partition cannot be opened");
+                match settled.and_then(|log| self.start(wanted, log)) {
+                    Ok(partition) => opened.push(Rc::new(partition)),
+                    Err(error) => {
+                        tracing::error!(partition = %id, %error, "partition cannot be opened");
+                    }
                 }
             }
-        }
-        self.sync_journals(&opened).await;
-        opened
+            self.sync_journals(&opened).await;
+            opened
+        })
     }
 
     /// Returns the log with which a replica continues after the last unclean election of its group:

@@ -27,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_metadata::MetadataImage;
 use klamm_model::{BrokerId, Instant, TopicId};
 use klamm_partition::OutgoingMessage;
@@ -476,14 +477,16 @@ impl Peers {
 
     /// Sends a request to all other reachable brokers, and waits until each has answered or is
     /// lost.
-    pub async fn ask_all(&self, request: &Request) {
-        let links: Vec<_> = self.links.borrow().values().cloned().collect();
-        let mut asking = tokio::task::JoinSet::new();
-        for link in links.into_iter().filter(|link| link.is_up()) {
-            let request = request.clone();
-            asking.spawn_local(async move { link.ask(&request).await });
-        }
-        asking.join_all().await;
+    pub fn ask_all<'a>(&'a self, request: &'a Request) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            let links: Vec<_> = self.links.borrow().values().cloned().collect();
+            let mut asking = tokio::task::JoinSet::new();
+            for link in links.into_iter().filter(|link| link.is_up()) {
+                let request = request.clone();
+                asking.spawn_local(async move { link.ask(&request).await });
+            }
+            asking.join_all().await;
+        })
     }
 
     /// Sends a request to several other brokers at once. Returns the answers that arrive in time.
@@ -493,15 +496,28 @@ impl Peers {
         request: &Request,
         timeout: Duration,
     ) -> BTreeMap<BrokerId, Answer> {
-        let mut asking = tokio::task::JoinSet::new();
-        for link in brokers.into_iter().filter_map(|broker| self.link(broker)) {
-            let request = request.clone();
-            asking.spawn_local(async move {
-                let answer = tokio::time::timeout(timeout, link.ask(&request)).await;
-                Some((link.broker(), answer.ok()??))
-            });
-        }
-        asking.join_all().await.into_iter().flatten().collect()
+        self.ask_listed(brokers.into_iter().collect(), request, timeout)
+            .await
+    }
+
+    /// Not generic, because tokio's tasks would be compiled again for each caller.
+    fn ask_listed<'a>(
+        &'a self,
+        brokers: Vec<BrokerId>,
+        request: &'a Request,
+        timeout: Duration,
+    ) -> LocalBoxFuture<'a, BTreeMap<BrokerId, Answer>> {
+        Box::pin(async move {
+            let mut asking = tokio::task::JoinSet::new();
+            for link in brokers.into_iter().filter_map(|broker| self.link(broker)) {
+                let request = request.clone();
+                asking.spawn_local(async move {
+                    let answer = tokio::time::timeout(timeout, link.ask(&request)).await;
+                    Some((link.broker(), answer.ok()??))
+                });
+            }
+            asking.join_all().await.into_iter().flatten().collect()
+        })
     }
 
     /// Where the other brokers listen for this one, whether they are reachable or not.

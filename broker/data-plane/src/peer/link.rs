@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_model::{BrokerId, Instant, TopicId};
 use klamm_partition::OutgoingMessage;
 use klamm_protocol::ErrorCode;
@@ -500,19 +501,22 @@ impl OpenConnection {
 }
 
 /// Sends one request over a connection of its own. The caller need not be a broker.
-pub async fn ask_once(
-    address: &Address,
-    greeting: &Greeting,
-    encryption: &Encryption,
-    request: &Request,
-) -> Result<Answer, LinkError> {
-    let (Channel { reader, writer }, _) = socket::connect(address, greeting, encryption).await?;
-    writer
-        .write_all(&wire::request(0, &request.encode()))
-        .await?;
-    let mut replies = Frames::new(reader, FRAME_BYTES_MAX);
-    match Frame::decode(replies.next().await?)? {
-        Frame::Reply { body, .. } => Ok(Answer::decode(body)?),
-        _ => Err(NOT_A_REPLY),
-    }
+pub fn ask_once<'a>(
+    address: &'a Address,
+    greeting: &'a Greeting,
+    encryption: &'a Encryption,
+    request: &'a Request,
+) -> LocalBoxFuture<'a, Result<Answer, LinkError>> {
+    Box::pin(async move {
+        let (Channel { reader, writer }, _) =
+            socket::connect(address, greeting, encryption).await?;
+        writer
+            .write_all(&wire::request(0, &request.encode()))
+            .await?;
+        let mut replies = Frames::new(reader, FRAME_BYTES_MAX);
+        match Frame::decode(replies.next().await?)? {
+            Frame::Reply { body, .. } => Ok(Answer::decode(body)?),
+            _ => Err(NOT_A_REPLY),
+        }
+    })
 }

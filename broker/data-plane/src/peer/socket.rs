@@ -7,6 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_identity::cluster::Mistrust;
 use klamm_protocol::frame::{FrameDecoder, FrameError};
 use socket2::{SockRef, TcpKeepalive};
@@ -194,20 +195,22 @@ pub(super) async fn open(address: &Address) -> io::Result<TcpStream> {
 }
 
 /// Connects to a broker and exchanges greetings with it.
-pub async fn connect(
-    address: &Address,
-    greeting: &Greeting,
-    encryption: &Encryption,
-) -> Result<(Channel, GreetingAcceptance), LinkError> {
-    let connecting = async {
-        let channel = match Channel::simulated(&address.host, address.port).await {
-            None => encryption.connect(address).await?,
-            Some(simulated) => simulated?,
+pub fn connect<'a>(
+    address: &'a Address,
+    greeting: &'a Greeting,
+    encryption: &'a Encryption,
+) -> LocalBoxFuture<'a, Result<(Channel, GreetingAcceptance), LinkError>> {
+    Box::pin(async move {
+        let connecting = async {
+            let channel = match Channel::simulated(&address.host, address.port).await {
+                None => encryption.connect(address).await?,
+                Some(simulated) => simulated?,
+            };
+            greet(channel, greeting).await
         };
-        greet(channel, greeting).await
-    };
-    let connected = timeout(GREETING_TIME, connecting).await;
-    connected.unwrap_or(Err(LinkError::NoAnswer))
+        let connected = timeout(GREETING_TIME, connecting).await;
+        connected.unwrap_or(Err(LinkError::NoAnswer))
+    })
 }
 
 async fn greet(
@@ -225,17 +228,19 @@ async fn greet(
 
 /// Prepares a connection from `peer` that was accepted. If the broker there cannot be trusted, this
 /// is logged.
-pub async fn accept(
+pub fn accept(
     stream: Stream,
     peer: SocketAddr,
     encryption: &Encryption,
-) -> Result<Channel, LinkError> {
-    let Stream::Tcp(stream) = stream else {
-        return Ok(stream.into());
-    };
-    set_options(&stream)?;
-    let accepted = timeout(GREETING_TIME, encryption.accept(stream, peer)).await;
-    accepted.unwrap_or(Err(LinkError::NoAnswer))
+) -> LocalBoxFuture<'_, Result<Channel, LinkError>> {
+    Box::pin(async move {
+        let Stream::Tcp(stream) = stream else {
+            return Ok(stream.into());
+        };
+        set_options(&stream)?;
+        let accepted = timeout(GREETING_TIME, encryption.accept(stream, peer)).await;
+        accepted.unwrap_or(Err(LinkError::NoAnswer))
+    })
 }
 
 /// Reads the greeting on a connection that was accepted.

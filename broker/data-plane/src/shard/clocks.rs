@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use klamm_model::{BrokerId, Instant, Timestamp};
 use tokio::task::JoinSet;
 
@@ -92,42 +93,48 @@ impl Shard {
 }
 
 /// Compares the clocks until the runtime ends.
-pub async fn watch(shard: Rc<Shard>) {
-    let mut first_attempts = 0..FIRST_ATTEMPTS;
-    loop {
-        // A broker that has just started may have reached only some of the others.
-        let known_count = shard.clocks.others.borrow().len();
-        let is_incomplete = known_count + 1 < shard.image().broker_count();
-        let pause = match is_incomplete && first_attempts.next().is_some() {
-            true => FIRST_INTERVAL,
-            false => INTERVAL,
-        };
-        tokio::time::sleep(pause).await;
-        compare(shard.clone()).await;
-    }
+pub fn watch(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut first_attempts = 0..FIRST_ATTEMPTS;
+        loop {
+            // A broker that has just started may have reached only some of the others.
+            let known_count = shard.clocks.others.borrow().len();
+            let is_incomplete = known_count + 1 < shard.image().broker_count();
+            let pause = match is_incomplete && first_attempts.next().is_some() {
+                true => FIRST_INTERVAL,
+                false => INTERVAL,
+            };
+            tokio::time::sleep(pause).await;
+            compare(shard.clone()).await;
+        }
+    })
 }
 
 /// Reads the clocks of all reachable brokers.
-pub async fn compare(shard: Rc<Shard>) {
-    let mut asking = JoinSet::new();
-    for broker in shard.peers.alive() {
-        let shard = shard.clone();
-        asking.spawn_local(async move {
-            let asked = tokio::time::timeout(TIMEOUT, shard.peers.ask(broker, &Request::ReadClock));
-            if let Ok(Some(Answer::Document(bytes))) = asked.await
-                && let Ok(millis) = bytes[..].try_into()
-            {
-                let reading = at_start(Timestamp(i64::from_be_bytes(millis)), shard.clock.now());
-                shard.clocks.others.borrow_mut().insert(broker, reading);
-            }
-        });
-    }
-    asking.join_all().await;
-    let clocks = &shard.clocks;
-    let image = shard.image();
-    let is_registered = |broker: &BrokerId, _: &mut _| !image.is_removed(*broker);
-    clocks.others.borrow_mut().retain(is_registered);
-    clocks.update_median(at_start(shard.clock.wall(), shard.clock.now()));
+pub fn compare(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut asking = JoinSet::new();
+        for broker in shard.peers.alive() {
+            let shard = shard.clone();
+            asking.spawn_local(async move {
+                let asked =
+                    tokio::time::timeout(TIMEOUT, shard.peers.ask(broker, &Request::ReadClock));
+                if let Ok(Some(Answer::Document(bytes))) = asked.await
+                    && let Ok(millis) = bytes[..].try_into()
+                {
+                    let reading =
+                        at_start(Timestamp(i64::from_be_bytes(millis)), shard.clock.now());
+                    shard.clocks.others.borrow_mut().insert(broker, reading);
+                }
+            });
+        }
+        asking.join_all().await;
+        let clocks = &shard.clocks;
+        let image = shard.image();
+        let is_registered = |broker: &BrokerId, _: &mut _| !image.is_removed(*broker);
+        clocks.others.borrow_mut().retain(is_registered);
+        clocks.update_median(at_start(shard.clock.wall(), shard.clock.now()));
+    })
 }
 
 /// The answer to [`Request::ReadClock`].

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_metadata::{MetadataImage, MetadataRecord, PartitionImage, UncleanElection};
 use klamm_model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 use tokio::sync::{Mutex, MutexGuard};
@@ -101,43 +102,53 @@ impl Shard {
 }
 
 /// Opens the partitions that `records` assign to this broker. `image` already includes the records.
-pub async fn open_new(
-    shard: &Rc<Shard>,
-    image: &MetadataImage,
-    records: &[MetadataRecord],
-) -> Vec<Rc<Partition>> {
-    let new = records.iter().filter_map(|record| match record {
-        MetadataRecord::Partition { topic, index, .. } => Some((*topic, *index)),
-        _ => None,
-    });
-    open(shard, wanted(shard, image, new)).await
+pub fn open_new<'a>(
+    shard: &'a Rc<Shard>,
+    image: &'a MetadataImage,
+    records: &'a [MetadataRecord],
+) -> LocalBoxFuture<'a, Vec<Rc<Partition>>> {
+    Box::pin(async move {
+        let new = records.iter().filter_map(|record| match record {
+            MetadataRecord::Partition { topic, index, .. } => Some((*topic, *index)),
+            _ => None,
+        });
+        open(shard, wanted(shard, image, new)).await
+    })
 }
 
 /// Opens partitions. Those that cannot be opened are retried later.
-pub async fn open(shard: &Shard, mut wanted: Vec<PartitionToOpen>) -> Vec<Rc<Partition>> {
-    let count = wanted.len();
-    if shard.hosting.is_unregistered.get() {
-        let present = BTreeSet::from_iter(shard.log_dirs.partitions());
-        wanted.retain(|partition| present.contains(&(partition.id.clone(), partition.topic_id)));
-    }
-    let opened = shard.opener(&shard.config()).open(wanted).await;
-    shard.hosting.note_unopened(count - opened.len());
-    opened
+pub fn open(
+    shard: &Shard,
+    mut wanted: Vec<PartitionToOpen>,
+) -> LocalBoxFuture<'_, Vec<Rc<Partition>>> {
+    Box::pin(async move {
+        let count = wanted.len();
+        if shard.hosting.is_unregistered.get() {
+            let present = BTreeSet::from_iter(shard.log_dirs.partitions());
+            wanted
+                .retain(|partition| present.contains(&(partition.id.clone(), partition.topic_id)));
+        }
+        let opened = shard.opener(&shard.config()).open(wanted).await;
+        shard.hosting.note_unopened(count - opened.len());
+        opened
+    })
 }
 
 /// Retries every partition that could not be opened, for example because the disk was full. Returns
 /// whether all are open now.
-pub async fn open_missing(shard: &Rc<Shard>) -> bool {
-    let _unchanged = shard.hosting.lock().await;
-    let wanted = missing(shard);
-    let count = wanted.len();
-    let opened = open(shard, wanted).await;
-    let unopened = count - opened.len();
-    for partition in opened {
-        tracing::info!(partition = %partition.id(), "partition opened");
-        shard.host(partition);
-    }
-    unopened == 0
+pub fn open_missing(shard: &Rc<Shard>) -> LocalBoxFuture<'_, bool> {
+    Box::pin(async move {
+        let _unchanged = shard.hosting.lock().await;
+        let wanted = missing(shard);
+        let count = wanted.len();
+        let opened = open(shard, wanted).await;
+        let unopened = count - opened.len();
+        for partition in opened {
+            tracing::info!(partition = %partition.id(), "partition opened");
+            shard.host(partition);
+        }
+        unopened == 0
+    })
 }
 
 /// Whether all replicas that the metadata assigns to this broker are open.
@@ -241,30 +252,32 @@ fn is_up_to_date(held: &Partition, replica: u64, wanted: &PartitionImage) -> boo
 ///
 /// Such a replica cannot stand, because a candidate needs a durable log, and it votes for no replica with a
 /// shorter one. Reopening forgets the entries that were never written, and so never acknowledged.
-pub async fn forget_unwritten_entries(shard: Rc<Shard>) {
-    /// Longer than an election among the other replicas takes.
-    const PATIENCE: Duration = Duration::from_secs(3);
-    let is_stuck = |partition: &Rc<Partition>| {
-        let driver = partition.driver();
-        !partition.is_deleted() && driver.has_unwritten_entries() && !driver.knows_leader()
-    };
-    loop {
-        let mut stuck = match shard.disks.is_any_full() {
-            true => shard.partitions(),
-            false => Vec::new(),
+pub fn forget_unwritten_entries(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        /// Longer than an election among the other replicas takes.
+        const PATIENCE: Duration = Duration::from_secs(3);
+        let is_stuck = |partition: &Rc<Partition>| {
+            let driver = partition.driver();
+            !partition.is_deleted() && driver.has_unwritten_entries() && !driver.knows_leader()
         };
-        stuck.retain(is_stuck);
-        tokio::time::sleep(PATIENCE).await;
-        if stuck.is_empty() {
-            continue;
+        loop {
+            let mut stuck = match shard.disks.is_any_full() {
+                true => shard.partitions(),
+                false => Vec::new(),
+            };
+            stuck.retain(is_stuck);
+            tokio::time::sleep(PATIENCE).await;
+            if stuck.is_empty() {
+                continue;
+            }
+            let _unchanged = shard.hosting.lock().await;
+            for partition in stuck.into_iter().filter(is_stuck) {
+                tracing::warn!(partition = %partition.id(),
+                    "reopening the replica: it has no leader, and entries that do not fit on the full disk prevent an election");
+                replace(&shard, partition);
+            }
         }
-        let _unchanged = shard.hosting.lock().await;
-        for partition in stuck.into_iter().filter(is_stuck) {
-            tracing::warn!(partition = %partition.id(),
-                "reopening the replica: it has no leader, and entries that do not fit on the full disk prevent an election");
-            replace(&shard, partition);
-        }
-    }
+    })
 }
 
 /// Closes a partition, and opens it again as described in the metadata.
@@ -301,38 +314,44 @@ pub fn retire(shard: &Rc<Shard>, partition: &Rc<Partition>) {
 
 /// Opens a retired partition again, as described in the metadata. The caller must have called
 /// [`HostingState::begin_replacing`].
-pub async fn reopen(shard: &Rc<Shard>, partition: &TopicPartition, topic_id: TopicId) {
-    loop {
-        let wanted = wanted_now(shard, partition, topic_id);
-        let sought = wanted.as_ref().map(PartitionToOpen::identity);
-        let wanted = Vec::from_iter(wanted);
-        let opened = shard.opener(&shard.config()).open(wanted).await;
-        // The metadata may have changed in the meantime.
-        let _unchanged = shard.hosting.lock().await;
-        let wanted = wanted_now(shard, partition, topic_id);
-        if wanted.as_ref().map(PartitionToOpen::identity) != sought {
-            for partition in opened {
-                partition.driver_mut().retire();
+pub fn reopen<'a>(
+    shard: &'a Rc<Shard>,
+    partition: &'a TopicPartition,
+    topic_id: TopicId,
+) -> LocalBoxFuture<'a, ()> {
+    Box::pin(async move {
+        loop {
+            let wanted = wanted_now(shard, partition, topic_id);
+            let sought = wanted.as_ref().map(PartitionToOpen::identity);
+            let wanted = Vec::from_iter(wanted);
+            let opened = shard.opener(&shard.config()).open(wanted).await;
+            // The metadata may have changed in the meantime.
+            let _unchanged = shard.hosting.lock().await;
+            let wanted = wanted_now(shard, partition, topic_id);
+            if wanted.as_ref().map(PartitionToOpen::identity) != sought {
+                for partition in opened {
+                    partition.driver_mut().retire();
+                }
+                continue;
             }
-            continue;
+            shard.hosting.end_replacing(partition);
+            let Some(wanted) = wanted else {
+                // A new topic may have taken the name meanwhile. Its partition was left out.
+                shard.hosting.note_unopened(1);
+                let mut removed = RemovedLogs::default();
+                removed.add(partition, topic_id, Duration::ZERO);
+                return delete_files(shard, removed).await;
+            };
+            shard.hosting.note_unopened(1 - opened.len());
+            if let Some(partition) = opened.into_iter().next() {
+                // Changes of the metadata reach only the partitions that are in service.
+                partition.set_holders(wanted.holders);
+                shard.reconfigure(std::iter::once(&partition));
+                shard.host(partition);
+            }
+            return;
         }
-        shard.hosting.end_replacing(partition);
-        let Some(wanted) = wanted else {
-            // A new topic may have taken the name meanwhile. Its partition was left out.
-            shard.hosting.note_unopened(1);
-            let mut removed = RemovedLogs::default();
-            removed.add(partition, topic_id, Duration::ZERO);
-            return delete_files(shard, removed).await;
-        };
-        shard.hosting.note_unopened(1 - opened.len());
-        if let Some(partition) = opened.into_iter().next() {
-            // Changes of the metadata reach only the partitions that are in service.
-            partition.set_holders(wanted.holders);
-            shard.reconfigure(std::iter::once(&partition));
-            shard.host(partition);
-        }
-        return;
-    }
+    })
 }
 
 fn wanted_now(
@@ -365,17 +384,19 @@ fn stop_for_good(partition: &Partition) {
 
 /// Deletes logs that are no longer needed. Their names are free when this returns, their files are
 /// removed later. The caller holds the [lock](HostingState::lock).
-pub async fn delete_files(shard: &Rc<Shard>, removed: RemovedLogs) {
-    for (delay, logs) in removed.0 {
-        let mut tickets = Vec::with_capacity(logs.len());
-        for (partition, deleted) in shard.log_dirs.delete_logs(&shard.background, logs).await {
-            match deleted {
-                Ok(ticket) => tickets.push(ticket),
-                Err(error) => tracing::error!(%partition, %error, "files cannot be deleted"),
+pub fn delete_files(shard: &Rc<Shard>, removed: RemovedLogs) -> LocalBoxFuture<'_, ()> {
+    Box::pin(async move {
+        for (delay, logs) in removed.0 {
+            let mut tickets = Vec::with_capacity(logs.len());
+            for (partition, deleted) in shard.log_dirs.delete_logs(&shard.background, logs).await {
+                match deleted {
+                    Ok(ticket) => tickets.push(ticket),
+                    Err(error) => tracing::error!(%partition, %error, "files cannot be deleted"),
+                }
             }
+            shard.remove_files(delay, tickets);
         }
-        shard.remove_files(delay, tickets);
-    }
+    })
 }
 
 /// Takes the partitions of a deleted topic out of service, and adds their logs to `removed`. `name`

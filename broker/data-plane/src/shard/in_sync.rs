@@ -4,6 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
+
 use crate::health::{Health, Phase};
 use crate::partition::Partition;
 use crate::partition::replicas::LeaderAnnouncement;
@@ -75,27 +77,29 @@ const LEADERS_HEARD_TIME: Duration = Duration::from_secs(10);
 
 /// Reports that the broker is ready once all its replicas are open and have caught up with their
 /// leaders. Until then, stopping another broker could take the majority from a partition.
-pub async fn await_caught_up(shard: Rc<Shard>, health: Arc<Health>) {
-    let heard = shard.clock.now() + LEADERS_HEARD_TIME;
-    loop {
-        let is_early = shard.clock.now() < heard;
-        let has_caught_up = |partition: &Rc<Partition>| {
-            let has_caught_up = has_caught_up(&shard, partition);
-            has_caught_up.unwrap_or(!is_early)
-        };
-        let phase = if !hosting::are_all_open(&shard) {
-            Phase::OpensReplicas
-        } else if !shard.partitions().iter().all(has_caught_up) {
-            Phase::CatchingUp
-        } else {
-            Phase::Running
-        };
-        health.enter(phase);
-        if phase == Phase::Running {
-            return;
+pub fn await_caught_up(shard: Rc<Shard>, health: Arc<Health>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let heard = shard.clock.now() + LEADERS_HEARD_TIME;
+        loop {
+            let is_early = shard.clock.now() < heard;
+            let has_caught_up = |partition: &Rc<Partition>| {
+                let has_caught_up = has_caught_up(&shard, partition);
+                has_caught_up.unwrap_or(!is_early)
+            };
+            let phase = if !hosting::are_all_open(&shard) {
+                Phase::OpensReplicas
+            } else if !shard.partitions().iter().all(has_caught_up) {
+                Phase::CatchingUp
+            } else {
+                Phase::Running
+            };
+            health.enter(phase);
+            if phase == Phase::Running {
+                return;
+            }
+            tokio::time::sleep(CATCHING_UP_PAUSES[usize::from(!is_early)]).await;
         }
-        tokio::time::sleep(CATCHING_UP_PAUSES[usize::from(!is_early)]).await;
-    }
+    })
 }
 
 /// Whether a replica leads, or is in sync according to its leader; `None` if no leader is known. A

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_model::BrokerId;
 
 use super::Shard;
@@ -78,18 +79,20 @@ impl Shard {
 }
 
 /// Compares the links until the runtime ends.
-pub async fn watch(shard: Rc<Shard>) {
-    let mut confirmations = 0;
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        let found = compare(&shard).await;
-        confirmations = match found {
-            Some(_) => CONFIRMATIONS.min(confirmations + 1),
-            None => 0,
-        };
-        let confirmed = found.filter(|_| confirmations == CONFIRMATIONS);
-        shard.links.0.replace(confirmed);
-    }
+pub fn watch(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut confirmations = 0;
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            let found = compare(&shard).await;
+            confirmations = match found {
+                Some(_) => CONFIRMATIONS.min(confirmations + 1),
+                None => 0,
+            };
+            let confirmed = found.filter(|_| confirmations == CONFIRMATIONS);
+            shard.links.0.replace(confirmed);
+        }
+    })
 }
 
 async fn compare(shard: &Rc<Shard>) -> Option<BrokenLinks> {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_model::{BrokerId, Offset};
 use klamm_protocol::ErrorCode;
 
@@ -44,44 +45,52 @@ pub fn tell_all(shard: &Rc<Shard>) {
 }
 
 /// Tells the log start offset to all reachable brokers with a replica, and waits for their answers.
-pub async fn tell_followers(shard: &Rc<Shard>, partition: &Rc<Partition>) {
-    let uninformed = uninformed(shard, partition);
-    if uninformed.is_empty() {
-        return;
-    }
-    // Followers delete only what they know to be below the high watermark, so tell them that first.
-    let now = shard.clock.now();
-    partition.drive(|driver, outcomes| driver.announce(now, outcomes));
-    shard.handle_pending(partition);
-    for broker in uninformed {
-        tell(shard, partition, broker).await;
-    }
+pub fn tell_followers<'a>(
+    shard: &'a Rc<Shard>,
+    partition: &'a Rc<Partition>,
+) -> LocalBoxFuture<'a, ()> {
+    Box::pin(async move {
+        let uninformed = uninformed(shard, partition);
+        if uninformed.is_empty() {
+            return;
+        }
+        // Followers delete only what they know to be below the high watermark, so tell them that first.
+        let now = shard.clock.now();
+        partition.drive(|driver, outcomes| driver.announce(now, outcomes));
+        shard.handle_pending(partition);
+        for broker in uninformed {
+            tell(shard, partition, broker).await;
+        }
+    })
 }
 
 /// Repeats [`tell_followers`] until all reachable followers that are in sync have deleted the records before `offset`.
 ///
 /// A follower refuses an offset that it has not reached, and a relayed one is always a little behind. If it became the
 /// leader in that state, the deleted records would return for good.
-pub async fn await_followers(
-    shard: &Rc<Shard>,
-    partition: &Rc<Partition>,
+pub fn await_followers<'a>(
+    shard: &'a Rc<Shard>,
+    partition: &'a Rc<Partition>,
     offset: Offset,
-) -> Result<(), ErrorCode> {
-    let deadline = shard.clock.now() + REFUSAL_TIME_MAX;
-    let is_awaited = |broker| partition.is_in_sync(broker) && partition.start_told(broker) < offset;
-    loop {
-        if partition.is_deleted() || !partition.driver().is_leader() {
-            return Err(ErrorCode::NotLeaderOrFollower);
+) -> LocalBoxFuture<'a, Result<(), ErrorCode>> {
+    Box::pin(async move {
+        let deadline = shard.clock.now() + REFUSAL_TIME_MAX;
+        let is_awaited =
+            |broker| partition.is_in_sync(broker) && partition.start_told(broker) < offset;
+        loop {
+            if partition.is_deleted() || !partition.driver().is_leader() {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
+            if !uninformed(shard, partition).into_iter().any(is_awaited) {
+                return Ok(());
+            }
+            if shard.clock.now() >= deadline {
+                return Err(ErrorCode::RequestTimedOut);
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+            tell_followers(shard, partition).await;
         }
-        if !uninformed(shard, partition).into_iter().any(is_awaited) {
-            return Ok(());
-        }
-        if shard.clock.now() >= deadline {
-            return Err(ErrorCode::RequestTimedOut);
-        }
-        tokio::time::sleep(RETRY_PAUSE).await;
-        tell_followers(shard, partition).await;
-    }
+    })
 }
 
 /// The reachable brokers with a replica that may not know the log start offset. Empty if the
@@ -111,24 +120,26 @@ async fn tell(shard: &Rc<Shard>, partition: &Rc<Partition>, broker: BrokerId) {
 /// Moves the log start offset of a replica here to its leader's. Returns `false` if the replica's
 /// high watermark is still below that offset, if there is no replica here, or if the deletion
 /// failed.
-pub async fn follow(shard: &Rc<Shard>, group: Group, offset: Offset) -> bool {
-    let Some(partition) = shard.hosted(group) else {
-        return false;
-    };
-    let deleted = {
-        let mut driver = partition.driver_mut();
-        if offset > driver.high_watermark() {
+pub fn follow(shard: &Rc<Shard>, group: Group, offset: Offset) -> LocalBoxFuture<'_, bool> {
+    Box::pin(async move {
+        let Some(partition) = shard.hosted(group) else {
             return false;
+        };
+        let deleted = {
+            let mut driver = partition.driver_mut();
+            if offset > driver.high_watermark() {
+                return false;
+            }
+            driver.delete_records(offset, shard.clock.wall())
+        };
+        let durable = match deleted {
+            Ok(None) => Ok(()),
+            Ok(Some(ticket)) => shard.drop_segments(&partition, ticket).await,
+            Err(error) => Err(error),
+        };
+        if let Err(error) = &durable {
+            tracing::error!(partition = %partition.id(), %error, "records cannot be deleted");
         }
-        driver.delete_records(offset, shard.clock.wall())
-    };
-    let durable = match deleted {
-        Ok(None) => Ok(()),
-        Ok(Some(ticket)) => shard.drop_segments(&partition, ticket).await,
-        Err(error) => Err(error),
-    };
-    if let Err(error) = &durable {
-        tracing::error!(partition = %partition.id(), %error, "records cannot be deleted");
-    }
-    durable.is_ok()
+        durable.is_ok()
+    })
 }

@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_partition::OfflineReason;
 
 use super::disks::{self, SpaceMeter};
@@ -114,13 +115,15 @@ impl Shard {
 }
 
 /// Reviews the broker and its replicas until the runtime ends.
-pub async fn watch(shard: Rc<Shard>) {
-    let mut meter = SpaceMeter::default();
-    loop {
-        meter.measure(&shard).await;
-        review(&shard);
-        shard.disks.await_next_review().await;
-    }
+pub fn watch(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut meter = SpaceMeter::default();
+        loop {
+            meter.measure(&shard).await;
+            review(&shard);
+            shard.disks.await_next_review().await;
+        }
+    })
 }
 
 fn review(shard: &Rc<Shard>) {

@@ -2,7 +2,8 @@
 //!
 //! Start reading at [`server`], which connects all parts. A request passes from the data plane's
 //! `net::connection` through `dispatch` to its module in `handler`. Appends and reads go on to the
-//! partitions, which belong to the crate `klamm-data-plane`.
+//! partitions, which belong to the crate `klamm-data-plane`. The larger features are crates, too: see
+//! `docs/development/design/broker-layers.md`.
 #![forbid(unsafe_code)]
 
 pub mod metrics;

@@ -67,9 +67,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("broker/recovery", "admin-api archive control-plane coordinator data-plane metadata model protocol push settings storage table tiering"),
     ("broker/maintenance", "archive control-plane coordinator data-plane identity metadata model operations protocol recovery replication storage"),
     ("broker/supervisor", "admin-api control-plane data-plane metadata model protocol push"),
-    ("broker", "admin-api archive cli client coordinator data-plane push gateway http identity ingest lake metadata \
-                mirror model operations partition protocol push-worker registry registry-service relay replication s3 settings mirror-client storage table tiering \
-                control-plane mirror-service recovery maintenance supervisor"),
+    ("broker", "admin-api archive cli client control-plane coordinator data-plane gateway http identity ingest lake maintenance metadata mirror mirror-client mirror-service \
+                model operations partition protocol push push-worker recovery registry registry-service relay replication s3 settings storage supervisor table tiering"),
 ];
 
 /// External crates, each with the only folders whose crates may use it directly.

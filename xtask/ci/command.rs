@@ -5,13 +5,14 @@
 //! command fails.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, PipeReader};
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
+use crate::cache::{self, tree};
 use crate::tally::Tally;
 
 /// While a command prints nothing, its name is printed at this interval.
@@ -46,21 +47,46 @@ pub(crate) struct CommandResult {
     pub(crate) cpu_time: Duration,
 }
 
-/// The root of the workspace.
-pub(crate) fn root() -> PathBuf {
-    let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
-    manifest_dir
-        .parent()
-        .expect("xtask/ lies inside the workspace")
-        .to_owned()
+/// A command that runs in the copy of the sources, with the same environment for every checkout.
+pub(crate) fn in_tree(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    command.current_dir(tree());
+    // Suites keep their own tools there.
+    command.env("XDG_CACHE_HOME", &*cache::HOME);
+    // Tests look for the build in `target`. The others are from the cargo that has started this program, and some build
+    // scripts would run again whenever they differ.
+    for name in [
+        "CARGO_TARGET_DIR",
+        "CARGO_MANIFEST_DIR",
+        "CARGO_MANIFEST_PATH",
+    ] {
+        command.env_remove(name);
+    }
+    // Python packages are installed without bytecode. With this variable, every start would compile them again.
+    command.env_remove("PYTHONDONTWRITEBYTECODE");
+    command
 }
 
-/// A command `program argument…`, split at spaces, to run in the root of the workspace.
+/// A command `program argument…`, split at spaces.
 pub(crate) fn words(line: &str) -> Command {
     let mut words = line.split_whitespace();
-    let mut command = Command::new(words.next().expect("a command line has a first word"));
-    command.args(words).current_dir(root());
+    let mut command = in_tree(words.next().expect("a command line has a first word"));
+    add_words(&mut command, words);
     command
+}
+
+/// Adds arguments to a command. A word such as `KLAMM_SEEDS=50` sets a variable instead.
+pub(crate) fn add_words<'a>(command: &mut Command, words: impl Iterator<Item = &'a str>) {
+    let is_variable = |name: &str| {
+        name.chars()
+            .all(|letter| letter.is_ascii_uppercase() || letter == '_')
+    };
+    for word in words {
+        match word.split_once('=') {
+            Some((name, value)) if is_variable(name) => command.env(name, value),
+            _ => command.arg(word),
+        };
+    }
 }
 
 /// Prints and runs a command, for at most `limit`. Steps run side by side, so each line begins with
@@ -79,10 +105,6 @@ pub(crate) fn run(step: &'static str, mut command: Command, limit: Duration) -> 
     command
         .env("CARGO_TERM_COLOR", "never")
         .env("CARGO_TERM_PROGRESS_WHEN", "never");
-    if std::env::var_os("CI").is_some() {
-        // On a CI machine, nothing is compiled twice.
-        command.env("CARGO_INCREMENTAL", "0");
-    }
     let spawned = command.spawn();
     // The command holds the write end of the pipe, which must close when the child ends.
     drop(command);
@@ -328,7 +350,7 @@ fn typed(command: &Command) -> String {
         variables.collect::<String>(),
         arguments.collect::<String>()
     );
-    line.replace(&format!("{}/", root().display()), "")
+    line.replace(&format!("{}/", tree().display()), "")
 }
 
 #[test]

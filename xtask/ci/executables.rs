@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use crate::command::words;
+use crate::command::{in_tree, words};
 use crate::job::Job;
 use crate::outcome::Outcome;
 
@@ -43,7 +43,7 @@ impl Executable {
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(&self.path);
+        let mut command = in_tree(&self.path);
         command.current_dir(&self.folder);
         command
     }

@@ -55,11 +55,8 @@ impl Job<'_> {
 
 /// The `klamm` in this folder of the target directory.
 pub(crate) fn built_binary(profile: &str) -> PathBuf {
-    target_directory().join(profile).join("klamm")
-}
-
-fn target_directory() -> PathBuf {
-    let this = std::env::current_exe().expect("the path of a running program is known");
-    let directory = this.ancestors().nth(2);
-    directory.expect("cargo has built this program").to_owned()
+    crate::cache::tree()
+        .join("target")
+        .join(profile)
+        .join("klamm")
 }

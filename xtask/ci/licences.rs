@@ -4,10 +4,9 @@
 //! The advisories come from a public git host. If it cannot be reached, the step reports that
 //! advisories were not checked, and does not fail.
 
-use std::process::Command;
 use std::time::Duration;
 
-use crate::command::{CommandResult, root, run};
+use crate::command::{CommandResult, in_tree, run};
 use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::pypi;
@@ -26,13 +25,8 @@ pub(crate) fn check(job: &Job) -> Outcome {
         Err(problem) => return Outcome::failed(problem),
     };
     let deny = |checks: &[&str], limit| {
-        let mut command = Command::new(&program);
-        command.current_dir(root()).args([
-            "--log-level",
-            "error",
-            "check",
-            "--hide-inclusion-graph",
-        ]);
+        let mut command = in_tree(&program);
+        command.args(["--log-level", "error", "check", "--hide-inclusion-graph"]);
         command.args(checks);
         run(job.step.name, command, limit)
     };

@@ -17,6 +17,7 @@
 
 mod arguments;
 
+mod cache;
 mod command;
 mod executables;
 mod job;
@@ -47,7 +48,13 @@ fn main() -> ExitCode {
             }
             ExitCode::SUCCESS
         }
-        Ok(Action::Run(plan)) => run(&plan),
+        Ok(Action::Run(plan)) => match cache::Lease::take() {
+            Ok(_lease) => run(&plan),
+            Err(problem) => {
+                println!("{problem}");
+                ExitCode::from(2)
+            }
+        },
         Err(problem) => {
             println!("{problem}");
             ExitCode::from(2)

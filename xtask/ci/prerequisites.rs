@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use crate::command::{root, words};
+use crate::cache::tree;
+use crate::command::words;
 use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::packages;
@@ -42,7 +43,7 @@ pub(crate) fn install(job: &Job) -> Outcome {
 /// Builds the S3 server under `target/`, unless it is there.
 pub(crate) fn versitygw(job: &Job) -> Outcome {
     let (module, version) = VERSITYGW;
-    let folder = root().join("target/ci/go/bin");
+    let folder = tree().join("target/ci/go/bin");
     if is_of_version(&folder.join("versitygw"), module, version) {
         return Outcome::passed();
     }

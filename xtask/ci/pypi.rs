@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use crate::command::{root, words};
+use crate::cache::tree;
+use crate::command::words;
 use crate::job::Job;
 
 /// Installs `package==version` under `target/` if necessary, and returns the path of its program
@@ -13,7 +14,7 @@ pub(crate) fn program(
     package: &str,
     version: &str,
 ) -> Result<PathBuf, String> {
-    let folder = root().join(format!("target/ci/{name}-{version}"));
+    let folder = tree().join(format!("target/ci/{name}-{version}"));
     let program = folder.join("bin").join(name);
     if !program.is_file() {
         let mut pip = words("python3 -m pip install --quiet --no-deps --upgrade --target");

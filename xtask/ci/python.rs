@@ -1,8 +1,6 @@
 //! Checks the format of the tests' Python and lints it with `ruff`; `ruff.toml` contains the rules.
 
-use std::process::Command;
-
-use crate::command::root;
+use crate::command::in_tree;
 use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::pypi;
@@ -21,11 +19,8 @@ pub(crate) fn check(job: &Job) -> Outcome {
         &["check", "--output-format", "concise", "--quiet"],
     ];
     for arguments in checks {
-        let mut command = Command::new(&ruff);
-        command
-            .current_dir(root())
-            .args(arguments)
-            .arg("--no-cache");
+        let mut command = in_tree(&ruff);
+        command.args(arguments).arg("--no-cache");
         let finished = job.run(command);
         if !finished.success {
             return Outcome::of_check(finished);

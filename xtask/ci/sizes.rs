@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::command::root;
+use crate::cache::tree;
 use crate::job::Job;
 use crate::outcome::Outcome;
 
@@ -16,12 +16,12 @@ const FUNCTION_LINES_NOTED: usize = 70;
 pub(crate) fn report(_: &Job) -> Outcome {
     let output = std::process::Command::new("git")
         .args(["ls-files", "*.rs"])
-        .current_dir(root())
+        .current_dir(tree())
         .output();
     let listing = output.map(|output| output.stdout).unwrap_or_default();
     let mut found = Vec::new();
     for path in String::from_utf8_lossy(&listing).lines() {
-        let text = fs::read_to_string(root().join(path)).unwrap_or_default();
+        let text = fs::read_to_string(tree().join(path)).unwrap_or_default();
         let shipped = text.split("#[cfg(test)]").next().unwrap_or_default();
         let lines = shipped.lines().count();
         if lines > LINES_NOTED {

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use crate::cache::{self, tree};
 use crate::tally::Tally;
+use crate::watchdog::Watchdog;
 
 /// While a command prints nothing, its name is printed at this interval.
 const HEARTBEAT: Duration = Duration::from_secs(60);
@@ -33,6 +34,7 @@ const QUEUED_LINES_MAX: usize = 1024;
 pub(crate) struct CommandResult {
     /// Whether the command exited with 0 within its time limit.
     pub(crate) success: bool,
+    pub(crate) has_timed_out: bool,
     pub(crate) tally: Tally,
     /// The failed tests, each with the first line of its reason, and the reasons for skipped ones.
     /// CI services shorten long output, and keep its end.
@@ -91,7 +93,7 @@ pub(crate) fn add_words<'a>(command: &mut Command, words: impl Iterator<Item = &
 
 /// Prints and runs a command, for at most `limit`. Steps run side by side, so each line begins with
 /// the name of its step.
-pub(crate) fn run(step: &'static str, mut command: Command, limit: Duration) -> CommandResult {
+pub(crate) fn run(step: &str, mut command: Command, limit: Duration) -> CommandResult {
     println!("{step} $ {}", typed(&command));
     let (output, writer) = std::io::pipe().expect("creating a pipe does not fail");
     let stdout = writer
@@ -133,7 +135,7 @@ fn send_lines(output: PipeReader, lines: &SyncSender<String>) {
 
 /// Prints and counts lines until the child has ended or the time limit is reached.
 fn follow(
-    step: &'static str,
+    step: &str,
     mut child: Child,
     lines: &Receiver<String>,
     limit: Duration,
@@ -141,6 +143,7 @@ fn follow(
     let started = Instant::now();
     let mut last_sign = started;
     let mut exited: Option<Instant> = None;
+    let mut watchdog = Watchdog::start(&child);
     let mut report = Report {
         step,
         ..Report::default()
@@ -169,9 +172,9 @@ fn follow(
         if exited.is_some_and(|since| since.elapsed() > DRAIN) {
             break;
         }
-        if exited.is_none() && started.elapsed() > limit {
-            println!("{step} | ended after its limit of {} s", limit.as_secs());
-            end_group(&child);
+        if exited.is_none() && started.elapsed() > limit && !report.finished.has_timed_out {
+            report.time_out(limit);
+            watchdog.end_command();
         }
         if last_sign.elapsed() > HEARTBEAT {
             last_sign = Instant::now();
@@ -180,6 +183,7 @@ fn follow(
         }
     }
     let status = child.wait().expect("our own child can be waited for");
+    watchdog.stop();
     report.finish(status.success())
 }
 
@@ -195,10 +199,12 @@ fn cpu_time_if_ended(child: &Child) -> Option<Duration> {
 
 /// Results found in the output so far.
 #[derive(Default)]
-struct Report {
-    step: &'static str,
+struct Report<'a> {
+    step: &'a str,
     finished: CommandResult,
     failures: Vec<String>,
+    /// The machine's load at the first failure, which tells whether a timeout may be the machine's fault.
+    load_at_failure: Option<String>,
     /// Number of skipped tests, by their reason.
     skips: BTreeMap<String, usize>,
     /// The first line that tells why a test failed, by its name.
@@ -206,7 +212,7 @@ struct Report {
     held_back: VecDeque<String>,
 }
 
-impl Report {
+impl Report<'_> {
     /// Counts a line, and prints it unless it only reports success. Returns whether it was printed.
     fn take(&mut self, line: String) -> bool {
         if line.starts_with("{\"reason\":") {
@@ -225,6 +231,9 @@ impl Report {
                 .push(name.trim_start_matches("test ").to_owned());
         }
         self.failures.extend(failed_check(&line).map(str::to_owned));
+        if !self.failures.is_empty() {
+            self.load_at_failure.get_or_insert_with(load);
+        }
         if let Some(name) = self
             .finished
             .tail
@@ -243,7 +252,19 @@ impl Report {
         true
     }
 
-    fn finish(self, success: bool) -> CommandResult {
+    fn time_out(&mut self, limit: Duration) {
+        let last_line = self.finished.tail.back().map_or("", |line| line.trim());
+        let note = format!(
+            "ended after its limit of {} s, at: {last_line}",
+            limit.as_secs()
+        );
+        println!("{} | {note}", self.step);
+        self.failures.push(note);
+        self.finished.has_timed_out = true;
+    }
+
+    fn finish(self, has_exited_with_0: bool) -> CommandResult {
+        let success = has_exited_with_0 && !self.finished.has_timed_out;
         if !success && self.finished.tally.is_empty() {
             // The command failed before any test ran. The unprinted lines may tell why.
             for line in self.held_back.iter().rev().take(5).rev() {
@@ -256,9 +277,14 @@ impl Report {
         };
         let skips = self.skips.iter();
         let skips = skips.map(|(reason, count)| format!("{count} skipped: {reason}"));
+        let mut notes = Vec::from_iter(self.failures.iter().map(with_reason).chain(skips));
+        if !success {
+            let load = self.load_at_failure.unwrap_or_else(load);
+            notes.push(format!("the machine's load was {load}"));
+        }
         CommandResult {
             success,
-            notes: self.failures.iter().map(with_reason).chain(skips).collect(),
+            notes,
             ..self.finished
         }
     }
@@ -311,14 +337,10 @@ fn is_good_news(line: &str) -> bool {
         || VERBS.iter().any(|verb| line.starts_with(verb))
 }
 
-/// Ends the command and everything in its process group.
-fn end_group(child: &Child) {
-    let group = format!("-{}", child.id());
-    // Fails only if the command has just ended by itself.
-    let _ = Command::new("kill")
-        .args(["-KILL", "--", &group])
-        .stderr(Stdio::null())
-        .status();
+/// The machine's load in the last minute.
+fn load() -> String {
+    let text = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    text.split(' ').next().unwrap_or_default().to_owned()
 }
 
 /// The same command with the lowest priority.
@@ -340,6 +362,7 @@ pub(crate) fn nice(command: &Command) -> Command {
 fn typed(command: &Command) -> String {
     let variables = command
         .get_envs()
+        .filter(|(key, _)| *key != "XDG_CACHE_HOME")
         .filter_map(|(key, value)| Some(format!("{}={:?} ", key.to_str()?, value?.to_str()?)));
     let arguments = command
         .get_args()
@@ -371,5 +394,16 @@ fn failed_and_skipped_tests_are_listed_with_their_reasons() {
         "a.it_lasts: not within 60 s",
         "2 skipped: needs root",
     ];
-    assert_eq!(report.finish(false).notes, expected);
+    let mut notes = report.finish(false).notes;
+    assert!(notes.pop().unwrap().starts_with("the machine's load was "));
+    assert_eq!(notes, expected);
+}
+
+#[test]
+fn a_command_that_exceeds_its_limit_is_ended_and_says_so() {
+    let mut command = Command::new("tail");
+    command.args(["--follow", "/dev/null"]);
+    let finished = run("test", command, Duration::ZERO);
+    assert!(finished.has_timed_out && !finished.success);
+    assert!(finished.notes[0].starts_with("ended after its limit"));
 }

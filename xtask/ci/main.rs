@@ -32,6 +32,7 @@ mod sizes;
 mod step;
 mod steps;
 mod tally;
+mod watchdog;
 
 use std::process::ExitCode;
 use std::time::Instant;

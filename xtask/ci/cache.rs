@@ -48,6 +48,8 @@ pub(crate) fn tree() -> PathBuf {
 /// The right to use the [`tree`]. The kernel releases it when this process ends, even by a kill.
 pub(crate) struct Lease {
     _lock: File,
+    /// The sources that the tree contains.
+    pub(crate) sources: Sources,
 }
 
 impl Lease {
@@ -66,7 +68,10 @@ impl Lease {
             false => "",
         };
         println!("{build}, in {}{place}", tree().display());
-        Ok(Self { _lock: lock })
+        Ok(Self {
+            _lock: lock,
+            sources,
+        })
     }
 }
 

@@ -343,21 +343,6 @@ fn load() -> String {
     text.split(' ').next().unwrap_or_default().to_owned()
 }
 
-/// The same command with the lowest priority.
-pub(crate) fn nice(command: &Command) -> Command {
-    let mut nice = words("nice -n 19");
-    nice.arg(command.get_program()).args(command.get_args());
-    nice.envs(
-        command
-            .get_envs()
-            .filter_map(|(name, value)| Some((name, value?))),
-    );
-    if let Some(folder) = command.get_current_dir() {
-        nice.current_dir(folder);
-    }
-    nice
-}
-
 /// The command as text for the terminal.
 fn typed(command: &Command) -> String {
     let variables = command

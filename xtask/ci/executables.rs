@@ -7,9 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use crate::command::{in_tree, words};
+use crate::command::{add_words, in_tree, words};
 use crate::job::Job;
 use crate::outcome::Outcome;
+use crate::step::Step;
+use crate::steps::STEPS;
 
 /// The build of `cargo test --workspace`, and the targets with `test = false`.
 const BUILD: &str = "cargo test --workspace --no-run --lib --bins --test * --features klamm-benches/programs \
@@ -58,24 +60,35 @@ pub(crate) fn compile(job: &Job) -> Outcome {
             .filter_map(|line| Executable::from_message(line))
             .collect()
     });
-    Outcome::of_check(finished)
+    job.outcome_of_check(finished)
 }
 
-/// The command that runs a test target with these arguments.
-pub(crate) fn target(name: &str, arguments: &str) -> Command {
-    let found = executables().find(|executable| executable.name == name);
-    let mut command = found.expect("the table names existing targets").command();
-    command.args(arguments.split_whitespace());
+/// The command for a line whose first word is a test target, or else any program.
+pub(crate) fn command(line: &str) -> Command {
+    let mut arguments = line.split_whitespace();
+    let name = arguments.next();
+    let Some(executable) = executables().find(|executable| Some(&*executable.name) == name) else {
+        return words(line);
+    };
+    let mut command = executable.command();
+    add_words(&mut command, arguments);
     command
 }
 
-/// Runs the test programs of plain `cargo test --workspace`, except these.
-pub(crate) fn run_all_except(job: &Job, names: &[&str]) -> Outcome {
+/// Runs the test programs that have no step of their own.
+pub(crate) fn run_others(job: &Job) -> Outcome {
+    let lines = Vec::from_iter(STEPS.iter().flat_map(Step::test_commands));
+    let has_step = |name: &str| {
+        lines
+            .iter()
+            .any(|line| line.split(' ').next() == Some(name))
+    };
     let mut outcome = Outcome::default();
-    for executable in executables()
-        .filter(|executable| executable.is_default && !names.contains(&executable.name.as_str()))
-    {
-        outcome += Outcome::of(job.run(executable.command()));
+    for executable in executables().filter(|executable| !has_step(&executable.name)) {
+        outcome += match executable.is_default {
+            true => Outcome::of(job.run(executable.command())),
+            false => Outcome::failed(format!("no step runs the target {}", executable.name)),
+        };
     }
     if outcome.tally.is_empty() {
         return Outcome::failed("ran no test".to_owned());

@@ -1,62 +1,79 @@
-//! Performs the work of a step.
+//! Performs the work of a task.
 
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::arguments::Plan;
 use crate::command::{self, CommandResult, words};
-use crate::executables;
 use crate::outcome::Outcome;
-use crate::step::{Lane, Step, Work};
+use crate::run::Run;
+use crate::step::{Binary, Load, Work};
+use crate::task::Task;
+use crate::{executables, packages};
 
-/// The variable with the path of the binary to test.
-const BINARY: &str = "KLAMM_BINARY";
+/// The time limit of a command, against tests that hang.
+const LIMIT: Duration = Duration::from_secs(30 * 60);
+const LIMIT_ALONE: Duration = Duration::from_secs(60 * 60);
 
-/// A step that is running.
+/// A task that is running.
 pub(crate) struct Job<'a> {
-    pub(crate) step: &'static Step,
-    pub(crate) plan: &'a Plan,
+    pub(crate) task: Task,
+    pub(crate) run: &'a Run<'a>,
 }
 
 impl Job<'_> {
     pub(crate) fn perform(&self) -> Outcome {
-        match self.step.work {
-            Work::Check(line) => Outcome::of_check(self.run(words(line))),
-            Work::Tests(line) => self.tests(words(line), "debug"),
-            Work::Target(name, arguments) => {
-                self.tests(executables::target(name, arguments), "debug")
+        let step = self.task.step;
+        let missing = packages::missing(step.needs.iter()).join(" ");
+        if !missing.is_empty() {
+            let name = step.name;
+            return Outcome::skipped(format!(
+                "needs {missing}: install that, or run `cargo ci --install {name}` as root"
+            ));
+        }
+        match step.work {
+            Work::Check(line) => self.check(words(line)),
+            Work::Tests(binary, line) => {
+                self.tests(binary, &format!("{line} {}", self.task.part()))
             }
             Work::Function(function) => function(self),
         }
     }
 
-    /// Runs tests against the `klamm` in this folder of the target directory, unless `KLAMM_BINARY`
-    /// names another binary.
-    pub(crate) fn tests(&self, mut command: Command, profile: &str) -> Outcome {
-        let binary = match std::env::var_os(BINARY) {
-            Some(path) => std::path::absolute(&path).unwrap_or_else(|_| path.into()),
-            None => built_binary(profile),
-        };
-        command.env(BINARY, binary);
+    /// Runs a command that counts as one check. A compiler ends with the slice, and then has no result. Cargo continues
+    /// where it was in the next slice.
+    pub(crate) fn check(&self, command: Command) -> Outcome {
+        self.outcome_of_check(self.run(command))
+    }
+
+    /// The second half of [`check`](Self::check), for a caller that needs the command's output.
+    pub(crate) fn outcome_of_check(&self, finished: CommandResult) -> Outcome {
+        match finished.has_timed_out && self.task.step.load == Load::Compiler {
+            true => Outcome::default(),
+            false => Outcome::of_check(finished),
+        }
+    }
+
+    /// Runs the command line of a test runner against a binary.
+    pub(crate) fn tests(&self, binary: Binary, line: &str) -> Outcome {
+        let mut command = executables::command(line);
+        let path = Binary::given().unwrap_or_else(|| self.path_of(binary));
+        command.env(Binary::VARIABLE, path);
+        command.env("SEED", self.run.seed.to_string());
         Outcome::of_tests(self.run(command))
     }
 
-    /// Runs a command with the priority and the time limit of the step's lane.
+    /// Runs a command with the step's time limit.
     pub(crate) fn run(&self, command: Command) -> CommandResult {
-        let (command, minutes) = match self.step.lane {
-            Lane::Main | Lane::Side => (command, 30),
-            Lane::Background => (command::nice(&command), 180),
-            Lane::Alone => (command, 60),
+        let limit = match self.task.step.load {
+            Load::Shared => LIMIT,
+            Load::Alone => LIMIT_ALONE,
+            Load::Compiler => self.run.remaining_time(),
         };
-        command::run(self.step.name, command, Duration::from_secs(minutes * 60))
+        command::run(&self.task.label(), command, limit)
     }
-}
 
-/// The `klamm` in this folder of the target directory.
-pub(crate) fn built_binary(profile: &str) -> PathBuf {
-    crate::cache::tree()
-        .join("target")
-        .join(profile)
-        .join("klamm")
+    pub(crate) fn path_of(&self, binary: Binary) -> PathBuf {
+        binary.path(self.run.product_hash)
+    }
 }

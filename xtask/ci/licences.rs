@@ -28,7 +28,7 @@ pub(crate) fn check(job: &Job) -> Outcome {
         let mut command = in_tree(&program);
         command.args(["--log-level", "error", "check", "--hide-inclusion-graph"]);
         command.args(checks);
-        run(job.step.name, command, limit)
+        run(job.task.step.name, command, limit)
     };
     let mut outcome = Outcome::of_check(deny(&["licenses", "bans", "sources"], CHECKS_LIMIT));
     let advisories = deny(&["advisories"], ADVISORIES_LIMIT);

@@ -71,7 +71,12 @@ impl Outcome {
             cpu_time: finished.cpu_time,
         };
         if !finished.success && finished.tally.failed == 0 {
-            outcome += Self::failed("failed, although no test did".to_owned());
+            outcome.tally.failed = 1;
+            if !finished.has_timed_out {
+                outcome
+                    .notes
+                    .insert(0, "failed, although no test did".to_owned());
+            }
         }
         outcome
     }
@@ -84,15 +89,29 @@ impl Outcome {
         }
     }
 
-    pub(crate) fn verdict(&self) -> &'static str {
+    pub(crate) fn verdict(&self) -> Verdict {
         match self.tally {
-            Tally { failed: 1.., .. } => "FAILED",
-            Tally {
-                passed: 0,
-                skipped: 1..,
-                ..
-            } => "skipped",
-            _ => "ok",
+            Tally { failed: 1.., .. } => Verdict::Failed,
+            Tally { skipped: 1.., .. } => Verdict::Skipped,
+            _ => Verdict::Passed,
+        }
+    }
+}
+
+/// The worst result among the tests of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Passed,
+    Skipped,
+    Failed,
+}
+
+impl Verdict {
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Passed => "ok",
+            Self::Skipped => "skipped",
+            Self::Failed => "FAILED",
         }
     }
 }
@@ -120,7 +139,7 @@ fn a_runner_fails_if_it_crashes_runs_nothing_or_skips_where_it_may_not() {
     assert_eq!(outcome(false, "3 passed, 0 failed").tally.failed, 1);
     assert_eq!(outcome(true, "0 passed, 0 failed").tally.failed, 1);
     let mut skipping = outcome(true, "3 passed, 0 failed, 2 skipped");
-    assert_eq!(skipping.verdict(), "ok");
+    assert_eq!(skipping.verdict(), Verdict::Skipped);
     skipping.forbid_skips();
     assert_eq!(skipping.tally.to_string(), "3 passed, 2 failed");
 }

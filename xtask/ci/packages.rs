@@ -11,6 +11,12 @@ use crate::steps::PREREQUISITES;
 /// source.
 pub(crate) struct Package(&'static str, &'static str);
 
+impl Package {
+    pub(crate) fn name(&self) -> &'static str {
+        self.0
+    }
+}
+
 pub(crate) const TOOLCHAIN: &[Package] = &[
     Package("gcc", "command -v cc"),
     Package("g++", "command -v c++"),
@@ -25,8 +31,8 @@ pub(crate) const ARM64_COMPILER: Package = Package(
 pub(crate) const CHROMIUM: Package = Package("chromium", "command -v chromium");
 pub(crate) const CURL: Package = Package("curl", "command -v curl");
 pub(crate) const EXT4: Package = Package("e2fsprogs", "command -v mkfs.ext4");
-/// With [`FONT_EMOJI`], the only fonts in the console's screenshots.
 pub(crate) const FAKETIME: Package = Package("faketime", "command -v faketime");
+/// With [`FONT_EMOJI`], the only fonts in the console's screenshots.
 pub(crate) const FONT: Package = Package(
     "fonts-dejavu-core",
     "test -f /usr/share/fonts/truetype/dejavu/DejaVuSans.ttf",

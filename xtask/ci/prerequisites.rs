@@ -10,15 +10,16 @@ use crate::command::words;
 use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::packages;
+use crate::step::Step;
 
 /// The module of the S3 server, and its version. Debian has no package of it.
 const VERSITYGW: (&str, &str) = ("github.com/versity/versitygw", "v1.8.0");
 
 /// Installs the packages of all steps in the plan, and runs their downloads.
 pub(crate) fn install(job: &Job) -> Outcome {
-    let steps = || job.plan.steps.iter();
+    let steps = || job.run.tasks.iter().map(|planned| planned.task.step);
     let mut outcome = Outcome::default();
-    if job.plan.install {
+    if job.run.request.install {
         let wanted = || steps().flat_map(|step| step.packages());
         let commands = packages::install(wanted());
         outcome.cpu_time = commands.iter().map(|finished| finished.cpu_time).sum();
@@ -27,12 +28,15 @@ pub(crate) fn install(job: &Job) -> Outcome {
             outcome += Outcome::failed(format!("still missing (installing needs root): {missing}"));
         }
     }
-    let possible = steps().filter(|step| packages::missing(step.needs.iter()).is_empty());
-    for line in possible
-        .filter_map(|step| step.download)
-        .collect::<BTreeSet<_>>()
-    {
-        // Most test runners install their tools before they list their tests.
+    let missing = packages::missing(steps().flat_map(|step| step.needs));
+    let possible = steps().filter(|step| {
+        !step
+            .needs
+            .iter()
+            .any(|package| missing.contains(&package.name()))
+    });
+    for line in BTreeSet::from_iter(possible.filter_map(Step::download_command)) {
+        // The console's runner installs its tools before it lists its tests.
         let mut quiet = words("sh -c");
         quiet.arg(format!("{line} >/dev/null"));
         outcome += Outcome::of_check(job.run(quiet));
@@ -51,7 +55,7 @@ pub(crate) fn versitygw(job: &Job) -> Outcome {
     let mut install = words("go install -ldflags=-s");
     install.arg(format!("{module}/cmd/versitygw@{version}"));
     install.env("GOBIN", &folder);
-    Outcome::of_check(job.run(install))
+    job.check(install)
 }
 
 /// Whether a Go program was built from this version of its module.

@@ -1,24 +1,28 @@
-//! The table of steps. Each lane runs its steps in this order.
+//! The table of steps.
+//!
+//! To add a suite, add a row. Split it into `parts` of at most ten minutes. Then run it,
+//! and copy its times from the summary into `takes`.
+
+use klamm_xtask::hash_of;
 
 use crate::command::words;
-use crate::job::{Job, built_binary};
+use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::packages::{
     ARM64_COMPILER, CHROMIUM, CURL, EXT4, FAKETIME, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT,
     LOGGERS, MAVEN, MMDEBSTRAP, MOSQUITTO, MOSQUITTO_CLIENTS, NFT, NGINX, NODE, OPENSSL, PIP,
     PROMTOOL, PYTHON, Package, QEMU, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
 };
-use crate::step::Lane::{Alone, Background, Main, Side};
-use crate::step::Scope::{Always, Full, Named, Short};
-use crate::step::Work::{Check, Function, Target, Tests};
+use crate::step::Binary::{Development, Optimised, Packaged, Static};
+use crate::step::Scope::{Full, Named, Needed, Quick, Release};
+use crate::step::Work::{Check, Function, Tests};
 use crate::step::{Step, step};
-use crate::{executables, licences, prerequisites, python, sizes};
+use crate::{binaries, executables, licences, prerequisites, python, sizes};
 
 /// The step for which all steps with packages wait.
 pub(crate) const PREREQUISITES: &str = "prerequisites";
-
-const BUILD: &[&str] = &["build"];
-const BUILD_AND_S3: &[&str] = &["build", "versitygw"];
+/// The step for which all tests wait.
+pub(crate) const BUILD: &str = "build";
 
 const JAVA_AND_PYTHON: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL];
 const ALL_CLIENTS: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL, GO, NODE, KCAT];
@@ -26,278 +30,307 @@ const BROWSER: &[Package] = &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX];
 const BROWSER_AND_PROXY: &[Package] =
     &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX, NGINX, OPENSSL];
 
-/// All steps. A step depends only on earlier ones.
+/// All steps. A step depends only on earlier ones, whose scope is `Needed`.
 #[rustfmt::skip]
 pub(crate) const STEPS: &[Step] = &[
-    step(PREREQUISITES, Always, Side, Function(prerequisites::install))
+    // Tools and builds.
+    step(PREREQUISITES, Needed, Function(prerequisites::install))
         .what("downloads the tools of the other steps; with --install, also system packages"),
-    step("build", Always, Main, Function(executables::compile))
-        .what("compiles the binary, with its assertions, and all tests"),
+    step(BUILD, Needed, Function(executables::compile))
+        .what("compiles the binary, with its assertions, and all tests")
+        .compiles(),
+    step("clients", Needed, Function(|job| install(job, "comparison java-new java-old confluent-kafka")))
+        .what("installs Apache Kafka, its Java clients and the clients for Python")
+        .after(&[BUILD]).needs(JAVA_AND_PYTHON).download(DOWNLOAD_KAFKA),
+    step("release", Needed, Check("cargo build --release"))
+        .what("compiles the release binary")
+        .compiles(),
+    // Alone, because it replaces the release binary for a moment.
+    step("static", Needed, Function(binaries::relink))
+        .what("links the release binary statically, for the image")
+        .after(&["release"]).alone(),
+    step("versitygw", Needed, Function(prerequisites::versitygw))
+        .what("builds an S3 server")
+        .compiles().needs(&[GO]),
+    step("all-clients", Needed, Function(|job| install(job, "")))
+        .what("installs all other clients")
+        .after(&[BUILD, "clients"]).needs(ALL_CLIENTS),
+    step("dist-profile", Needed, Function(binaries::record_profile))
+        .what("the first build for packages, which records a profile of real loads")
+        .compiles(),
+    step("dist-build", Needed, Function(binaries::build_packaged))
+        .what("the second build for packages, which that profile optimises")
+        .after(&["dist-profile"]).compiles(),
+
     // Checks of the sources.
-    step("fmt", Always, Side, Function(format))
-        .what("rustfmt has nothing to change"),
-    step("python", Always, Side, Function(python::check))
+    step("fmt", Quick, Function(format))
+        .what("rustfmt has nothing to change")
+        .takes(20, 20),
+    step("python", Quick, Function(python::check))
         .what("ruff finds nothing in the Python of the tests")
         .needs(&[PIP]),
-    step("licences", Always, Side, Function(licences::check))
+    step("licences", Quick, Function(licences::check))
         .what("licences, bans, sources and advisories of all dependencies (cargo deny)")
-        .needs(&[PIP]),
-    step("versitygw", Full, Side, Function(prerequisites::versitygw))
-        .what("builds an S3 server")
-        .needs(&[GO]),
-    step("tidy", Always, Side, Target("tidy", ""))
+        .takes(10, 5).needs(&[PIP]),
+    step("tidy", Quick, Tests(Development, "tidy"))
         .what("dependency directions, vocabulary, links, crate headers")
-        .after(BUILD)
-        .needs(&[GIT]),
-    // One of these two is first in its lane, so that clippy does not take the target directory from `build`.
-    step("simulation-short", Short, Background, Function(short_simulation))
-        .what("the simulations with fewer seeds, and without planted faults")
-        .after(BUILD),
-    step("simulation", Full, Background, Target("simulation", ""))
-        .what("brokers and clusters in virtual time, with faults")
-        .after(BUILD),
-    step("doctests", Full, Background, Tests("cargo test --workspace --doc"))
+        .takes(20, 30).needs(&[GIT]),
+    step("clippy", Quick, Check(CLIPPY))
+        .what("no warning, and no banned method outside the edge files")
+        .compiles(),
+    step("clippy-openssl", Full, Check(CLIPPY_OF_OPENSSL))
+        .what("no warning in the replacement of openssl-sys, which is outside the workspace")
+        .compiles(),
+    step("docs", Full, Function(documentation))
+        .what("the documentation builds without a warning")
+        .compiles(),
+    step("doctests", Full, Tests(Development, "cargo test --workspace --doc"))
         .what("the examples in the documentation")
-        .after(BUILD),
-    step("clippy", Always, Background, Check(CLIPPY))
-        .what("no warning, and no banned method outside the edge files"),
-    step("clippy-openssl", Full, Background, Check(CLIPPY_OF_OPENSSL))
-        .what("no warning in the replacement of openssl-sys, which is outside the workspace"),
-    step("docs", Full, Background, Function(documentation))
-        .what("the documentation builds without a warning"),
-    step("simulation-long", Full, Background, Function(long_simulation))
-        .what("whole clusters with more seeds")
-        .after(BUILD),
-    step("release", Full, Background, Check("cargo build --release"))
-        .what("compiles the release binary"),
-    step("static", Full, Background, Function(static_binary))
-        .what("links the release binary statically, for the image")
-        .after(&["release"]),
-    step("unit", Always, Main, Function(unit_tests))
+        .takes(60, 90),
+
+    // The quick run.
+    step("unit", Quick, Function(executables::run_others))
         .what("unit, property and fuzz tests, and simulations of one crate")
-        .after(BUILD),
-    // Real clients.
-    step("clients", Always, Side, Function(|job| install(job, "comparison java-new confluent-kafka")))
-        .what("installs Apache Kafka, its Java client and librdkafka")
-        .after(BUILD)
-        .needs(JAVA_AND_PYTHON)
-        .download(DOWNLOAD_KAFKA),
-    step("all-clients", Full, Side, Function(|job| install(job, "")))
-        .what("installs all other clients")
-        .after(&["clients"])
-        .needs(ALL_CLIENTS),
-    step("cluster-short", Short, Main, Target("process", STORM))
-        .what("three brokers in network namespaces lose nothing in a storm of faults")
-        .after(BUILD)
-        .uses(&[UTIL_LINUX, IP, NFT, FAKETIME]),
-    step("conformance-short", Short, Main, Target("conformance", MAIN_CASES_WITH_LOGINS))
-        .what("groups, codecs and full speed of Java's client and librdkafka, on three brokers with SASL_SSL")
-        .after(&["clients"]),
-    step("conformance-sasl", Full, Main, Target("conformance", THREE_WITH_LOGINS))
-        .what("Java's client and librdkafka against three brokers, with SASL_SSL")
-        .after(&["clients"]),
-    step("comparison-short", Short, Main, Target("conformance", "comparison"))
-        .what("Klamm and Apache Kafka respond alike to seeded sequences of requests")
-        .after(&["clients"]),
-    step("comparison", Full, Main, Function(long_comparison))
-        .what("the comparison with Apache Kafka, with more seeds")
-        .after(&["clients"]),
-    // Late, because its tests are the most sensitive to the load of the side lane.
-    step("process", Always, Main, Target("process", "--skip s3_bucket"))
+        .takes(300, 378).after(&[BUILD]),
+    step("simulation-short", Quick, Tests(Development, SHORT_SIMULATION))
+        .what("the simulations with fewer seeds, and without planted faults")
+        .takes(200, 349),
+    step("process", Quick, Tests(Development, "process --skip s3_bucket"))
         .what("the binary from outside: settings, signals, kills, full disks, Kafka's quirks")
-        .after(BUILD)
+        .takes(360, 541)
         .uses(&[UTIL_LINUX, IP, STRACE, FAKETIME, CURL]),
-    // Short cases of the suites below.
-    step("archive-short", Short, Side, Tests(ARCHIVE_IN_PYTHON))
+    step("cluster-short", Quick, Tests(Development, STORM))
+        .what("three brokers in network namespaces lose nothing in a storm of faults")
+        .takes(40, 40)
+        .uses(&[UTIL_LINUX, IP, NFT, FAKETIME]),
+    step("conformance-short", Quick, Tests(Development, MAIN_CASES_WITH_LOGINS))
+        .what("groups, codecs and full speed of Java's client and librdkafka, on three brokers with SASL_SSL")
+        .takes(100, 150).after(&["clients"]),
+    step("conformance-varied", Quick, Function(varied_conformance))
+        .what("two combinations of client, security protocol and number of brokers, which the seed chooses")
+        .takes(30, 30).after(&[BUILD, "clients"]),
+    step("comparison-short", Quick, Tests(Development, "conformance comparison"))
+        .what("Klamm and Apache Kafka respond alike to seeded sequences of requests")
+        .takes(100, 100).after(&["clients"]),
+    step("archive-short", Quick, Tests(Development, "python3 tests/archive"))
         .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
-        .after(BUILD)
-        .needs(&[PYTHON, UTIL_LINUX])
-        .download("python3 tests/archive --list"),
-    step("pipeline-short", Short, Side, Tests(PIPELINE_IN_PYTHON))
-        .what("curl, boto3 and Paho write; a function, a table and a replay get their records")
-        .after(BUILD)
-        .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL])
-        .download("python3 tests/pipeline --list"),
-    step("mirror-short", Short, Side, Tests(MIRRORS_OF_KLAMM))
-        .what("a second cluster follows the first, is promoted, and gives back")
-        .after(BUILD)
-        .needs(&[PYTHON, UTIL_LINUX])
-        .download("python3 tests/mirror --list"),
-    step("relay-short", Short, Side, Tests("python3 tests/relay changes_its_mode"))
-        .what("a topic is replicated through a directory, while its mode and its leader change")
-        .after(BUILD)
-        .needs(&[PYTHON, UTIL_LINUX])
-        .download("python3 tests/relay --list"),
-    step("schemas-short", Short, Side, Tests("python3 tests/schemas"))
-        .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas")
-        .after(BUILD)
-        .needs(JAVA_AND_PYTHON)
-        .download("python3 tests/schemas --list"),
-    step("registry-short", Short, Side, Tests(REGISTRY_WITHOUT_GO))
-        .what("serializers for Python and JavaScript read each other; ids survive the kill of a leader")
-        .after(BUILD)
-        .needs(&[PYTHON, NODE, UTIL_LINUX])
-        .download("python3 tests/registry --list"),
-    step("tables-short", Short, Side, Target("process", ONE_TABLE))
-        .what("DuckDB reads the table of a broker that is killed")
-        .after(BUILD)
+        .parts(&["releases.", "directory. openapi. finalizing. switching.", "iceberg. compacted. glue_schemas."])
+        .takes(900, 759)
         .needs(&[PYTHON, UTIL_LINUX]),
-    step("console-short", Short, Side, Tests("node tests/console/run.js enlarged types:"))
+    step("pipeline-short", Quick, Tests(Development, PIPELINE_IN_PYTHON))
+        .what("curl, boto3 and Paho write; a function, a table and a replay get their records")
+        .takes(60, 50)
+        .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL]),
+    step("mirror-short", Quick, Tests(Development, MIRRORS_OF_KLAMM))
+        .what("a second cluster follows the first, is promoted, and gives back")
+        .takes(90, 50)
+        .needs(&[PYTHON, UTIL_LINUX]),
+    step("relay-short", Quick, Tests(Development, "python3 tests/relay changes_its_mode"))
+        .what("a topic is replicated through a directory, while its mode and its leader change")
+        .takes(40, 30)
+        .needs(&[PYTHON, UTIL_LINUX]),
+    step("schemas-short", Quick, Tests(Development, "python3 tests/schemas"))
+        .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas")
+        .takes(50, 50)
+        .needs(JAVA_AND_PYTHON),
+    step("registry-short", Quick, Tests(Development, REGISTRY_WITHOUT_GO))
+        .what("serializers for Python and JavaScript read each other; ids survive the kill of a leader")
+        .takes(60, 50)
+        .needs(&[PYTHON, NODE, UTIL_LINUX]),
+    step("tables-short", Quick, Tests(Development, ONE_TABLE))
+        .what("DuckDB reads the table of a broker that is killed")
+        .takes(30, 20)
+        .needs(&[PYTHON, UTIL_LINUX]),
+    step("console-short", Quick, Tests(Development, "node tests/console/run.js enlarged types:"))
         .what("the web console manages a topic in Chromium; its types")
-        .after(BUILD)
-        .needs(BROWSER)
-        .download("node tests/console/run.js --list"),
-    step("packages-short", Short, Side, Tests(PACKAGES_WITHOUT_TOOLS))
+        .takes(40, 50)
+        .needs(BROWSER).download(DOWNLOAD_CONSOLE),
+    step("packages-short", Quick, Tests(Development, PACKAGES_WITHOUT_TOOLS))
         .what("the script for packages checks its arguments and finds all licences; alerts and their documents agree")
-        .after(BUILD)
-        .needs(&[PYTHON])
-        .download("python3 tests/deploy/packages --list"),
-    step("deploy-short", Short, Side, Tests("python3 tests/deploy/aws shellcheck form_one_cluster"))
-        .what("the scripts for AWS form a cluster with a fake of its services")
-        .after(BUILD)
-        .needs(&[PYTHON, CURL, JQ, UTIL_LINUX])
-        .download("python3 tests/deploy/aws --list"),
-    step("tutorial-short", Short, Side, Tests("python3 tests/tutorial short"))
-        .what("the commands of the tutorial print what it shows, without Java and Go")
-        .after(BUILD)
-        .needs(&[PYTHON, PIP, UTIL_LINUX, IP]),
-    // Whole suites.
-    step("bucket", Full, Main, Target("bucket", ""))
-        .what("an S3 bucket fulfils the contract of an object store")
-        .after(BUILD_AND_S3)
-        .needs(&[OPENSSL, UTIL_LINUX]),
-    step("process-s3", Full, Main, Target("process", "s3_bucket"))
-        .what("the binary with an S3 server that fails")
-        .after(BUILD_AND_S3),
-    step("accidents", Full, Main, Function(all_accidents))
-        .what("every accident to every file of a stopped broker, while another broker is behind")
-        .after(BUILD),
-    step("engines", Full, Main, Target("engines", "--test-threads 4"))
-        .what("query engines read tables as the crate writes them")
-        .after(BUILD)
-        .needs(&[PYTHON, JAVA, MAVEN]),
-    step("tables", Full, Main, Target("process", "tables --test-threads 4"))
-        .what("DuckDB reads tables as the binary writes them")
-        .after(BUILD_AND_S3)
+        .takes(30, 30)
         .needs(&[PYTHON]),
-    step("archive", Full, Main, Tests(ARCHIVE))
-        .what("the promises of an archive, checked with programs of others")
-        .after(BUILD_AND_S3)
-        .needs(JAVA_AND_PYTHON)
-        .download("python3 tests/archive --list"),
-    // These two steps run one test at a time: brokers merge with a low priority, so other tests would delay the merges.
-    // As a single step, they would come close to the lane's time limit.
-    step("merges", Full, Main, Tests("python3 tests/archive --jobs 1 commits. frozen_leader. large_files. skipping."))
-        .what("merges keep each row once while leaders fail; merged files reach their full size, and filters skip them")
-        .after(BUILD_AND_S3)
-        .needs(JAVA_AND_PYTHON)
-        .download("python3 tests/archive --list"),
-    step("merges-engines", Full, Main, Tests("python3 tests/archive --jobs 1 engines. shared_table."))
-        .what("engines read and change an Iceberg table while brokers are killed and files are merged")
-        .after(BUILD_AND_S3)
-        .needs(JAVA_AND_PYTHON)
-        .download("python3 tests/archive --list"),
-    step("pipeline", Full, Main, Tests("python3 tests/pipeline"))
-        .what("devices write over HTTP, MQTT and AWS's APIs; push delivery calls services and functions")
-        .after(BUILD)
-        .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, GO, MOSQUITTO, MOSQUITTO_CLIENTS, LOGGERS])
-        .download("python3 tests/pipeline --list"),
-    step("mirror", Full, Main, Tests("python3 tests/mirror --jobs 2 --skip operating."))
-        .what("applications move from Apache Kafka and back while brokers are killed; logins; a standby")
-        .after(BUILD)
-        .needs(&[PYTHON, UTIL_LINUX, OPENSSL, JAVA, MAVEN])
-        .download("python3 tests/mirror --list"),
-    step("mirror-operator", Full, Main, Tests("python3 tests/mirror --jobs 2 operating."))
-        .what("mirror commands in a seeded order keep the guarantees, while applications run and brokers are killed")
-        .after(BUILD)
-        .needs(&[PYTHON, UTIL_LINUX, OPENSSL, JAVA, MAVEN])
-        .download("python3 tests/mirror --list"),
-    step("schemas", Full, Main, Tests("env KLAMM_SCHEMA_PAIRS=100000 python3 tests/schemas"))
-        .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
-        .after(BUILD)
-        .needs(JAVA_AND_PYTHON)
-        .download("python3 tests/schemas --list"),
-    step("registry", Full, Main, Tests("python3 tests/registry"))
-        .what("four clients share the schema registry through kills, ACLs, recoveries and mirrors")
-        .after(BUILD)
-        .needs(&[PYTHON, NODE, GO, UTIL_LINUX, OPENSSL])
-        .download("python3 tests/registry --list"),
-    step("console", Full, Main, Tests("node tests/console/run.js"))
-        .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
-        .after(BUILD_AND_S3)
-        .needs(BROWSER_AND_PROXY)
-        .download("node tests/console/run.js --list"),
-    conformance("conformance", ONE_BROKER).what("real clients and Kafka's tools against one broker"),
-    conformance("conformance-3", THREE_BROKERS).what("real clients against three brokers"),
-    conformance("conformance-groups", GROUPS).what("consumer, share and streams groups; their assignors beside Kafka's"),
-    conformance("conformance-busy", BUSY).what("the other clients at full speed against three brokers"),
-    conformance("conformance-tls", OVER_TLS).what("real clients with certificates, over TLS"),
-    conformance("conformance-logins", WITH_LOGINS)
-        .what("real clients that log in over TLS, and their permissions"),
-    conformance("conformance-plain", WITHOUT_TLS).what("real clients that log in without TLS"),
-    Step { has_exclusions: true, ..conformance("upstream", "--jobs 2 sarama-suite franz-go-suite flink") }
-        .what("the tests of franz-go and Sarama, and Flink's exactly-once sink, against three brokers"),
-    step("packages", Full, Main, Tests("python3 tests/deploy/packages"))
-        .what("the packages install and run; the alerts fire when they should")
-        .after(BUILD)
-        .needs(&[PYTHON, GO, GIT])
-        .uses(&[SYSTEMD, CURL, RPM, PROMTOOL])
-        .download("python3 tests/deploy/packages --list"),
-    step("deploy", Full, Main, Tests("python3 tests/deploy/aws"))
-        .what("the templates for AWS pass their linters; the scripts work with a fake of its services")
-        .after(BUILD)
-        .needs(&[PYTHON, CURL, JQ, UTIL_LINUX, OPENSSL, GIT])
-        .uses(&[GO])
-        .download("python3 tests/deploy/aws --list"),
-    step("tutorial", Full, Main, Tests("python3 tests/tutorial"))
-        .what("the commands of the tutorial print what it shows")
-        .after(BUILD)
-        .needs(&[PYTHON, PIP, UTIL_LINUX, IP, JAVA, MAVEN, GO]),
-    step("memory", Full, Main, Target("process", "binary::memory::full_size"))
+    step("deploy-short", Quick, Tests(Development, "python3 tests/deploy/aws shellcheck form_one_cluster"))
+        .what("the scripts for AWS form a cluster with a fake of its services")
+        .takes(40, 50)
+        .needs(&[PYTHON, CURL, JQ, UTIL_LINUX]),
+    step("tutorial-short", Quick, Tests(Development, "python3 tests/tutorial short"))
+        .what("the commands of the tutorial print what it shows, without Java and Go")
+        .takes(60, 30)
+        .needs(&[PYTHON, PIP, UTIL_LINUX, IP]),
+
+    // Simulations. They contain the broker's code, and start no binary.
+    step("simulation", Full, Tests(Development, "simulation"))
+        .what("brokers and clusters in virtual time, with faults")
+        .parts(&["whole::", "--skip whole::"])
+        .takes(500, 900),
+    step("simulation-long", Full, Tests(Development, "simulation"))
+        .what("whole clusters with more seeds")
+        .parts(LONG_SIMULATIONS)
+        .takes(2300, 2300),
+
+    // One broker, or a few.
+    step("accidents", Full, Tests(Optimised, "process binary::cluster::accidents::no_accident"))
+        .what("every accident to every file of a stopped broker, while another broker is behind")
+        .parts(&["KLAMM_ACCIDENTS=Deleted", "KLAMM_ACCIDENTS=Emptied", "KLAMM_ACCIDENTS=Shortened", "KLAMM_ACCIDENTS=BitFlipped", "KLAMM_ACCIDENTS=Older"])
+        .takes(650, 100),
+    step("memory", Full, Tests(Optimised, "process binary::memory::full_size"))
         .what("a compaction of 7 million keys and tables of 300 MB fit into 128 MiB")
-        .after(BUILD)
+        .takes(150, 200)
         .uses(&[UTIL_LINUX]),
-    step("docker", Full, Alone, Function(|job| with_image(job, "python3 tests/deploy/docker")))
+    step("tutorial", Full, Tests(Optimised, "python3 tests/tutorial"))
+        .what("the commands of the tutorial print what it shows")
+        .takes(150, 100)
+        .needs(&[PYTHON, PIP, UTIL_LINUX, IP, JAVA, MAVEN, GO]),
+
+    // The archive and tables.
+    step("bucket", Full, Tests(Development, "bucket"))
+        .what("an S3 bucket fulfils the contract of an object store")
+        .takes(40, 30).after(&["versitygw"])
+        .needs(&[OPENSSL, UTIL_LINUX]),
+    step("engines", Full, Tests(Development, "engines --test-threads 4"))
+        .what("query engines read tables as the crate writes them")
+        .takes(100, 180)
+        .needs(&[PYTHON, JAVA, MAVEN]),
+    step("process-s3", Full, Tests(Optimised, "process s3_bucket"))
+        .what("the binary with an S3 server that fails")
+        .takes(60, 30).after(&["versitygw"]),
+    step("tables", Full, Tests(Optimised, "process tables --test-threads 4"))
+        .what("DuckDB reads tables as the binary writes them")
+        .takes(150, 150).after(&["versitygw"])
+        .needs(&[PYTHON]),
+    archive("archive", ARCHIVE_PARTS)
+        .what("the promises of an archive, checked with programs of others")
+        .takes(1800, 1500),
+    archive("archive-faults", &["disaster. elections.", "kills. zombie."])
+        .what("the archive loses nothing if leaders are killed or frozen, or all disks are lost")
+        .takes(400, 300),
+    // Brokers merge with a low priority, so a busy machine delays the merges.
+    archive("merges", &["commits. frozen_leader.", "large_files. skipping."])
+        .what("merges keep each row once while leaders fail; merged files reach their full size, and filters skip them")
+        .takes(500, 800),
+    archive("merges-engines", &["engines.", "shared_table."])
+        .what("engines read and change an Iceberg table while brokers are killed and files are merged")
+        .takes(500, 800),
+    archive("archive-speed", &["cpu_time. freshness. latency. read_speed.", "sink."])
+        .what("the archive's CPU time, freshness, latency and speed keep their limits")
+        .takes(400, 500).alone(),
+
+    // Features.
+    step("pipeline", Full, Tests(Optimised, "python3 tests/pipeline"))
+        .what("devices write over HTTP, MQTT and AWS's APIs; push delivery calls services and functions")
+        .parts(&["records. aws. mqtt. security. quotas. kills.", "push. push_secrets. functions.", "agents. bad_network. roaming. slow_links."])
+        .takes(700, 500)
+        .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, GO, MOSQUITTO, MOSQUITTO_CLIENTS, LOGGERS]),
+    mirror("mirror", &["copying. options.", "fences. manual.", "groups. commands.", "failures. moving.", "msk. slow_sources.", "permissions. security.", "standby."])
+        .what("applications move from Apache Kafka and back while brokers are killed; logins; a standby")
+        .takes(2100, 2000),
+    mirror("mirror-operator", &["operating.a_migration operating.a_careless", "operating.a_standby", "operating.a_wildcard operating.the_primary"])
+        .what("mirror commands in a seeded order keep the guarantees, while applications run and brokers are killed")
+        .takes(900, 900),
+    step("schemas", Full, Tests(Development, "python3 tests/schemas KLAMM_SCHEMA_PAIRS=100000"))
+        .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
+        .parts(&["avro. damage.", "json_schema. protobuf."])
+        .takes(500, 500)
+        .needs(JAVA_AND_PYTHON),
+    step("registry", Full, Tests(Optimised, "python3 tests/registry"))
+        .what("four clients share the schema registry through kills, ACLs, recoveries and mirrors")
+        .parts(&["records. administration. security. commands. copies. decoding.", "failures. losses. mirrors. validation. load."])
+        .takes(600, 400)
+        .needs(&[PYTHON, NODE, GO, UTIL_LINUX, OPENSSL]),
+    step("console", Full, Tests(Optimised, "node tests/console/run.js"))
+        .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
+        .takes(500, 900).after(&["versitygw"])
+        .needs(BROWSER_AND_PROXY).download(DOWNLOAD_CONSOLE),
+
+    // Real clients.
+    conformance("comparison", "conformance comparison COMPARISON_SEEDS=16")
+        .what("the comparison with Apache Kafka, with more seeds")
+        .takes(250, 250),
+    conformance("conformance", ONE_BROKER)
+        .what("real clients and Kafka's tools against one broker")
+        .takes(200, 350),
+    conformance("conformance-3", THREE_BROKERS)
+        .what("real clients against three brokers")
+        .takes(300, 500),
+    conformance("conformance-groups", GROUPS)
+        .what("consumer, share and streams groups; their assignors beside Kafka's")
+        .takes(200, 300),
+    conformance("conformance-busy", BUSY)
+        .what("the other clients at full speed against three brokers")
+        .takes(100, 180),
+    conformance("conformance-tls", OVER_TLS)
+        .what("real clients with certificates, over TLS")
+        .takes(60, 110),
+    conformance("conformance-sasl", THREE_WITH_LOGINS)
+        .what("Java's client and librdkafka against three brokers, with SASL_SSL")
+        .takes(200, 250),
+    conformance("conformance-logins", WITH_LOGINS)
+        .what("real clients that log in over TLS, and their permissions")
+        .takes(200, 300),
+    conformance("conformance-plain", WITHOUT_TLS)
+        .what("real clients that log in without TLS")
+        .takes(60, 110),
+    conformance("upstream", "conformance")
+        .what("the tests of franz-go and Sarama, and Flink's exactly-once sink, against three brokers")
+        .parts(&["sarama-suite", "franz-go-suite", "flink"])
+        .takes(900, 900).with_exclusions(),
+
+    // Deployment.
+    step("packages", Full, Tests(Optimised, "python3 tests/deploy/packages"))
+        .what("the packages install and run; the alerts fire when they should")
+        .takes(300, 250)
+        .needs(&[PYTHON, GO, GIT]).uses(&[SYSTEMD, CURL, RPM, PROMTOOL]),
+    // Alone, because it starts many sessions. The kernel shares the cores between sessions, so other tests would starve.
+    step("deploy", Full, Tests(Optimised, "python3 tests/deploy/aws"))
+        .what("the templates for AWS pass their linters; the scripts work with a fake of its services")
+        .parts(&["lint. workflows. stacks. hosts. networks.", "rolls. lifetime.", "security. schemas. relay."])
+        .takes(900, 1400).alone()
+        .needs(&[PYTHON, CURL, JQ, UTIL_LINUX, OPENSSL, GIT]).uses(&[GO]),
+    step("docker", Full, Tests(Static, "python3 tests/deploy/docker"))
         .what("the image runs Compose files for Klamm and for Kafka, and Testcontainers, in a real engine")
-        .after(&["static"])
-        .needs(&[PYTHON, UTIL_LINUX, IP, OPENSSL])
-        .uses(&[MMDEBSTRAP, JAVA, MAVEN, NODE, GO])
-        .download("python3 tests/deploy/docker --list"),
-    step("kubernetes", Full, Alone, Function(|job| with_image(job, "python3 tests/deploy/kubernetes --jobs 2")))
+        .takes(500, 400).alone()
+        .needs(&[PYTHON, UTIL_LINUX, IP, OPENSSL]).uses(&[MMDEBSTRAP, JAVA, MAVEN, NODE, GO]),
+    step("kubernetes", Full, Tests(Static, "python3 tests/deploy/kubernetes --jobs 2"))
         .what("the Helm chart creates, scales and upgrades a cluster on real kubelets")
-        .after(&["static", "versitygw"])
-        .needs(&[PYTHON, GO])
-        .uses(&[MMDEBSTRAP, UTIL_LINUX, IP])
-        .download("python3 tests/deploy/kubernetes --list"),
-    step("soak", Full, Alone, Target("process", "binary::cluster::soak"))
+        .parts(&["lint. access. validation.", "volumes. existing.", "faults. scaling.", "restarts. racks."])
+        .takes(1500, 2000).alone().after(&["versitygw"])
+        .needs(&[PYTHON, GO]).uses(&[MMDEBSTRAP, UTIL_LINUX, IP]),
+
+    // Clusters under load. They judge how long clients wait, or measure.
+    step("soak", Full, Tests(Optimised, "process binary::cluster::soak"))
         .what("the heaps of three brokers stay small and flat under ten minutes of mixed load")
-        .after(BUILD)
+        .takes(610, 300).alone()
         .uses(&[UTIL_LINUX]),
-    step("cluster", Full, Alone, Target("process", "cluster --test-threads 1"))
+    step("cluster", Full, Tests(Optimised, "process --test-threads 1"))
         .what("faults and operations in network namespaces, while real clients run")
-        .after(&["clients"])
+        .parts(CLUSTER_PARTS)
+        .takes(1000, 900).alone().after(&["clients"])
         .uses(&[IP, NFT, GO, EXT4, STRACE, FAKETIME]),
     // Alone, because `spare` sends directly whenever a follower has to wait for a processor.
-    step("relay", Full, Alone, Tests("python3 tests/relay"))
+    step("relay", Full, Tests(Optimised, "python3 tests/relay"))
         .what("the relay saves traffic between namespaces, and loses nothing in a storm with a faulty store")
-        .after(BUILD_AND_S3)
-        .needs(&[PYTHON, UTIL_LINUX])
-        .uses(&[IP, NFT])
-        .download("python3 tests/relay --list"),
-    step("upgrade", Full, Alone, Target("process", "cluster::upgrade"))
+        .takes(400, 200).alone().after(&["versitygw"])
+        .needs(&[PYTHON, UTIL_LINUX]).uses(&[IP, NFT]),
+    step("upgrade", Full, Tests(Optimised, "process cluster::upgrade"))
         .what("clusters of the first and the latest release are upgraded and downgraded under load")
-        .after(&["clients"])
-        .needs(&[GIT])
-        .uses(&[IP, NFT, GO]),
-    step("costs", Full, Alone, Function(costs))
+        .takes(300, 400).alone().after(&["clients"])
+        .needs(&[GIT]).uses(&[IP, NFT, GO]),
+    // One test at a time: the brokers' timers also run during a measurement, so a message costs more if it takes longer.
+    step("costs", Full, Tests(Optimised, "process binary::cluster::costs --test-threads 1"))
         .what("a message does not cost the release build more than before")
-        .after(&["build", "release"])
+        .takes(120, 120).alone()
         .uses(&[UTIL_LINUX, VALGRIND, STRACE, IP]),
-    step("arm64", Named, Main, Tests("python3 tests/deploy/arm64"))
+
+    // Only by name.
+    step("dist", Release, Tests(Packaged, ""))
+        .what("the binary that users get serves real clients, opens earlier data, and survives a storm")
+        .parts(&[MAIN_CASES_WITH_LOGINS, ARCHIVE_IN_PYTHON, STORM])
+        .takes(450, 450).after(&["clients"])
+        .needs(&[PYTHON, UTIL_LINUX]).uses(&[IP, NFT, FAKETIME]).download("python3 tests/archive --install"),
+    step("arm64", Named, Tests(Development, "python3 tests/deploy/arm64"))
         .what("a cross-compiled binary serves clients under qemu, beside one for x86-64; its packages")
-        .after(BUILD)
         .needs(&[PYTHON, ARM64_COMPILER, QEMU, KCAT, UTIL_LINUX, GO, GIT, RPM]),
-    step("sizes", Named, Side, Function(sizes::report))
+    step("sizes", Named, Function(sizes::report))
         .what("the longest files and functions: a report, not a check"),
 ];
 
@@ -312,8 +345,46 @@ const CLIPPY_OF_OPENSSL: &str = "cargo clippy --manifest-path cli/openssl/Cargo.
 const DOWNLOAD_KAFKA: &str = "mvn -q -B -f tests/conformance/clients/maven/pom.xml \
     --projects kafka,java-new dependency:resolve";
 
-const STORM: &str = "--exact cluster::storms::a_storm_of_faults_loses_nothing";
-const ONE_TABLE: &str = "tables::every_record_becomes_one_row_although_the_broker_is_killed";
+const DOWNLOAD_CONSOLE: &str = "node tests/console/run.js --list";
+
+const STORM: &str = "process --exact cluster::storms::a_storm_of_faults_loses_nothing";
+const ONE_TABLE: &str =
+    "process tables::every_record_becomes_one_row_although_the_broker_is_killed";
+
+/// The tests that are left out check the simulations themselves: that they notice a planted fault, and are repeatable.
+const SHORT_SIMULATION: &str = "simulation --skip _noticed --skip _twice \
+    KLAMM_SEEDS=50 KLAMM_CLUSTER_SEEDS=50 KLAMM_POWER_SEEDS=5 KLAMM_SCHEMAS_SEEDS=2";
+
+/// The other tests of whole clusters have fixed seeds, and run in `simulation`.
+const LONG_SIMULATIONS: &[&str] = &[
+    "whole::clients_see KLAMM_WHOLE_SEEDS=100",
+    "whole::clients_see KLAMM_WHOLE_SEEDS=100 KLAMM_FIRST_SEED=100",
+    "whole::transactions_keep KLAMM_POWER_SEEDS=100",
+    "whole::a_broker_with KLAMM_FULL_DISK_SEEDS=50",
+    "whole::a_half_broken KLAMM_HALF_FAILURE_SEEDS=50",
+    "whole::brokers_join KLAMM_OPERATED_SEEDS=60",
+    "whole::no_record_is KLAMM_ARCHIVE_SEEDS=30",
+    "whole::appends_keep KLAMM_RELAY_SEEDS=30",
+    "whole::a_forced KLAMM_FORCED_SEEDS=60",
+    "whole::an_acknowledged_schema KLAMM_SCHEMAS_SEEDS=50",
+];
+
+const CLUSTER_PARTS: &[&str] = &[
+    "cluster::storms",
+    "cluster::half_failures cluster::full_disk cluster::faults cluster::isolation",
+    "cluster::rolling cluster::scaling cluster::separate_machines",
+    "cluster::drains cluster::rounds cluster::zombies",
+];
+
+/// The guarantees of the archive, in short versions. A name that ends with a dot selects a file of `tests/archive/checks`.
+const ARCHIVE_PARTS: &[&str] = &[
+    "bucket. directory. consumers. lost_responses. outage. waiting_readers. replay.",
+    "errors. schemas. value_types. decoding. registries. columns. wide_table.",
+    "damage. recreated_topic. credentials. folders. finalizing. switching. compacted. applications.",
+    "releases. openapi. generated_requests.",
+    "iceberg. glue. recovered_table. rebuild. glue_schemas. glue_serializers.",
+    "erasure. erasure_beside_engine.",
+];
 
 const ARCHIVE_IN_PYTHON: &str = "python3 tests/archive directory. releases. openapi. \
     finalizing. switching. iceberg. compacted. glue_schemas.";
@@ -327,52 +398,65 @@ const REGISTRY_WITHOUT_GO: &str = "python3 tests/registry python_and_javascript 
     ids_survive tables_and_searches confluents_deserializers a_copy_is_repeated";
 
 /// Building packages needs nfpm, which takes two minutes to compile.
-const PACKAGES_WITHOUT_TOOLS: &str =
-    "python3 tests/deploy/packages wrong_arguments documented cloudwatch_has each_component";
+const PACKAGES_WITHOUT_TOOLS: &str = "python3 tests/deploy/packages wrong_arguments documented cloudwatch_has each_component profile_guided.";
 
-/// The guarantees of the archive, in short versions that take seconds. The simulations run with the
-/// other tests. A name that ends with a dot selects a file of `tests/archive/checks`.
-const ARCHIVE: &str = "python3 tests/archive --jobs 3 bucket. directory. consumers. \
-    lost_responses. outage. waiting_readers. replay. errors. schemas. value_types. damage. \
-    recreated_topic. credentials. releases. folders. openapi. finalizing. switching. \
-    generated_requests. decoding. registries. columns. iceberg. glue. recovered_table. erasure. \
-    compacted. applications. wide_table. rebuild. erasure_beside_engine. glue_schemas. glue_serializers.";
+const THREE_WITH_LOGINS: &str =
+    "conformance --brokers 3 --security sasl_ssl java-new confluent-kafka";
 
-const THREE_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new confluent-kafka";
-
-const MAIN_CASES_WITH_LOGINS: &str = "--brokers 3 --security sasl_ssl java-new/group java-new/codec \
+const MAIN_CASES_WITH_LOGINS: &str = "conformance --brokers 3 --security sasl_ssl java-new/group java-new/codec \
     java-new/busy confluent-kafka/group confluent-kafka/codec confluent-kafka/busy";
 
 /// Clients with different implementations of finding brokers and leaders: Java's, librdkafka, and
 /// those in Go and JavaScript.
 const THREE_BROKERS: &str =
-    "--brokers 3 java-new kafka-tools confluent-kafka kafkajs franz-go sarama kafka-go";
+    "conformance --brokers 3 java-new kafka-tools confluent-kafka kafkajs franz-go sarama kafka-go";
 
-const GROUPS: &str = "--brokers 3 --security sasl_ssl java-groups streams-groups oracle";
+const GROUPS: &str =
+    "conformance --brokers 3 --security sasl_ssl java-groups streams-groups oracle";
 
 /// All other clients, so that each runs once.
-const ONE_BROKER: &str = "java-old connect streams kafka-python aiokafka kcat command-line";
+const ONE_BROKER: &str =
+    "conformance java-old connect streams kafka-python aiokafka kcat command-line";
 
 /// Every client library with a certificate of its own.
-const OVER_TLS: &str = "--security ssl java-new/codec java-old/codec confluent-kafka/codec \
+const OVER_TLS: &str = "conformance --security ssl java-new/codec java-old/codec confluent-kafka/codec \
     kafka-python/codec aiokafka/codec kafkajs/codec franz-go/codec sarama/codec kafka-go/codec \
     kcat/codec";
 
 /// Every client library with a login, and Kafka's tools for users and permissions.
-const WITH_LOGINS: &str = "--security sasl_ssl permissions acl-tools java-new/group java-old/group \
+const WITH_LOGINS: &str = "conformance --security sasl_ssl permissions acl-tools java-new/group java-old/group \
     confluent-kafka/group kafka-python/group aiokafka/group kafkajs/group franz-go/group \
     sarama/group kafka-go/group kcat/group";
 
 /// Every client library with a login in plain text, and the other mechanism of SCRAM.
-const WITHOUT_TLS: &str = "--security sasl_plaintext --mechanism scram-sha-256 java-new/codec \
+const WITHOUT_TLS: &str = "conformance --security sasl_plaintext --mechanism scram-sha-256 java-new/codec \
     java-old/codec confluent-kafka/codec kafka-python/codec aiokafka/codec kafkajs/codec \
     franz-go/codec sarama/codec kafka-go/codec kcat/codec";
 
 /// The client libraries that no other step runs against three brokers.
-const BUSY: &str = "--brokers 3 java-old/busy kafka-python/busy aiokafka/busy kcat/busy";
+const BUSY: &str =
+    "conformance --brokers 3 java-old/busy kafka-python/busy aiokafka/busy kcat/busy";
 
-const fn conformance(name: &'static str, arguments: &'static str) -> Step {
-    step(name, Full, Main, Target("conformance", arguments)).after(&["all-clients"])
+/// The step with this name.
+pub(crate) fn find(name: &str) -> Option<&'static Step> {
+    STEPS.iter().find(|step| step.name == name)
+}
+
+const fn archive(name: &'static str, parts: &'static [&'static str]) -> Step {
+    step(name, Full, Tests(Optimised, "python3 tests/archive"))
+        .parts(parts)
+        .after(&["versitygw"])
+        .needs(JAVA_AND_PYTHON)
+}
+
+const fn mirror(name: &'static str, parts: &'static [&'static str]) -> Step {
+    step(name, Full, Tests(Optimised, "python3 tests/mirror"))
+        .parts(parts)
+        .needs(&[PYTHON, UTIL_LINUX, OPENSSL, JAVA, MAVEN])
+}
+
+const fn conformance(name: &'static str, line: &'static str) -> Step {
+    step(name, Full, Tests(Optimised, line)).after(&["all-clients"])
 }
 
 fn format(job: &Job) -> Outcome {
@@ -384,80 +468,34 @@ fn format(job: &Job) -> Outcome {
     outcome
 }
 
-/// Runs the test programs that have no step of their own.
-fn unit_tests(job: &Job) -> Outcome {
-    let targets = STEPS.iter().filter_map(|step| match step.work {
-        Target(name, _) => Some(name),
-        _ => None,
-    });
-    executables::run_all_except(job, &targets.collect::<Vec<_>>())
-}
-
 /// Installs the clients of these conformance groups; without names, of all groups.
 fn install(job: &Job, groups: &str) -> Outcome {
-    let command = executables::target("conformance", &format!("install {groups}"));
-    Outcome::of_check(job.run(command))
+    job.check(executables::command(&format!(
+        "conformance install {groups}"
+    )))
 }
 
-fn short_simulation(job: &Job) -> Outcome {
-    // These tests check the simulations themselves: that they notice a planted fault, and are repeatable.
-    let mut command = executables::target("simulation", "--skip _noticed --skip _twice");
-    command.envs([
-        ("KLAMM_SEEDS", "50"),
-        ("KLAMM_CLUSTER_SEEDS", "50"),
-        ("KLAMM_POWER_SEEDS", "5"),
-        ("KLAMM_SCHEMAS_SEEDS", "2"),
-    ]);
-    job.tests(command, "debug")
-}
-
-fn long_simulation(job: &Job) -> Outcome {
-    // The other tests of whole clusters have fixed seeds, and run in `simulation`.
-    let tests = "whole::clients_see whole::transactions_keep whole::a_broker_with whole::brokers_join \
-                 whole::no_record_is whole::a_forced whole::a_half_broken whole::appends_keep \
-                 whole::an_acknowledged_schema";
-    let mut command = executables::target("simulation", tests);
-    command.envs([
-        ("KLAMM_WHOLE_SEEDS", "200"),
-        ("KLAMM_POWER_SEEDS", "100"),
-        ("KLAMM_FULL_DISK_SEEDS", "50"),
-        ("KLAMM_HALF_FAILURE_SEEDS", "50"),
-        ("KLAMM_OPERATED_SEEDS", "60"),
-        ("KLAMM_ARCHIVE_SEEDS", "30"),
-        ("KLAMM_RELAY_SEEDS", "30"),
-        ("KLAMM_FORCED_SEEDS", "60"),
-        ("KLAMM_SCHEMAS_SEEDS", "50"),
-    ]);
-    job.tests(command, "debug")
-}
-
-fn all_accidents(job: &Job) -> Outcome {
-    let mut command = executables::target("process", "binary::cluster::accidents");
-    command.env("KLAMM_ACCIDENTS", "all");
-    job.tests(command, "debug")
-}
-
-fn long_comparison(job: &Job) -> Outcome {
-    let mut command = executables::target("conformance", "comparison");
-    command.env("COMPARISON_SEEDS", "16");
-    job.tests(command, "debug")
-}
-
-/// One at a time: the brokers' timers also run during a measurement, so a message costs more if it
-/// takes longer.
-fn costs(job: &Job) -> Outcome {
-    let arguments = "binary::cluster::costs --test-threads 1";
-    job.tests(executables::target("process", arguments), "release")
-}
-
-fn static_binary(job: &Job) -> Outcome {
-    let mut command = words("deploy/packages/static-binary --relink");
-    command.arg(built_binary("static"));
-    Outcome::of_check(job.run(command))
-}
-
-fn with_image(job: &Job, line: &str) -> Outcome {
-    job.tests(words(line), "static")
+/// Only clients that the step `clients` installs, so that the quick run needs no Go.
+fn varied_conformance(job: &Job) -> Outcome {
+    let mut outcome = Outcome::default();
+    for round in 0..2 {
+        let choose = |choices: &[&'static str]| {
+            let drawn = hash_of((job.run.seed, round, choices));
+            choices[drawn as usize % choices.len()]
+        };
+        let client = choose(&[
+            "java-new",
+            "java-old",
+            "confluent-kafka",
+            "kafka-python",
+            "aiokafka",
+        ]);
+        let security = choose(&["plaintext", "ssl", "sasl_plaintext", "sasl_ssl"]);
+        let brokers = choose(&["1", "3"]);
+        let line = format!("conformance --brokers {brokers} --security {security} {client}/codec");
+        outcome += job.tests(Development, &line);
+    }
+    outcome
 }
 
 /// Includes private items, because the readers of this documentation work on the code. Links to
@@ -473,18 +511,29 @@ fn documentation(job: &Job) -> Outcome {
         "RUSTDOCFLAGS",
         "-D warnings -A rustdoc::private_intra_doc_links",
     );
-    Outcome::of_check(job.run(command))
+    job.check(command)
 }
 
 #[test]
-fn steps_wait_only_for_earlier_steps_that_do_not_run_alone() {
+fn steps_wait_only_for_earlier_steps_that_the_ledger_never_leaves_out() {
     for (at, step) in STEPS.iter().enumerate() {
-        for name in step.after {
-            let earlier = STEPS[..at].iter().find(|earlier| earlier.name == *name);
+        for name in step.dependencies() {
+            let earlier = STEPS[..at].iter().find(|earlier| earlier.name == name);
             assert!(
-                earlier.is_some_and(|earlier| earlier.lane != Alone),
+                earlier.is_some_and(|earlier| earlier.scope == Needed),
                 "{name}"
             );
         }
+    }
+}
+
+#[test]
+fn a_killed_run_loses_at_most_ten_minutes_and_the_start_of_the_brokers() {
+    for task in STEPS.iter().flat_map(crate::task::Task::all_of) {
+        assert!(
+            task.usual_run_time().as_secs() <= 10 * 60 + 30,
+            "{}",
+            task.label()
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The folder that outlives runs and clones: a copy of the sources with its build.
+//! The folder that outlives runs and clones: a copy of the sources with its build, and the ledger.
 //!
 //! All steps run in that copy. A fresh clone therefore compiles only what has changed since the last run on this
 //! machine, and a developer can go on editing during a run.
@@ -43,6 +43,11 @@ pub(crate) fn checkout() -> &'static Path {
 /// The copy of the sources, in which all commands run.
 pub(crate) fn tree() -> PathBuf {
     HOME.join("klamm-tests/tree")
+}
+
+/// The file of the [`Ledger`](crate::ledger::Ledger).
+pub(crate) fn ledger_path() -> PathBuf {
+    HOME.join("klamm-tests/ledger.tsv")
 }
 
 /// The right to use the [`tree`]. The kernel releases it when this process ends, even by a kill.

@@ -114,6 +114,11 @@ impl Verdict {
             Self::Failed => "FAILED",
         }
     }
+
+    pub(crate) fn parse(label: &str) -> Option<Self> {
+        let all = [Self::Passed, Self::Skipped, Self::Failed];
+        all.into_iter().find(|verdict| verdict.label() == label)
+    }
 }
 
 impl AddAssign for Outcome {

@@ -1,18 +1,21 @@
-//! A run: starts the tasks that the queue releases, each on a thread.
+//! A run: starts the tasks that the queue releases, each on a thread, and records their results in the ledger.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
-use klamm_xtask::Sources;
+use klamm_xtask::{Sources, git};
 
 use crate::arguments::Request;
-use crate::inputs;
+use crate::cache::{self, COMPILER};
+use crate::inputs::{self, Inputs};
 use crate::job::Job;
+use crate::ledger::{self, Entry};
 use crate::outcome::{Outcome, Verdict};
 use crate::packages;
 use crate::plan::PlannedTask;
 use crate::queue::Queue;
+use crate::step::Scope;
 use crate::steps::PREREQUISITES;
 use crate::task::{Task, machine_cores};
 
@@ -23,6 +26,9 @@ pub(crate) struct Run<'a> {
     pub(crate) product_hash: u64,
     pub(crate) seed: u64,
     pub(crate) started: Instant,
+    sources: &'a Sources,
+    /// Read at the start, because the checkout may change during the run.
+    commit: String,
 }
 
 /// A task that has ended.
@@ -40,6 +46,8 @@ impl<'a> Run<'a> {
             product_hash,
             seed: inputs::seed(product_hash),
             started: Instant::now(),
+            sources,
+            commit: git(cache::checkout(), "rev-parse --short HEAD").unwrap_or_default(),
         }
     }
 
@@ -83,7 +91,8 @@ impl<'a> Run<'a> {
 
     /// The time until the end of a slice.
     pub(crate) fn remaining_time(&self) -> Duration {
-        Duration::MAX
+        let limit = self.request.time_limit.unwrap_or(Duration::MAX);
+        limit.saturating_sub(self.started.elapsed())
     }
 
     fn perform_task(&self, task: Task) -> Outcome {
@@ -94,7 +103,36 @@ impl<'a> Run<'a> {
         let mut outcome = catch_unwind(AssertUnwindSafe(|| job.perform()))
             .unwrap_or_else(|_| Outcome::failed("panicked".to_owned()));
         outcome.run_time = started.elapsed().saturating_sub(outcome.compile_time);
+        // A task without any result was interrupted by the end of the slice.
+        let is_recorded = task.step.scope != Scope::Needed && !outcome.tally.is_empty();
+        if is_recorded && inputs::overriding_variable().is_none() {
+            let entry = self.entry(task, &outcome);
+            if let Err(error) = entry.append_to(&cache::ledger_path()) {
+                outcome += Outcome::failed(format!("the ledger cannot be written: {error}"));
+            }
+        }
         outcome
+    }
+
+    fn entry(&self, task: Task, outcome: &Outcome) -> Entry {
+        let verdict = match outcome.verdict() {
+            Verdict::Skipped if task.step.has_exclusions && outcome.tally.passed > 0 => {
+                Verdict::Passed
+            }
+            verdict => verdict,
+        };
+        let note = outcome.notes.first().filter(|_| verdict != Verdict::Passed);
+        Entry {
+            time: ledger::now(),
+            key: task.key(),
+            inputs: Inputs::of(task, self.sources, &COMPILER),
+            commit: self.commit.clone(),
+            seed: self.seed,
+            verdict,
+            run_time: outcome.run_time,
+            cpu_time: outcome.cpu_time,
+            note: note.cloned().unwrap_or_default(),
+        }
     }
 }
 

@@ -27,6 +27,10 @@ pub(crate) struct Step {
     pub(crate) cpu_time: Duration,
     /// Earlier steps that have to pass first, besides those that build the binary.
     pub(crate) after: &'static [&'static str],
+    /// The files that the step reads besides the product and the shared test code; `None` if it may read any file.
+    pub(crate) reads: Option<&'static [&'static str]>,
+    /// The parts of the product that the step is about. If they have changed, it runs before other stale steps.
+    pub(crate) watches: &'static [&'static str],
     /// Packages without which the step is skipped.
     pub(crate) needs: &'static [Package],
     /// Packages without which some of its tests skip themselves.
@@ -49,6 +53,8 @@ pub(crate) const fn step(name: &'static str, scope: Scope, work: Work) -> Step {
         run_time: Duration::from_secs(1),
         cpu_time: Duration::from_secs(1),
         after: &[],
+        reads: None,
+        watches: &[],
         needs: &[],
         uses: &[],
         download: None,
@@ -86,6 +92,16 @@ impl Step {
 
     pub(crate) const fn after(mut self, after: &'static [&'static str]) -> Self {
         self.after = after;
+        self
+    }
+
+    pub(crate) const fn reads(mut self, reads: &'static [&'static str]) -> Self {
+        self.reads = Some(reads);
+        self
+    }
+
+    pub(crate) const fn watches(mut self, watches: &'static [&'static str]) -> Self {
+        self.watches = watches;
         self
     }
 

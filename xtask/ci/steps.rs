@@ -1,6 +1,6 @@
 //! The table of steps.
 //!
-//! To add a suite, add a row. Split it into `parts` of at most ten minutes. Then run it,
+//! To add a suite, add a row. Say which files it `reads`, and split it into `parts` of at most ten minutes. Then run it,
 //! and copy its times from the summary into `takes`.
 
 use klamm_xtask::hash_of;
@@ -29,6 +29,56 @@ const ALL_CLIENTS: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL, GO, 
 const BROWSER: &[Package] = &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX];
 const BROWSER_AND_PROXY: &[Package] =
     &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX, NGINX, OPENSSL];
+
+// The files that the suites read.
+const ARCHIVE_FILES: &[&str] = &["tests/archive"];
+const AWS_FILES: &[&str] = &["tests/deploy/aws", "docs/sizing.md"];
+const CONFORMANCE_FILES: &[&str] = &["tests/conformance", "docs/compatibility.md"];
+const CONSOLE_FILES: &[&str] = &["tests/console", "docs/console.md"];
+const DOCKER_FILES: &[&str] = &["tests/deploy/docker", "tests/deploy/containers"];
+const KUBERNETES_FILES: &[&str] = &[
+    "tests/deploy/kubernetes",
+    "tests/deploy/containers",
+    "tests/deploy/packages",
+    "docs/kubernetes.md",
+];
+const MIRROR_FILES: &[&str] = &["tests/mirror", "docs/migration.md", "docs/standby.md"];
+const PACKAGES_FILES: &[&str] = &[
+    "tests/deploy/packages",
+    "docs/metrics.md",
+    "docs/monitoring.md",
+    "README.md",
+];
+const PIPELINE_FILES: &[&str] = &["tests/pipeline", "docs/agents.md", "docs/push.md"];
+const PROCESS_FILES: &[&str] = &["tests/process", "benches/separate-machines"];
+const REGISTRY_FILES: &[&str] = &["tests/registry"];
+const RELAY_FILES: &[&str] = &["tests/relay"];
+const SCHEMAS_FILES: &[&str] = &["tests/schemas"];
+const SIMULATION_FILES: &[&str] = &["tests/simulation"];
+const TUTORIAL_FILES: &[&str] = &["tests/tutorial", "docs/tutorial.md", "docs/examples"];
+
+// The parts of the product that several steps watch.
+const ARCHIVE: &[&str] = &[
+    "tiering",
+    "broker/archive",
+    "broker/recovery",
+    "records/schema",
+];
+const CORE: &[&str] = &[
+    "storage",
+    "cluster",
+    "broker/data-plane",
+    "broker/control-plane",
+    "broker/maintenance",
+];
+const MIRRORS: &[&str] = &["broker/mirrors", "broker/mirror-client", "cluster/mirror"];
+const REQUESTS: &[&str] = &[
+    "protocol",
+    "broker/src/handler",
+    "broker/control-plane",
+    "cluster/coordinator",
+];
+const SECURITY: &[&str] = &["identity", "broker/src/access", "broker/src/accounts"];
 
 /// All steps. A step depends only on earlier ones, whose scope is `Needed`.
 #[rustfmt::skip]
@@ -94,109 +144,109 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(300, 378).after(&[BUILD]),
     step("simulation-short", Quick, Tests(Development, SHORT_SIMULATION))
         .what("the simulations with fewer seeds, and without planted faults")
-        .takes(200, 349),
+        .takes(200, 349).reads(SIMULATION_FILES),
     step("process", Quick, Tests(Development, "process --skip s3_bucket"))
         .what("the binary from outside: settings, signals, kills, full disks, Kafka's quirks")
-        .takes(360, 541)
+        .takes(360, 541).reads(PROCESS_FILES)
         .uses(&[UTIL_LINUX, IP, STRACE, FAKETIME, CURL]),
     step("cluster-short", Quick, Tests(Development, STORM))
         .what("three brokers in network namespaces lose nothing in a storm of faults")
-        .takes(40, 40)
+        .takes(40, 40).reads(PROCESS_FILES)
         .uses(&[UTIL_LINUX, IP, NFT, FAKETIME]),
     step("conformance-short", Quick, Tests(Development, MAIN_CASES_WITH_LOGINS))
         .what("groups, codecs and full speed of Java's client and librdkafka, on three brokers with SASL_SSL")
-        .takes(100, 150).after(&["clients"]),
+        .takes(100, 150).reads(CONFORMANCE_FILES).after(&["clients"]),
     step("conformance-varied", Quick, Function(varied_conformance))
         .what("two combinations of client, security protocol and number of brokers, which the seed chooses")
         .takes(30, 30).after(&[BUILD, "clients"]),
     step("comparison-short", Quick, Tests(Development, "conformance comparison"))
         .what("Klamm and Apache Kafka respond alike to seeded sequences of requests")
-        .takes(100, 100).after(&["clients"]),
+        .takes(100, 100).reads(CONFORMANCE_FILES).after(&["clients"]),
     step("archive-short", Quick, Tests(Development, "python3 tests/archive"))
         .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
         .parts(&["releases.", "directory. openapi. finalizing. switching.", "iceberg. compacted. glue_schemas."])
-        .takes(900, 759)
+        .takes(900, 759).reads(ARCHIVE_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("pipeline-short", Quick, Tests(Development, PIPELINE_IN_PYTHON))
         .what("curl, boto3 and Paho write; a function, a table and a replay get their records")
-        .takes(60, 50)
+        .takes(60, 50).reads(PIPELINE_FILES)
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL]),
     step("mirror-short", Quick, Tests(Development, MIRRORS_OF_KLAMM))
         .what("a second cluster follows the first, is promoted, and gives back")
-        .takes(90, 50)
+        .takes(90, 50).reads(MIRROR_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("relay-short", Quick, Tests(Development, "python3 tests/relay changes_its_mode"))
         .what("a topic is replicated through a directory, while its mode and its leader change")
-        .takes(40, 30)
+        .takes(40, 30).reads(RELAY_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("schemas-short", Quick, Tests(Development, "python3 tests/schemas"))
         .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas")
-        .takes(50, 50)
+        .takes(50, 50).reads(SCHEMAS_FILES)
         .needs(JAVA_AND_PYTHON),
     step("registry-short", Quick, Tests(Development, REGISTRY_WITHOUT_GO))
         .what("serializers for Python and JavaScript read each other; ids survive the kill of a leader")
-        .takes(60, 50)
+        .takes(60, 50).reads(REGISTRY_FILES)
         .needs(&[PYTHON, NODE, UTIL_LINUX]),
     step("tables-short", Quick, Tests(Development, ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
-        .takes(30, 20)
+        .takes(30, 20).reads(PROCESS_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("console-short", Quick, Tests(Development, "node tests/console/run.js enlarged types:"))
         .what("the web console manages a topic in Chromium; its types")
-        .takes(40, 50)
+        .takes(40, 50).reads(CONSOLE_FILES)
         .needs(BROWSER).download(DOWNLOAD_CONSOLE),
     step("packages-short", Quick, Tests(Development, PACKAGES_WITHOUT_TOOLS))
         .what("the script for packages checks its arguments and finds all licences; alerts and their documents agree")
-        .takes(30, 30)
+        .takes(30, 30).reads(PACKAGES_FILES)
         .needs(&[PYTHON]),
     step("deploy-short", Quick, Tests(Development, "python3 tests/deploy/aws shellcheck form_one_cluster"))
         .what("the scripts for AWS form a cluster with a fake of its services")
-        .takes(40, 50)
+        .takes(40, 50).reads(AWS_FILES)
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX]),
     step("tutorial-short", Quick, Tests(Development, "python3 tests/tutorial short"))
         .what("the commands of the tutorial print what it shows, without Java and Go")
-        .takes(60, 30)
+        .takes(60, 30).reads(TUTORIAL_FILES)
         .needs(&[PYTHON, PIP, UTIL_LINUX, IP]),
 
     // Simulations. They contain the broker's code, and start no binary.
     step("simulation", Full, Tests(Development, "simulation"))
         .what("brokers and clusters in virtual time, with faults")
         .parts(&["whole::", "--skip whole::"])
-        .takes(500, 900),
+        .takes(500, 900).reads(SIMULATION_FILES).watches(CORE),
     step("simulation-long", Full, Tests(Development, "simulation"))
         .what("whole clusters with more seeds")
         .parts(LONG_SIMULATIONS)
-        .takes(2300, 2300),
+        .takes(2300, 2300).reads(SIMULATION_FILES).watches(CORE),
 
     // One broker, or a few.
     step("accidents", Full, Tests(Optimised, "process binary::cluster::accidents::no_accident"))
         .what("every accident to every file of a stopped broker, while another broker is behind")
         .parts(&["KLAMM_ACCIDENTS=Deleted", "KLAMM_ACCIDENTS=Emptied", "KLAMM_ACCIDENTS=Shortened", "KLAMM_ACCIDENTS=BitFlipped", "KLAMM_ACCIDENTS=Older"])
-        .takes(650, 100),
+        .takes(650, 100).reads(PROCESS_FILES).watches(CORE),
     step("memory", Full, Tests(Optimised, "process binary::memory::full_size"))
         .what("a compaction of 7 million keys and tables of 300 MB fit into 128 MiB")
-        .takes(150, 200)
+        .takes(150, 200).reads(PROCESS_FILES).watches(&["storage", "tiering"])
         .uses(&[UTIL_LINUX]),
     step("tutorial", Full, Tests(Optimised, "python3 tests/tutorial"))
         .what("the commands of the tutorial print what it shows")
-        .takes(150, 100)
+        .takes(150, 100).reads(TUTORIAL_FILES).watches(&["cli"])
         .needs(&[PYTHON, PIP, UTIL_LINUX, IP, JAVA, MAVEN, GO]),
 
     // The archive and tables.
     step("bucket", Full, Tests(Development, "bucket"))
         .what("an S3 bucket fulfils the contract of an object store")
-        .takes(40, 30).after(&["versitygw"])
+        .takes(40, 30).reads(&[]).watches(&["tiering/s3"]).after(&["versitygw"])
         .needs(&[OPENSSL, UTIL_LINUX]),
     step("engines", Full, Tests(Development, "engines --test-threads 4"))
         .what("query engines read tables as the crate writes them")
-        .takes(100, 180)
+        .takes(100, 180).reads(&[]).watches(&["tiering/table"])
         .needs(&[PYTHON, JAVA, MAVEN]),
     step("process-s3", Full, Tests(Optimised, "process s3_bucket"))
         .what("the binary with an S3 server that fails")
-        .takes(60, 30).after(&["versitygw"]),
+        .takes(60, 30).reads(PROCESS_FILES).watches(ARCHIVE).after(&["versitygw"]),
     step("tables", Full, Tests(Optimised, "process tables --test-threads 4"))
         .what("DuckDB reads tables as the binary writes them")
-        .takes(150, 150).after(&["versitygw"])
+        .takes(150, 150).reads(PROCESS_FILES).watches(ARCHIVE).after(&["versitygw"])
         .needs(&[PYTHON]),
     archive("archive", ARCHIVE_PARTS)
         .what("the promises of an archive, checked with programs of others")
@@ -219,7 +269,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("pipeline", Full, Tests(Optimised, "python3 tests/pipeline"))
         .what("devices write over HTTP, MQTT and AWS's APIs; push delivery calls services and functions")
         .parts(&["records. aws. mqtt. security. quotas. kills.", "push. push_secrets. functions.", "agents. bad_network. roaming. slow_links."])
-        .takes(700, 500)
+        .takes(700, 500).reads(PIPELINE_FILES).watches(&["broker/ingest", "protocol/mqtt", "cluster/push", "cli/push-worker"])
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, GO, MOSQUITTO, MOSQUITTO_CLIENTS, LOGGERS]),
     mirror("mirror", &["copying. options.", "fences. manual.", "groups. commands.", "failures. moving.", "msk. slow_sources.", "permissions. security.", "standby."])
         .what("applications move from Apache Kafka and back while brokers are killed; logins; a standby")
@@ -230,16 +280,16 @@ pub(crate) const STEPS: &[Step] = &[
     step("schemas", Full, Tests(Development, "python3 tests/schemas KLAMM_SCHEMA_PAIRS=100000"))
         .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
         .parts(&["avro. damage.", "json_schema. protobuf."])
-        .takes(500, 500)
+        .takes(500, 500).reads(SCHEMAS_FILES).watches(&["records/languages"])
         .needs(JAVA_AND_PYTHON),
     step("registry", Full, Tests(Optimised, "python3 tests/registry"))
         .what("four clients share the schema registry through kills, ACLs, recoveries and mirrors")
         .parts(&["records. administration. security. commands. copies. decoding.", "failures. losses. mirrors. validation. load."])
-        .takes(600, 400)
+        .takes(600, 400).reads(REGISTRY_FILES).watches(&["records", "broker/registry"])
         .needs(&[PYTHON, NODE, GO, UTIL_LINUX, OPENSSL]),
     step("console", Full, Tests(Optimised, "node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
-        .takes(500, 900).after(&["versitygw"])
+        .takes(500, 900).reads(CONSOLE_FILES).watches(&["console", "broker/gateway"]).after(&["versitygw"])
         .needs(BROWSER_AND_PROXY).download(DOWNLOAD_CONSOLE),
 
     // Real clients.
@@ -260,16 +310,16 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(100, 180),
     conformance("conformance-tls", OVER_TLS)
         .what("real clients with certificates, over TLS")
-        .takes(60, 110),
+        .takes(60, 110).watches(SECURITY),
     conformance("conformance-sasl", THREE_WITH_LOGINS)
         .what("Java's client and librdkafka against three brokers, with SASL_SSL")
-        .takes(200, 250),
+        .takes(200, 250).watches(SECURITY),
     conformance("conformance-logins", WITH_LOGINS)
         .what("real clients that log in over TLS, and their permissions")
-        .takes(200, 300),
+        .takes(200, 300).watches(SECURITY),
     conformance("conformance-plain", WITHOUT_TLS)
         .what("real clients that log in without TLS")
-        .takes(60, 110),
+        .takes(60, 110).watches(SECURITY),
     conformance("upstream", "conformance")
         .what("the tests of franz-go and Sarama, and Flink's exactly-once sink, against three brokers")
         .parts(&["sarama-suite", "franz-go-suite", "flink"])
@@ -278,54 +328,54 @@ pub(crate) const STEPS: &[Step] = &[
     // Deployment.
     step("packages", Full, Tests(Optimised, "python3 tests/deploy/packages"))
         .what("the packages install and run; the alerts fire when they should")
-        .takes(300, 250)
+        .takes(300, 250).reads(PACKAGES_FILES).watches(&["deploy/packages"])
         .needs(&[PYTHON, GO, GIT]).uses(&[SYSTEMD, CURL, RPM, PROMTOOL]),
     // Alone, because it starts many sessions. The kernel shares the cores between sessions, so other tests would starve.
     step("deploy", Full, Tests(Optimised, "python3 tests/deploy/aws"))
         .what("the templates for AWS pass their linters; the scripts work with a fake of its services")
         .parts(&["lint. workflows. stacks. hosts. networks.", "rolls. lifetime.", "security. schemas. relay."])
-        .takes(900, 1400).alone()
+        .takes(900, 1400).alone().reads(AWS_FILES).watches(&["deploy"])
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX, OPENSSL, GIT]).uses(&[GO]),
     step("docker", Full, Tests(Static, "python3 tests/deploy/docker"))
         .what("the image runs Compose files for Klamm and for Kafka, and Testcontainers, in a real engine")
-        .takes(500, 400).alone()
+        .takes(500, 400).alone().reads(DOCKER_FILES).watches(&["docker"])
         .needs(&[PYTHON, UTIL_LINUX, IP, OPENSSL]).uses(&[MMDEBSTRAP, JAVA, MAVEN, NODE, GO]),
     step("kubernetes", Full, Tests(Static, "python3 tests/deploy/kubernetes --jobs 2"))
         .what("the Helm chart creates, scales and upgrades a cluster on real kubelets")
         .parts(&["lint. access. validation.", "volumes. existing.", "faults. scaling.", "restarts. racks."])
-        .takes(1500, 2000).alone().after(&["versitygw"])
+        .takes(1500, 2000).alone().reads(KUBERNETES_FILES).watches(&["deploy/chart", "docker"]).after(&["versitygw"])
         .needs(&[PYTHON, GO]).uses(&[MMDEBSTRAP, UTIL_LINUX, IP]),
 
     // Clusters under load. They judge how long clients wait, or measure.
     step("soak", Full, Tests(Optimised, "process binary::cluster::soak"))
         .what("the heaps of three brokers stay small and flat under ten minutes of mixed load")
-        .takes(610, 300).alone()
+        .takes(610, 300).alone().reads(PROCESS_FILES).watches(CORE)
         .uses(&[UTIL_LINUX]),
     step("cluster", Full, Tests(Optimised, "process --test-threads 1"))
         .what("faults and operations in network namespaces, while real clients run")
         .parts(CLUSTER_PARTS)
-        .takes(1000, 900).alone().after(&["clients"])
+        .takes(1000, 900).alone().reads(PROCESS_FILES).watches(CORE).after(&["clients"])
         .uses(&[IP, NFT, GO, EXT4, STRACE, FAKETIME]),
     // Alone, because `spare` sends directly whenever a follower has to wait for a processor.
     step("relay", Full, Tests(Optimised, "python3 tests/relay"))
         .what("the relay saves traffic between namespaces, and loses nothing in a storm with a faulty store")
-        .takes(400, 200).alone().after(&["versitygw"])
+        .takes(400, 200).alone().reads(RELAY_FILES).watches(&["cluster/relay"]).after(&["versitygw"])
         .needs(&[PYTHON, UTIL_LINUX]).uses(&[IP, NFT]),
     step("upgrade", Full, Tests(Optimised, "process cluster::upgrade"))
         .what("clusters of the first and the latest release are upgraded and downgraded under load")
-        .takes(300, 400).alone().after(&["clients"])
+        .takes(300, 400).alone().reads(PROCESS_FILES).watches(CORE).after(&["clients"])
         .needs(&[GIT]).uses(&[IP, NFT, GO]),
     // One test at a time: the brokers' timers also run during a measurement, so a message costs more if it takes longer.
     step("costs", Full, Tests(Optimised, "process binary::cluster::costs --test-threads 1"))
         .what("a message does not cost the release build more than before")
-        .takes(120, 120).alone()
+        .takes(120, 120).alone().reads(PROCESS_FILES).watches(CORE)
         .uses(&[UTIL_LINUX, VALGRIND, STRACE, IP]),
 
     // Only by name.
     step("dist", Release, Tests(Packaged, ""))
         .what("the binary that users get serves real clients, opens earlier data, and survives a storm")
         .parts(&[MAIN_CASES_WITH_LOGINS, ARCHIVE_IN_PYTHON, STORM])
-        .takes(450, 450).after(&["clients"])
+        .takes(450, 450).reads(&["tests/archive", "tests/conformance", "tests/process"]).after(&["clients"])
         .needs(&[PYTHON, UTIL_LINUX]).uses(&[IP, NFT, FAKETIME]).download("python3 tests/archive --install"),
     step("arm64", Named, Tests(Development, "python3 tests/deploy/arm64"))
         .what("a cross-compiled binary serves clients under qemu, beside one for x86-64; its packages")
@@ -445,6 +495,8 @@ pub(crate) fn find(name: &str) -> Option<&'static Step> {
 const fn archive(name: &'static str, parts: &'static [&'static str]) -> Step {
     step(name, Full, Tests(Optimised, "python3 tests/archive"))
         .parts(parts)
+        .reads(ARCHIVE_FILES)
+        .watches(ARCHIVE)
         .after(&["versitygw"])
         .needs(JAVA_AND_PYTHON)
 }
@@ -452,11 +504,16 @@ const fn archive(name: &'static str, parts: &'static [&'static str]) -> Step {
 const fn mirror(name: &'static str, parts: &'static [&'static str]) -> Step {
     step(name, Full, Tests(Optimised, "python3 tests/mirror"))
         .parts(parts)
+        .reads(MIRROR_FILES)
+        .watches(MIRRORS)
         .needs(&[PYTHON, UTIL_LINUX, OPENSSL, JAVA, MAVEN])
 }
 
 const fn conformance(name: &'static str, line: &'static str) -> Step {
-    step(name, Full, Tests(Optimised, line)).after(&["all-clients"])
+    step(name, Full, Tests(Optimised, line))
+        .reads(CONFORMANCE_FILES)
+        .watches(REQUESTS)
+        .after(&["all-clients"])
 }
 
 fn format(job: &Job) -> Outcome {

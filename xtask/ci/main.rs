@@ -48,6 +48,7 @@ mod prerequisites;
 mod pypi;
 mod python;
 mod sizes;
+mod unrun;
 
 use std::io;
 use std::process::ExitCode;

@@ -17,7 +17,7 @@ use crate::step::Binary::{Development, Optimised, Packaged, Static};
 use crate::step::Scope::{Full, Named, Needed, Quick, Release};
 use crate::step::Work::{Check, Function, Tests};
 use crate::step::{Step, step};
-use crate::{binaries, executables, licences, prerequisites, python, sizes};
+use crate::{binaries, executables, licences, prerequisites, python, sizes, unrun};
 
 /// The step for which all steps with packages wait.
 pub(crate) const PREREQUISITES: &str = "prerequisites";
@@ -125,6 +125,9 @@ pub(crate) const STEPS: &[Step] = &[
     step("tidy", Quick, Tests(Development, "tidy"))
         .what("dependency directions, vocabulary, links, crate headers")
         .takes(20, 30).needs(&[GIT]),
+    step("unrun", Quick, Function(unrun::check))
+        .what("each test of each suite belongs to a step")
+        .takes(20, 20).after(&[BUILD]).needs(&[PYTHON, GIT]),
     step("clippy", Quick, Check(CLIPPY))
         .what("no warning, and no banned method outside the edge files")
         .compiles(),

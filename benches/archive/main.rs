@@ -13,8 +13,8 @@
 //! Only ratios are meaningful, because all processes share the cores. The S3 server runs with low
 //! priority, since it would normally run elsewhere.
 //!
-//! Needs `target/release/klamm` and `cargo ci versitygw`. `freshness`, `memory` and `sink` also need Python, and
-//! `sink` Java and Maven.
+//! Needs `target/release/klamm` and `versitygw`. After `cargo ci release versitygw`, `cargo ci exec cargo bench-archive`
+//! finds both. `freshness`, `memory` and `sink` also need Python, and `sink` Java and Maven.
 #![forbid(unsafe_code)]
 #![expect(
     clippy::disallowed_methods,

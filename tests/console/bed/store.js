@@ -13,7 +13,7 @@ const SECRET_KEY = "a-secret-key";
 
 /** Starts the server, and returns it with the settings of brokers that archive to it. */
 export async function startStore() {
-  assert(fs.existsSync(S3_SERVER), "there is no S3 server: run `cargo ci versitygw`");
+  assert(fs.existsSync(S3_SERVER), "there is no S3 server: run `cargo ci versitygw`, then use `cargo ci exec`");
   const directory = scratch("store");
   fs.mkdirSync(path.join(directory, "archives"));
   const address = `127.0.0.1:${await freePort()}`;

@@ -128,5 +128,9 @@ fn free_address() -> SocketAddr {
 fn program() -> PathBuf {
     let ours = Some(root().join("target/ci/go/bin/versitygw")).filter(|file| file.is_file());
     ours.or_else(|| needs::find("versitygw"))
-        .unwrap_or_else(|| needs::skip("needs an S3 server, which `cargo ci versitygw` installs"))
+        .unwrap_or_else(|| {
+            needs::skip(
+                "needs an S3 server, which `cargo ci versitygw` installs for `cargo ci exec`",
+            )
+        })
 }

@@ -14,7 +14,7 @@ import uuid
 
 import fastavro
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, ShareConsumer, TopicCollection, TopicPartition
-from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, OffsetSpec
+from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource
 
 from harness import records
 from harness.process import free_port
@@ -85,6 +85,8 @@ def open_all(world, name):
     for cluster, parts in [(one, found["one"]), (three, found["three"])]:
         if transactions.TOPIC in parts["topics"]:
             transactions.continue_after_open(cluster, read)
+        # The brokers of all releases would otherwise run until the end, and slow each other down.
+        cluster.kill()
     if (folder / "lake").exists():
         aws = world.aws()
         aws.upload(folder / "bucket")
@@ -95,6 +97,8 @@ def open_all(world, name):
         records.produce(lake, "iceberg", range(10))
         lake.wait_until_caught_up("iceberg")
         assert rows(world.duckdb(lake, aws, "iceberg"))["rows"] == found["lake"]["rows"]["iceberg"]["rows"] + 10
+        lake.kill()
+        aws.kill()
     return found
 
 
@@ -297,6 +301,7 @@ def survey(world, cluster, store=None):
     """Returns everything that clients can see: topics with their settings and records, groups with their offsets, rows
     of tables, permissions, duties of brokers, and users who can log in."""
     admin = client(cluster)
+    eventually("all partitions have a leader", lambda: has_all_leaders(admin))
     topics = [name for name in admin.list_topics(timeout=30).topics if not name.startswith("__")]
     described = admin.describe_topics(TopicCollection(topics))
     found = {"topics": {}, "groups": {}, "rows": {}}
@@ -350,6 +355,11 @@ def survey(world, cluster, store=None):
     return found
 
 
+def has_all_leaders(admin: AdminClient) -> bool:
+    topics = admin.list_topics(timeout=30).topics.values()
+    return all(partition.leader >= 0 for topic in topics for partition in topic.partitions.values())
+
+
 def listed(cluster, what):
     return [json.loads(line) for line in cluster.klamm(what, "list", "--output", "json").splitlines()]
 
@@ -382,15 +392,14 @@ def partition_contents(cluster, topic, partition, **settings):
 
 def read(cluster, topic, partition, **settings):
     """Reads all records of a partition. In a compacted topic, their offsets have gaps."""
-    admin = client(cluster)
-    partition = TopicPartition(topic, partition)
-    end = admin.list_offsets({partition: OffsetSpec.latest()})[partition].result().offset
     with_end = {"enable.partition.eof": True, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
-    consumer = records.reader(cluster, topic, [partition.partition], **with_end, **settings)
+    # The consumer reports the end only after a fetch that has waited in vain.
+    consumer = records.reader(cluster, topic, [partition], **with_end, **{"fetch.wait.max.ms": 10}, **settings)
+    _, end = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=60)
     messages = []
     while end > 0:
         message = consumer.poll(60)
-        assert message, f"{topic}-{partition.partition} ends after {len(messages)} records, before {end}"
+        assert message, f"{topic}-{partition} ends after {len(messages)} records, before {end}"
         if message.error():
             break
         messages.append(message)

@@ -26,8 +26,6 @@ struct Executable {
     path: PathBuf,
     /// The folder of its package, in which cargo would run it.
     folder: PathBuf,
-    /// Whether plain `cargo test --workspace` runs it.
-    is_default: bool,
 }
 
 impl Executable {
@@ -35,12 +33,11 @@ impl Executable {
     fn from_message(message: &str) -> Option<Self> {
         let after = |key: &str| Some(message.split_once(&format!("\"{key}\":"))?.1);
         let text = |key: &str| after(key)?.strip_prefix('"')?.split('"').next();
-        let is_test = |key: &str| Some(after(key)?.split('}').next()?.contains("\"test\":true"));
-        is_test("profile")?.then_some(Self {
+        let profile = after("profile")?.split('}').next()?;
+        profile.contains("\"test\":true").then_some(Self {
             name: text("name")?.to_owned(),
             path: text("executable")?.into(),
             folder: Path::new(text("manifest_path")?).parent()?.to_owned(),
-            is_default: is_test("target")?,
         })
     }
 
@@ -75,7 +72,7 @@ pub(crate) fn command(line: &str) -> Command {
     command
 }
 
-/// Runs the test programs that have no step of their own.
+/// Runs the test programs that have no step of their own, so that none is forgotten.
 pub(crate) fn run_others(job: &Job) -> Outcome {
     let lines = Vec::from_iter(STEPS.iter().flat_map(Step::test_commands));
     let has_step = |name: &str| {
@@ -85,10 +82,7 @@ pub(crate) fn run_others(job: &Job) -> Outcome {
     };
     let mut outcome = Outcome::default();
     for executable in executables().filter(|executable| !has_step(&executable.name)) {
-        outcome += match executable.is_default {
-            true => Outcome::of(job.run(executable.command())),
-            false => Outcome::failed(format!("no step runs the target {}", executable.name)),
-        };
+        outcome += Outcome::of(job.run(executable.command()));
     }
     if outcome.tally.is_empty() {
         return Outcome::failed("ran no test".to_owned());
@@ -112,7 +106,6 @@ fn only_test_programs_are_taken_from_the_messages_of_cargo() {
         name: "klamm".to_owned(),
         path: "/k/target/debug/deps/klamm-1".into(),
         folder: "/k/broker".into(),
-        is_default: true,
     };
     assert_eq!(Executable::from_message(message), Some(expected));
     let binary = message.replace(r#""0","test":true"#, r#""0","test":false"#);

@@ -117,7 +117,7 @@ impl fmt::Display for State {
 }
 
 /// The state of a task, and the result that explains it.
-pub(crate) struct Standing<'a> {
+pub(crate) struct Assessment<'a> {
     pub(crate) state: State,
     /// `None` if the task has never run.
     pub(crate) entry: Option<&'a Entry>,
@@ -139,15 +139,15 @@ impl Ledger {
         }
     }
 
-    pub(crate) fn standing(&self, key: &str, inputs: Inputs) -> Standing<'_> {
+    pub(crate) fn assess(&self, key: &str, inputs: Inputs) -> Assessment<'_> {
         let of_task = || self.entries.iter().filter(|entry| entry.key == key);
         let with_inputs = || of_task().filter(|entry| entry.inputs.all == inputs.all);
         let last_with = |verdict| with_inputs().rfind(|entry| entry.verdict == verdict);
-        let standing = |state, entry| Standing { state, entry };
+        let assessment = |state, entry| Assessment { state, entry };
         match (last_with(Verdict::Passed), last_with(Verdict::Failed)) {
-            (Some(_), failure @ Some(_)) => return standing(State::Unreliable, failure),
-            (None, failure @ Some(_)) => return standing(State::Failed, failure),
-            (success @ Some(_), None) => return standing(State::Current, success),
+            (Some(_), failure @ Some(_)) => return assessment(State::Unreliable, failure),
+            (None, failure @ Some(_)) => return assessment(State::Failed, failure),
+            (success @ Some(_), None) => return assessment(State::Current, success),
             (None, None) => {}
         }
         let last = of_task().next_back();
@@ -157,7 +157,7 @@ impl Ledger {
             Verdict::Passed if last.inputs.watched == inputs.watched => State::Stale,
             Verdict::Passed => State::Affected,
         });
-        standing(state, last)
+        assessment(state, last)
     }
 
     /// How long the task took when it last passed. Runs that fail or skip often end early.
@@ -198,7 +198,7 @@ pub(crate) mod tests {
         let results = results.iter();
         let entries = results.map(|(inputs, verdict)| entry("mirror", *inputs, *verdict));
         let ledger = ledger(entries.chain([entry("other", NOW, Passed)]).collect());
-        assert_eq!(ledger.standing("mirror", NOW).state, expected);
+        assert_eq!(ledger.assess("mirror", NOW).state, expected);
     }
 
     #[test]

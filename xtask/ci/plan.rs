@@ -48,7 +48,7 @@ pub(crate) fn tasks(request: &Request, status: &Status) -> Vec<PlannedTask> {
         // Nothing is compiled or installed for a task that cannot fit.
         let limit = request.time_limit.unwrap_or(Duration::MAX);
         wanted.retain(|planned| {
-            status.standing(planned.task).state.is_due() && planned.run_time < limit
+            status.assess(planned.task).state.is_due() && planned.run_time < limit
         });
     }
     let mut needed_names = Vec::from_iter(wanted.iter().map(|planned| planned.task.step.name));
@@ -67,10 +67,10 @@ pub(crate) fn tasks(request: &Request, status: &Status) -> Vec<PlannedTask> {
 
 fn rank(planned: PlannedTask, request: &Request, status: &Status) -> Rank {
     const DAY_SECONDS: u64 = 24 * 60 * 60;
-    let standing = request.is_full.then(|| status.standing(planned.task));
-    let entry = standing.as_ref().and_then(|standing| standing.entry);
+    let assessment = request.is_full.then(|| status.assess(planned.task));
+    let entry = assessment.as_ref().and_then(|assessment| assessment.entry);
     Rank {
-        state: standing.map(|standing| standing.state),
+        state: assessment.map(|assessment| assessment.state),
         day: entry.map(|entry| entry.time.as_secs() / DAY_SECONDS),
         is_alone: planned.task.step.load == Load::Alone,
         run_time: Reverse(planned.run_time),

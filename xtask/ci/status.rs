@@ -6,7 +6,7 @@ use std::time::Duration;
 use klamm_xtask::Sources;
 
 use crate::inputs::Inputs;
-use crate::ledger::{self, Ledger, Standing, State};
+use crate::ledger::{self, Assessment, Ledger, State};
 use crate::step::{Scope, Step};
 use crate::steps::STEPS;
 use crate::task::{Task, machine_cores};
@@ -19,9 +19,9 @@ pub(crate) struct Status<'a> {
 }
 
 impl Status<'_> {
-    pub(crate) fn standing(&self, task: Task) -> Standing<'_> {
+    pub(crate) fn assess(&self, task: Task) -> Assessment<'_> {
         let inputs = Inputs::of(task, self.sources, self.compiler);
-        self.ledger.standing(&task.key(), inputs)
+        self.ledger.assess(&task.key(), inputs)
     }
 
     /// How long the task will probably take.
@@ -69,13 +69,15 @@ impl Status<'_> {
 
     fn print_step(&self, step: &'static Step) {
         let tasks = Vec::from_iter(Task::all_of(step));
-        let standings = Vec::from_iter(tasks.iter().map(|task| self.standing(*task)));
-        let entries = standings.iter().filter_map(|standing| standing.entry);
+        let assessments = Vec::from_iter(tasks.iter().map(|task| self.assess(*task)));
+        let entries = assessments.iter().filter_map(|assessment| assessment.entry);
         let age = match entries.map(|entry| entry.time).min() {
             Some(oldest) => rounded(ledger::now().saturating_sub(oldest)),
             None => String::new(),
         };
-        let due = standings.iter().filter(|standing| standing.state.is_due());
+        let due = assessments
+            .iter()
+            .filter(|assessment| assessment.state.is_due());
         let to_do = match due.count() {
             0 => String::new(),
             _ if step.scope == Scope::Release => format!("cargo ci {}", step.name),
@@ -86,8 +88,8 @@ impl Status<'_> {
         let state = self.state_of(step);
         let line = format!("{:<21}{state:<12}{age:>7}{run_time:>9}  {to_do}", step.name);
         println!("{}", line.trim_end());
-        for (task, standing) in tasks.iter().zip(&standings) {
-            if let Some(entry) = standing.entry.filter(|entry| !entry.note.is_empty()) {
+        for (task, assessment) in tasks.iter().zip(&assessments) {
+            if let Some(entry) = assessment.entry.filter(|entry| !entry.note.is_empty()) {
                 let label = task.label();
                 println!(
                     "    {label} at {}, SEED={}: {}",
@@ -99,7 +101,7 @@ impl Status<'_> {
 
     /// The most urgent state among a step's tasks.
     fn state_of(&self, step: &'static Step) -> State {
-        let states = Task::all_of(step).map(|task| self.standing(task).state);
+        let states = Task::all_of(step).map(|task| self.assess(task).state);
         states.min().expect("a step has at least one part")
     }
 
@@ -107,7 +109,7 @@ impl Status<'_> {
     fn time_needed(&self) -> Duration {
         let cores = machine_cores();
         let tasks = full_run().flat_map(Task::all_of);
-        let due = tasks.filter(|task| self.standing(*task).state.is_due());
+        let due = tasks.filter(|task| self.assess(*task).state.is_due());
         due.map(|task| self.run_time(task).mul_f64(task.cores(cores) / cores))
             .sum()
     }

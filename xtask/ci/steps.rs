@@ -115,19 +115,19 @@ pub(crate) const STEPS: &[Step] = &[
     // Checks of the sources.
     step("fmt", Quick, Function(format))
         .what("rustfmt has nothing to change")
-        .takes(20, 20),
+        .takes(12, 11),
     step("python", Quick, Function(python::check))
         .what("ruff finds nothing in the Python of the tests")
         .needs(&[PIP]),
     step("licences", Quick, Function(licences::check))
         .what("licences, bans, sources and advisories of all dependencies (cargo deny)")
-        .takes(10, 5).needs(&[PIP]),
+        .takes(8, 3).needs(&[PIP]),
     step("tidy", Quick, Tests(Development, "tidy"))
         .what("dependency directions, vocabulary, links, crate headers")
-        .takes(20, 30).needs(&[GIT]),
+        .takes(13, 21).needs(&[GIT]),
     step("unrun", Quick, Function(unrun::check))
         .what("each test of each suite belongs to a step")
-        .takes(20, 20).after(&[BUILD]).needs(&[PYTHON, GIT]),
+        .takes(20, 15).after(&[BUILD]).needs(&[PYTHON, GIT]),
     step("clippy", Quick, Check(CLIPPY))
         .what("no warning, and no banned method outside the edge files")
         .compiles(),
@@ -144,71 +144,71 @@ pub(crate) const STEPS: &[Step] = &[
     // The quick run.
     step("unit", Quick, Function(executables::run_others))
         .what("unit, property and fuzz tests, and simulations of one crate")
-        .takes(300, 378).after(&[BUILD]),
+        .takes(320, 444).after(&[BUILD]),
     step("simulation-short", Quick, Tests(Development, SHORT_SIMULATION))
         .what("the simulations with fewer seeds, and without planted faults")
-        .takes(200, 349).reads(SIMULATION_FILES),
+        .takes(136, 260).reads(SIMULATION_FILES),
     step("process", Quick, Tests(Development, "process --skip s3_bucket"))
         .what("the binary from outside: settings, signals, kills, full disks, Kafka's quirks")
-        .takes(360, 541).reads(PROCESS_FILES)
+        .takes(340, 498).reads(PROCESS_FILES)
         .uses(&[UTIL_LINUX, IP, STRACE, FAKETIME, CURL]),
     step("cluster-short", Quick, Tests(Development, STORM))
         .what("three brokers in network namespaces lose nothing in a storm of faults")
-        .takes(40, 40).reads(PROCESS_FILES)
+        .takes(18, 10).reads(PROCESS_FILES)
         .uses(&[UTIL_LINUX, IP, NFT, FAKETIME]),
     step("conformance-short", Quick, Tests(Development, MAIN_CASES_WITH_LOGINS))
         .what("groups, codecs and full speed of Java's client and librdkafka, on three brokers with SASL_SSL")
-        .takes(100, 150).reads(CONFORMANCE_FILES).after(&["clients"]),
+        .takes(45, 46).reads(CONFORMANCE_FILES).after(&["clients"]),
     step("conformance-varied", Quick, Function(varied_conformance))
         .what("two combinations of client, security protocol and number of brokers, which the seed chooses")
-        .takes(30, 30).after(&[BUILD, "clients"]),
+        .takes(30, 25).after(&[BUILD, "clients"]),
     step("comparison-short", Quick, Tests(Development, "conformance comparison"))
         .what("Klamm and Apache Kafka respond alike to seeded sequences of requests")
-        .takes(100, 100).reads(CONFORMANCE_FILES).after(&["clients"]),
+        .takes(55, 65).reads(CONFORMANCE_FILES).after(&["clients"]),
     step("archive-short", Quick, Tests(Development, "python3 tests/archive"))
         .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
         .parts(&["releases.", "directory. openapi. finalizing. switching.", "iceberg. compacted. glue_schemas."])
-        .takes(900, 759).reads(ARCHIVE_FILES)
+        .takes(390, 200).reads(ARCHIVE_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("pipeline-short", Quick, Tests(Development, PIPELINE_IN_PYTHON))
         .what("curl, boto3 and Paho write; a function, a table and a replay get their records")
-        .takes(60, 50).reads(PIPELINE_FILES)
+        .takes(50, 32).reads(PIPELINE_FILES)
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL]),
     step("mirror-short", Quick, Tests(Development, MIRRORS_OF_KLAMM))
         .what("a second cluster follows the first, is promoted, and gives back")
-        .takes(90, 50).reads(MIRROR_FILES)
+        .takes(100, 83).reads(MIRROR_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("relay-short", Quick, Tests(Development, "python3 tests/relay changes_its_mode"))
         .what("a topic is replicated through a directory, while its mode and its leader change")
-        .takes(40, 30).reads(RELAY_FILES)
+        .takes(18, 5).reads(RELAY_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("schemas-short", Quick, Tests(Development, "python3 tests/schemas"))
         .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas")
-        .takes(50, 50).reads(SCHEMAS_FILES)
+        .takes(62, 62).reads(SCHEMAS_FILES)
         .needs(JAVA_AND_PYTHON),
     step("registry-short", Quick, Tests(Development, REGISTRY_WITHOUT_GO))
         .what("serializers for Python and JavaScript read each other; ids survive the kill of a leader")
-        .takes(60, 50).reads(REGISTRY_FILES)
+        .takes(90, 51).reads(REGISTRY_FILES)
         .needs(&[PYTHON, NODE, UTIL_LINUX]),
     step("tables-short", Quick, Tests(Development, ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
-        .takes(30, 20).reads(PROCESS_FILES)
+        .takes(30, 16).reads(PROCESS_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("console-short", Quick, Tests(Development, "node tests/console/run.js enlarged types:"))
         .what("the web console manages a topic in Chromium; its types")
-        .takes(40, 50).reads(CONSOLE_FILES)
+        .takes(12, 6).reads(CONSOLE_FILES)
         .needs(BROWSER).download(DOWNLOAD_CONSOLE),
     step("packages-short", Quick, Tests(Development, PACKAGES_WITHOUT_TOOLS))
         .what("the script for packages checks its arguments and finds all licences; alerts and their documents agree")
-        .takes(30, 30).reads(PACKAGES_FILES)
+        .takes(15, 12).reads(PACKAGES_FILES)
         .needs(&[PYTHON]),
     step("deploy-short", Quick, Tests(Development, "python3 tests/deploy/aws shellcheck form_one_cluster"))
         .what("the scripts for AWS form a cluster with a fake of its services")
-        .takes(40, 50).reads(AWS_FILES)
+        .takes(45, 46).reads(AWS_FILES)
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX]),
     step("tutorial-short", Quick, Tests(Development, "python3 tests/tutorial short"))
         .what("the commands of the tutorial print what it shows, without Java and Go")
-        .takes(60, 30).reads(TUTORIAL_FILES)
+        .takes(80, 46).reads(TUTORIAL_FILES)
         .needs(&[PYTHON, PIP, UTIL_LINUX, IP]),
 
     // Simulations. They contain the broker's code, and start no binary.

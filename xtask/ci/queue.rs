@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::plan::PlannedTask;
-use crate::step::Load;
+use crate::step::{Load, Scope};
 use crate::task::Task;
 
 /// The load that the running tasks may have for each core. Their loads are averages, so with 1 the cores would often
@@ -42,14 +42,17 @@ impl Queue {
             if *run_time >= remaining_time || self.waits_for_another(*task) {
                 continue;
             }
-            // Later tasks must not overtake this one, or the machine would never become free for it.
-            if task.step.load == Load::Alone && !self.running.is_empty() {
-                return None;
-            }
-            if load + cores(task) <= self.machine_cores * LOAD_PER_CORE {
+            let is_alone = task.step.load == Load::Alone;
+            let has_room = load + cores(task) <= self.machine_cores * LOAD_PER_CORE;
+            if self.running.is_empty() || (has_room && !is_alone) {
                 let task = self.waiting.remove(at).task;
                 self.running.push(task);
                 return Some(task);
+            }
+            // Smaller tasks may overtake one that has no room, and can keep it waiting until they have all ended. That
+            // would be too late for a task that others need, and a task that runs alone would lose its rank.
+            if is_alone || task.step.scope == Scope::Needed {
+                return None;
             }
         }
         None
@@ -75,7 +78,7 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::step::{Scope, Step, Work, step};
+    use crate::step::{Step, Work, step};
 
     const fn named(name: &'static str) -> Step {
         step(name, Scope::Quick, Work::Check(""))
@@ -88,6 +91,7 @@ mod tests {
     const WAITING: Step = named("waiting")
         .takes(700, 7)
         .parts(&["a", "b", "c", "d", "e", "f", "g"]);
+    const SMALL: Step = named("small");
     const MEASURING: Step = named("measuring").alone();
 
     /// Runs steps on two cores. All tasks of a round end together, and a `|` separates the rounds.
@@ -130,6 +134,13 @@ mod tests {
     #[test]
     fn a_task_that_runs_alone_is_neither_joined_nor_overtaken() {
         check(&[TEST, MEASURING, LINT], 999, "test | measuring | lint");
+    }
+
+    #[test]
+    fn a_task_without_room_is_overtaken_unless_others_need_it() {
+        const RELEASE: Step = step("release", Scope::Needed, Work::Check("")).compiles();
+        check(&[BUILD, LINT, SMALL], 999, "build small | lint");
+        check(&[BUILD, RELEASE, SMALL], 999, "build | release small");
     }
 
     #[test]

@@ -17,10 +17,11 @@ use crate::support::TempDir;
 /// For each release, one line for each API with its versions, and for each command, flag, metric
 /// and setting. A `route` responds to `GET` with 200. A `request` needs more than its path to
 /// succeed.
-const INTERFACES: [&str; 3] = [
+const INTERFACES: [&str; 4] = [
     include_str!("../../released/1ce8539.interface.txt"),
     include_str!("../../released/c623bfd8.interface.txt"),
     include_str!("../../released/3625c78e.interface.txt"),
+    include_str!("../../released/e9dd85ba.interface.txt"),
 ];
 
 /// Returns the lines of a kind, each as words without the kind.

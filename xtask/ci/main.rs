@@ -88,7 +88,7 @@ fn list() -> ExitCode {
 fn show_status() -> io::Result<ExitCode> {
     let sources = Sources::read(cache::checkout())?;
     let status = status_of(&sources);
-    status.print();
+    print!("{}", status.table());
     Ok(ExitCode::from(u8::from(!status.has_passed())))
 }
 

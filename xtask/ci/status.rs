@@ -35,17 +35,16 @@ impl Status<'_> {
         full_run().all(|step| self.state_of(step) == State::Current)
     }
 
-    /// Prints a line for each step that a release needs, and the conclusion.
-    pub(crate) fn print(&self) {
-        println!(
+    /// A line for each step that a release needs, and the conclusion.
+    pub(crate) fn table(&self) -> String {
+        let heading = format!(
             "{:<21}{:<12}{:>7}{:>9}  to do",
             "step", "state", "age", "run"
         );
         let for_release = STEPS.iter().filter(|step| step.scope == Scope::Release);
-        for step in full_run().chain(for_release) {
-            self.print_step(step);
-        }
-        println!("\n{}", self.conclusion());
+        let steps = full_run().chain(for_release);
+        let lines = Vec::from_iter(steps.flat_map(|step| self.lines_of(step)));
+        format!("{heading}\n{}\n\n{}\n", lines.join("\n"), self.conclusion())
     }
 
     /// One sentence about the full run.
@@ -67,7 +66,7 @@ impl Status<'_> {
         )
     }
 
-    fn print_step(&self, step: &'static Step) {
+    fn lines_of(&self, step: &'static Step) -> Vec<String> {
         let tasks = Vec::from_iter(Task::all_of(step));
         let assessments = Vec::from_iter(tasks.iter().map(|task| self.assess(*task)));
         let entries = assessments.iter().filter_map(|assessment| assessment.entry);
@@ -87,16 +86,17 @@ impl Status<'_> {
         let run_time = rounded(tasks.iter().map(|task| self.run_time(*task)).sum());
         let state = self.state_of(step);
         let line = format!("{:<21}{state:<12}{age:>7}{run_time:>9}  {to_do}", step.name);
-        println!("{}", line.trim_end());
+        let mut lines = vec![line.trim_end().to_owned()];
         for (task, assessment) in tasks.iter().zip(&assessments) {
             if let Some(entry) = assessment.entry.filter(|entry| !entry.note.is_empty()) {
                 let label = task.label();
-                println!(
+                lines.push(format!(
                     "    {label} at {}, SEED={}: {}",
                     entry.commit, entry.seed, entry.note
-                );
+                ));
             }
         }
+        lines
     }
 
     /// The most urgent state among a step's tasks.

@@ -143,14 +143,20 @@ pub(crate) const STEPS: &[Step] = &[
 
     // The quick run.
     step("unit", Quick, Function(executables::run_others))
-        .what("unit, property and fuzz tests, and simulations of one crate")
-        .takes(320, 444).after(&[BUILD]),
+        .what("unit and property tests")
+        .takes(230, 320).after(&[BUILD]),
+    step("replica", Quick, Tests(Development, "replica"))
+        .what("scripts and simulations of one Raft group")
+        .takes(75, 120).reads(&[]),
+    step("fuzz", Quick, Tests(Development, "fuzz"))
+        .what("damaged requests, logins, certificates and files")
+        .takes(60, 80).reads(&["tests/robustness"]),
     step("simulation-short", Quick, Tests(Development, SHORT_SIMULATION))
         .what("the simulations with fewer seeds, and without planted faults")
-        .takes(136, 260).reads(SIMULATION_FILES),
+        .takes(170, 320).reads(SIMULATION_FILES),
     step("process", Quick, Tests(Development, "process --skip s3_bucket"))
         .what("the binary from outside: settings, signals, kills, full disks, Kafka's quirks")
-        .takes(340, 498).reads(PROCESS_FILES)
+        .takes(380, 580).reads(PROCESS_FILES)
         .uses(&[UTIL_LINUX, IP, STRACE, FAKETIME, CURL]),
     step("cluster-short", Quick, Tests(Development, STORM))
         .what("three brokers in network namespaces lose nothing in a storm of faults")
@@ -158,17 +164,17 @@ pub(crate) const STEPS: &[Step] = &[
         .uses(&[UTIL_LINUX, IP, NFT, FAKETIME]),
     step("conformance-short", Quick, Tests(Development, MAIN_CASES_WITH_LOGINS))
         .what("groups, codecs and full speed of Java's client and librdkafka, on three brokers with SASL_SSL")
-        .takes(45, 46).reads(CONFORMANCE_FILES).after(&["clients"]),
+        .takes(50, 55).reads(CONFORMANCE_FILES).after(&["clients"]),
     step("conformance-varied", Quick, Function(varied_conformance))
         .what("two combinations of client, security protocol and number of brokers, which the seed chooses")
         .takes(30, 25).after(&[BUILD, "clients"]),
     step("comparison-short", Quick, Tests(Development, "conformance comparison"))
         .what("Klamm and Apache Kafka respond alike to seeded sequences of requests")
-        .takes(55, 65).reads(CONFORMANCE_FILES).after(&["clients"]),
+        .takes(65, 75).reads(CONFORMANCE_FILES).after(&["clients"]),
     step("archive-short", Quick, Tests(Development, "python3 tests/archive"))
         .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
         .parts(&["releases.", "directory. openapi. finalizing. switching.", "iceberg. compacted. glue_schemas."])
-        .takes(390, 200).reads(ARCHIVE_FILES)
+        .takes(480, 235).reads(ARCHIVE_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("pipeline-short", Quick, Tests(Development, PIPELINE_IN_PYTHON))
         .what("curl, boto3 and Paho write; a function, a table and a replay get their records")
@@ -176,7 +182,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL]),
     step("mirror-short", Quick, Tests(Development, MIRRORS_OF_KLAMM))
         .what("a second cluster follows the first, is promoted, and gives back")
-        .takes(100, 83).reads(MIRROR_FILES)
+        .takes(105, 90).reads(MIRROR_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("relay-short", Quick, Tests(Development, "python3 tests/relay changes_its_mode"))
         .what("a topic is replicated through a directory, while its mode and its leader change")
@@ -188,15 +194,15 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(JAVA_AND_PYTHON),
     step("registry-short", Quick, Tests(Development, REGISTRY_WITHOUT_GO))
         .what("serializers for Python and JavaScript read each other; ids survive the kill of a leader")
-        .takes(90, 51).reads(REGISTRY_FILES)
+        .takes(60, 35).reads(REGISTRY_FILES)
         .needs(&[PYTHON, NODE, UTIL_LINUX]),
     step("tables-short", Quick, Tests(Development, ONE_TABLE))
         .what("DuckDB reads the table of a broker that is killed")
-        .takes(30, 16).reads(PROCESS_FILES)
+        .takes(10, 5).reads(PROCESS_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("console-short", Quick, Tests(Development, "node tests/console/run.js enlarged types:"))
         .what("the web console manages a topic in Chromium; its types")
-        .takes(12, 6).reads(CONSOLE_FILES)
+        .takes(15, 9).reads(CONSOLE_FILES)
         .needs(BROWSER).download(DOWNLOAD_CONSOLE),
     step("packages-short", Quick, Tests(Development, PACKAGES_WITHOUT_TOOLS))
         .what("the script for packages checks its arguments and finds all licences; alerts and their documents agree")
@@ -208,7 +214,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX]),
     step("tutorial-short", Quick, Tests(Development, "python3 tests/tutorial short"))
         .what("the commands of the tutorial print what it shows, without Java and Go")
-        .takes(80, 46).reads(TUTORIAL_FILES)
+        .takes(70, 20).reads(TUTORIAL_FILES)
         .needs(&[PYTHON, PIP, UTIL_LINUX, IP]),
 
     // Simulations. They contain the broker's code, and start no binary.

@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 
 use klamm_xtask::Sources;
 
-/// A larger build is discarded, since cargo never deletes what it has replaced. A fresh one has about 15 GiB.
+/// A larger build is discarded, since cargo never deletes what it has replaced. A fresh one has less than 20 GiB.
 const BUILD_GIB_MAX: u64 = 40;
 /// The folders of `target` that do not depend on the compiler: tools, and the binaries of earlier releases.
 const LASTING: [&str; 3] = ["ci", "test-tools", "upgrade"];

@@ -10,7 +10,7 @@
 //!
 //! 1. [`cache`] copies the sources to the folder that has the build.
 //! 2. [`plan`] chooses the tasks. For a full run it asks the [`ledger`] which results the [`inputs`] have outdated.
-//! 3. [`run`] starts each task when the [`queue`] has room for it. [`job`] performs it, and [`command`] follows a process.
+//! 3. [`mod@run`] starts each task when the [`queue`] has room for it. [`job`] performs it, and [`command`] follows a process.
 //! 4. [`summary`] prints the results of this run, and [`status`] those of all runs.
 #![forbid(unsafe_code)]
 #![expect(

@@ -139,7 +139,7 @@ pub(crate) const STEPS: &[Step] = &[
         .compiles(),
     step("doctests", Full, Tests(Development, "cargo test --workspace --doc"))
         .what("the examples in the documentation")
-        .takes(60, 90),
+        .takes(20, 20),
 
     // The quick run.
     step("unit", Quick, Function(executables::run_others))
@@ -231,7 +231,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("accidents", Full, Tests(Optimised, "process binary::cluster::accidents::no_accident"))
         .what("every accident to every file of a stopped broker, while another broker is behind")
         .parts(&["KLAMM_ACCIDENTS=Deleted", "KLAMM_ACCIDENTS=Emptied", "KLAMM_ACCIDENTS=Shortened", "KLAMM_ACCIDENTS=BitFlipped", "KLAMM_ACCIDENTS=Older"])
-        .takes(650, 100).reads(PROCESS_FILES).watches(CORE),
+        .takes(640, 65).reads(PROCESS_FILES).watches(CORE),
     step("memory", Full, Tests(Optimised, "process binary::memory::full_size"))
         .what("a compaction of 7 million keys and tables of 300 MB fit into 128 MiB")
         .takes(150, 200).reads(PROCESS_FILES).watches(&["storage", "tiering"])
@@ -262,7 +262,7 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(1800, 1500),
     archive("archive-faults", &["disaster. elections.", "kills. zombie."])
         .what("the archive loses nothing if leaders are killed or frozen, or all disks are lost")
-        .takes(400, 300),
+        .takes(185, 115),
     // Brokers merge with a low priority, so a busy machine delays the merges.
     archive("merges", &["commits. frozen_leader.", "large_files. skipping."])
         .what("merges keep each row once while leaders fail; merged files reach their full size, and filters skip them")
@@ -272,7 +272,7 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(500, 800),
     archive("archive-speed", &["cpu_time. freshness. latency. read_speed.", "sink."])
         .what("the archive's CPU time, freshness, latency and speed keep their limits")
-        .takes(400, 500).alone(),
+        .takes(500, 295).alone(),
 
     // Features.
     step("pipeline", Full, Tests(Optimised, "python3 tests/pipeline"))
@@ -285,7 +285,7 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(2100, 2000),
     mirror("mirror-operator", &["operating.a_migration operating.a_careless", "operating.a_standby", "operating.a_wildcard operating.the_primary"])
         .what("mirror commands in a seeded order keep the guarantees, while applications run and brokers are killed")
-        .takes(900, 900),
+        .takes(690, 335),
     step("schemas", Full, Tests(Development, "python3 tests/schemas KLAMM_SCHEMA_PAIRS=100000"))
         .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
         .parts(&["avro. damage.", "json_schema. protobuf."])
@@ -377,7 +377,7 @@ pub(crate) const STEPS: &[Step] = &[
     // One test at a time: the brokers' timers also run during a measurement, so a message costs more if it takes longer.
     step("costs", Full, Tests(Optimised, "process binary::cluster::costs --test-threads 1"))
         .what("a message does not cost the release build more than before")
-        .takes(120, 120).alone().reads(PROCESS_FILES).watches(CORE)
+        .takes(60, 75).alone().reads(PROCESS_FILES).watches(CORE)
         .uses(&[UTIL_LINUX, VALGRIND, STRACE, IP]),
 
     // Only by name.

@@ -14,13 +14,9 @@ const FUNCTION_LINES_NOTED: usize = 70;
 
 /// Prints the longest files and functions.
 pub(crate) fn report(_: &Job) -> Outcome {
-    let output = std::process::Command::new("git")
-        .args(["ls-files", "*.rs"])
-        .current_dir(tree())
-        .output();
-    let listing = output.map(|output| output.stdout).unwrap_or_default();
+    let listing = klamm_xtask::git(&tree(), "ls-files *.rs").unwrap_or_default();
     let mut found = Vec::new();
-    for path in String::from_utf8_lossy(&listing).lines() {
+    for path in listing.lines() {
         let text = fs::read_to_string(tree().join(path)).unwrap_or_default();
         let shipped = text.split("#[cfg(test)]").next().unwrap_or_default();
         let lines = shipped.lines().count();

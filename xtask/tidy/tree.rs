@@ -35,19 +35,8 @@ pub(crate) fn root() -> PathBuf {
 
 /// Returns all files with one of these endings that are tracked or new in git, sorted by path.
 pub(crate) fn files(endings: &[&str]) -> Vec<SourceFile> {
-    let output = std::process::Command::new("git")
-        .args([
-            "ls-files",
-            "-z",
-            "--cached",
-            "--others",
-            "--exclude-standard",
-        ])
-        .current_dir(root())
-        .output()
-        .expect("git is installed, for the sources came with it");
-    assert!(output.status.success(), "git ls-files failed");
-    let listing = String::from_utf8(output.stdout).expect("all paths are UTF-8");
+    let listing = klamm_xtask::git(&root(), "ls-files -z --cached --others --exclude-standard");
+    let listing = listing.expect("git is installed, for the sources came with it");
     let mut paths: Vec<_> = listing.split_terminator('\0').collect();
     paths.sort_unstable();
     paths.dedup();

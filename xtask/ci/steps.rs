@@ -329,9 +329,10 @@ pub(crate) const STEPS: &[Step] = &[
     conformance("conformance-plain", WITHOUT_TLS)
         .what("real clients that log in without TLS")
         .takes(60, 110).watches(SECURITY),
+    // The two suites in Go share an installation, which two parts would make at the same time.
     conformance("upstream", "conformance")
         .what("the tests of franz-go and Sarama, and Flink's exactly-once sink, against three brokers")
-        .parts(&["sarama-suite", "franz-go-suite", "flink"])
+        .parts(&["franz-go-suite sarama-suite", "flink"])
         .takes(900, 900).with_exclusions(),
 
     // Deployment.

@@ -220,56 +220,55 @@ pub(crate) const STEPS: &[Step] = &[
     // Simulations. They contain the broker's code, and start no binary.
     step("simulation", Full, Tests(Development, "simulation"))
         .what("brokers and clusters in virtual time, with faults")
-        .parts(&["whole::", "--skip whole::"])
-        .takes(500, 900).reads(SIMULATION_FILES).watches(CORE),
+        .takes(130, 235).reads(SIMULATION_FILES).watches(CORE),
     step("simulation-long", Full, Tests(Development, "simulation"))
         .what("whole clusters with more seeds")
         .parts(LONG_SIMULATIONS)
-        .takes(2300, 2300).reads(SIMULATION_FILES).watches(CORE),
+        .takes(1970, 1820).reads(SIMULATION_FILES).watches(CORE),
 
     // One broker, or a few.
     step("accidents", Full, Tests(Optimised, "process binary::cluster::accidents::no_accident"))
         .what("every accident to every file of a stopped broker, while another broker is behind")
         .parts(&["KLAMM_ACCIDENTS=Deleted", "KLAMM_ACCIDENTS=Emptied", "KLAMM_ACCIDENTS=Shortened", "KLAMM_ACCIDENTS=BitFlipped", "KLAMM_ACCIDENTS=Older"])
-        .takes(640, 65).reads(PROCESS_FILES).watches(CORE),
+        .takes(830, 65).reads(PROCESS_FILES).watches(CORE),
     step("memory", Full, Tests(Optimised, "process binary::memory::full_size"))
         .what("a compaction of 7 million keys and tables of 300 MB fit into 128 MiB")
-        .takes(150, 200).reads(PROCESS_FILES).watches(&["storage", "tiering"])
+        .takes(100, 105).reads(PROCESS_FILES).watches(&["storage", "tiering"])
         .uses(&[UTIL_LINUX]),
     step("tutorial", Full, Tests(Optimised, "python3 tests/tutorial"))
         .what("the commands of the tutorial print what it shows")
-        .takes(150, 100).reads(TUTORIAL_FILES).watches(&["cli"])
+        .takes(95, 20).reads(TUTORIAL_FILES).watches(&["cli"])
         .needs(&[PYTHON, PIP, UTIL_LINUX, IP, JAVA, MAVEN, GO]),
 
     // The archive and tables.
     step("bucket", Full, Tests(Development, "bucket"))
         .what("an S3 bucket fulfils the contract of an object store")
-        .takes(40, 30).reads(&[]).watches(&["tiering/s3"]).after(&["versitygw"])
+        .takes(30, 30).reads(&[]).watches(&["tiering/s3"]).after(&["versitygw"])
         .needs(&[OPENSSL, UTIL_LINUX]),
     step("engines", Full, Tests(Development, "engines --test-threads 4"))
         .what("query engines read tables as the crate writes them")
-        .takes(100, 180).reads(&[]).watches(&["tiering/table"])
+        .takes(25, 45).reads(&[]).watches(&["tiering/table"])
         .needs(&[PYTHON, JAVA, MAVEN]),
     step("process-s3", Full, Tests(Optimised, "process s3_bucket"))
         .what("the binary with an S3 server that fails")
-        .takes(60, 30).reads(PROCESS_FILES).watches(ARCHIVE).after(&["versitygw"]),
+        .takes(5, 5).reads(PROCESS_FILES).watches(ARCHIVE).after(&["versitygw"]),
     step("tables", Full, Tests(Optimised, "process tables --test-threads 4"))
         .what("DuckDB reads tables as the binary writes them")
-        .takes(150, 150).reads(PROCESS_FILES).watches(ARCHIVE).after(&["versitygw"])
+        .takes(90, 120).reads(PROCESS_FILES).watches(ARCHIVE).after(&["versitygw"])
         .needs(&[PYTHON]),
     archive("archive", ARCHIVE_PARTS)
         .what("the promises of an archive, checked with programs of others")
-        .takes(1800, 1500),
+        .takes(1100, 520),
     archive("archive-faults", &["disaster. elections.", "kills. zombie."])
         .what("the archive loses nothing if leaders are killed or frozen, or all disks are lost")
         .takes(185, 115),
     // Brokers merge with a low priority, so a busy machine delays the merges.
     archive("merges", &["commits. frozen_leader.", "large_files. skipping."])
         .what("merges keep each row once while leaders fail; merged files reach their full size, and filters skip them")
-        .takes(500, 800),
+        .takes(600, 450),
     archive("merges-engines", &["engines.", "shared_table."])
         .what("engines read and change an Iceberg table while brokers are killed and files are merged")
-        .takes(500, 800),
+        .takes(1090, 1050),
     archive("archive-speed", &["cpu_time. freshness. latency. read_speed.", "sink."])
         .what("the archive's CPU time, freshness, latency and speed keep their limits")
         .takes(500, 295).alone(),
@@ -278,67 +277,67 @@ pub(crate) const STEPS: &[Step] = &[
     step("pipeline", Full, Tests(Optimised, "python3 tests/pipeline"))
         .what("devices write over HTTP, MQTT and AWS's APIs; push delivery calls services and functions")
         .parts(&["records. aws. mqtt. security. quotas. kills.", "push. push_secrets. functions.", "agents. bad_network. roaming. slow_links."])
-        .takes(700, 500).reads(PIPELINE_FILES).watches(&["broker/ingest", "protocol/mqtt", "cluster/push", "cli/push-worker"])
+        .takes(320, 210).reads(PIPELINE_FILES).watches(&["broker/ingest", "protocol/mqtt", "cluster/push", "cli/push-worker"])
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, GO, MOSQUITTO, MOSQUITTO_CLIENTS, LOGGERS]),
     mirror("mirror", &["copying. options.", "fences. manual.", "groups. commands.", "failures. moving.", "msk. slow_sources.", "permissions. security.", "standby."])
         .what("applications move from Apache Kafka and back while brokers are killed; logins; a standby")
-        .takes(2100, 2000),
+        .takes(1500, 1020),
     mirror("mirror-operator", &["operating.a_migration operating.a_careless", "operating.a_standby", "operating.a_wildcard operating.the_primary"])
         .what("mirror commands in a seeded order keep the guarantees, while applications run and brokers are killed")
         .takes(690, 335),
     step("schemas", Full, Tests(Development, "python3 tests/schemas KLAMM_SCHEMA_PAIRS=100000"))
         .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
-        .parts(&["avro. damage.", "json_schema. protobuf."])
-        .takes(500, 500).reads(SCHEMAS_FILES).watches(&["records/languages"])
+        .parts(&["avro.", "damage. json_schema. protobuf."])
+        .takes(530, 535).reads(SCHEMAS_FILES).watches(&["records/languages"])
         .needs(JAVA_AND_PYTHON),
     step("registry", Full, Tests(Optimised, "python3 tests/registry"))
         .what("four clients share the schema registry through kills, ACLs, recoveries and mirrors")
         .parts(&["records. administration. security. commands. copies. decoding.", "failures. losses. mirrors. validation. load."])
-        .takes(600, 400).reads(REGISTRY_FILES).watches(&["records", "broker/registry"])
+        .takes(360, 170).reads(REGISTRY_FILES).watches(&["records", "broker/registry"])
         .needs(&[PYTHON, NODE, GO, UTIL_LINUX, OPENSSL]),
     step("console", Full, Tests(Optimised, "node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
-        .takes(500, 900).reads(CONSOLE_FILES).watches(&["console", "broker/gateway"]).after(&["versitygw"])
+        .takes(150, 155).reads(CONSOLE_FILES).watches(&["console", "broker/gateway"]).after(&["versitygw"])
         .needs(BROWSER_AND_PROXY).download(DOWNLOAD_CONSOLE),
 
     // Real clients.
     conformance("comparison", "conformance comparison COMPARISON_SEEDS=16")
         .what("the comparison with Apache Kafka, with more seeds")
-        .takes(250, 250),
+        .takes(150, 170),
     conformance("conformance", ONE_BROKER)
         .what("real clients and Kafka's tools against one broker")
-        .takes(200, 350),
+        .takes(115, 130),
     conformance("conformance-3", THREE_BROKERS)
         .what("real clients against three brokers")
-        .takes(300, 500),
+        .takes(180, 270),
     conformance("conformance-groups", GROUPS)
         .what("consumer, share and streams groups; their assignors beside Kafka's")
-        .takes(200, 300),
+        .takes(130, 155),
     conformance("conformance-busy", BUSY)
         .what("the other clients at full speed against three brokers")
-        .takes(100, 180),
+        .takes(40, 55),
     conformance("conformance-tls", OVER_TLS)
         .what("real clients with certificates, over TLS")
-        .takes(60, 110).watches(SECURITY),
+        .takes(40, 60).watches(SECURITY),
     conformance("conformance-sasl", THREE_WITH_LOGINS)
         .what("Java's client and librdkafka against three brokers, with SASL_SSL")
-        .takes(200, 250).watches(SECURITY),
+        .takes(210, 200).watches(SECURITY),
     conformance("conformance-logins", WITH_LOGINS)
         .what("real clients that log in over TLS, and their permissions")
-        .takes(200, 300).watches(SECURITY),
+        .takes(130, 220).watches(SECURITY),
     conformance("conformance-plain", WITHOUT_TLS)
         .what("real clients that log in without TLS")
-        .takes(60, 110).watches(SECURITY),
+        .takes(30, 55).watches(SECURITY),
     // The two suites in Go share an installation, which two parts would make at the same time.
     conformance("upstream", "conformance")
         .what("the tests of franz-go and Sarama, and Flink's exactly-once sink, against three brokers")
         .parts(&["franz-go-suite sarama-suite", "flink"])
-        .takes(900, 900).with_exclusions(),
+        .takes(360, 185).with_exclusions(),
 
     // Deployment.
     step("packages", Full, Tests(Optimised, "python3 tests/deploy/packages"))
         .what("the packages install and run; the alerts fire when they should")
-        .takes(300, 250).reads(PACKAGES_FILES).watches(&["deploy/packages"])
+        .takes(225, 200).reads(PACKAGES_FILES).watches(&["deploy/packages"])
         .needs(&[PYTHON, GO, GIT]).uses(&[SYSTEMD, CURL, RPM, PROMTOOL]),
     // Alone, because it starts many sessions. The kernel shares the cores between sessions, so other tests would starve.
     step("deploy", Full, Tests(Optimised, "python3 tests/deploy/aws"))
@@ -348,7 +347,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX, OPENSSL, GIT]).uses(&[GO]),
     step("docker", Full, Tests(Static, "python3 tests/deploy/docker"))
         .what("the image runs Compose files for Klamm and for Kafka, and Testcontainers, in a real engine")
-        .takes(500, 400).alone().reads(DOCKER_FILES).watches(&["docker"])
+        .takes(480, 200).alone().reads(DOCKER_FILES).watches(&["docker"])
         .needs(&[PYTHON, UTIL_LINUX, IP, OPENSSL]).uses(&[MMDEBSTRAP, JAVA, MAVEN, NODE, GO]),
     step("kubernetes", Full, Tests(Static, "python3 tests/deploy/kubernetes --jobs 2"))
         .what("the Helm chart creates, scales and upgrades a cluster on real kubelets")
@@ -359,7 +358,7 @@ pub(crate) const STEPS: &[Step] = &[
     // Clusters under load. They judge how long clients wait, or measure.
     step("soak", Full, Tests(Optimised, "process binary::cluster::soak"))
         .what("the heaps of three brokers stay small and flat under ten minutes of mixed load")
-        .takes(610, 300).alone().reads(PROCESS_FILES).watches(CORE)
+        .takes(620, 470).alone().reads(PROCESS_FILES).watches(CORE)
         .uses(&[UTIL_LINUX]),
     step("cluster", Full, Tests(Optimised, "process --test-threads 1"))
         .what("faults and operations in network namespaces, while real clients run")

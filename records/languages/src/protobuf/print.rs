@@ -149,6 +149,7 @@ fn field_with_type(field: &Field, written_type: &str) -> String {
                 Type::String => format!("default = {}", quoted(default.as_bytes())),
                 // A descriptor has bytes with their escapes.
                 Type::Bytes => format!("default = \"{default}\""),
+                Type::Double | Type::Float => format!("default = {}", float_default(default)),
                 _ => format!("default = {default}"),
             }),
     );
@@ -164,6 +165,18 @@ fn field_with_type(field: &Field, written_type: &str) -> String {
         field.number(),
         bracketed(options)
     )
+}
+
+/// The parser writes out all digits of a number such as `1e30`, but reads no integer with more than 64 bits. Such a number
+/// gets an exponent, spelled as by `protoc`. All others keep their text, because stored schemas contain it.
+fn float_default(text: &str) -> String {
+    let digits = text.trim_start_matches('-');
+    let is_integer = digits.bytes().all(|byte| byte.is_ascii_digit());
+    let is_too_large = is_integer && digits.parse::<u64>().is_err();
+    match text.parse::<f64>() {
+        Ok(number) if is_too_large => format!("{number:e}").replace('e', "e+"),
+        _ => text.to_owned(),
+    }
 }
 
 fn extensions(fields: &[Field], file: &File) -> String {

@@ -200,6 +200,18 @@ fn the_default_of_bytes_may_lack_its_quotes() {
 }
 
 #[test]
+fn a_large_default_of_a_float_can_be_read_again() {
+    let check = |declared: &str, default: &str, expected: &str| {
+        let text = proto2(&format!("optional {declared} a = 1 [default = {default}];"));
+        check_all_forms(&text, &format!("[default = {expected}]"));
+    };
+    check("double", "1e30", "1e+30");
+    check("double", "18446744073709551615", "1.8446744073709552e+19");
+    check("float", "-3.4028235e38", "-3.4028235e+38");
+    check("double", "-1e19", "-10000000000000000000");
+}
+
+#[test]
 fn the_texts_that_karapace_prints_for_descriptors_are_accepted() {
     let text = "option optimize_for = 2; message M { reserved 2, 5 to 7, \"a\", 'b'; optional int32 optimize_for = 1; }";
     for expected in [

@@ -343,7 +343,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("deploy", Full, Tests(Optimised, "python3 tests/deploy/aws"))
         .what("the templates for AWS pass their linters; the scripts work with a fake of its services")
         .parts(&["lint. workflows. stacks. hosts. networks.", "rolls. lifetime.", "security. schemas. relay."])
-        .takes(900, 1400).alone().reads(AWS_FILES).watches(&["deploy"])
+        .takes(650, 950).alone().reads(AWS_FILES).watches(&["deploy"])
         .needs(&[PYTHON, CURL, JQ, UTIL_LINUX, OPENSSL, GIT]).uses(&[GO]),
     step("docker", Full, Tests(Static, "python3 tests/deploy/docker"))
         .what("the image runs Compose files for Klamm and for Kafka, and Testcontainers, in a real engine")
@@ -352,7 +352,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("kubernetes", Full, Tests(Static, "python3 tests/deploy/kubernetes --jobs 2"))
         .what("the Helm chart creates, scales and upgrades a cluster on real kubelets")
         .parts(&["lint. access. validation.", "volumes. existing.", "faults. scaling.", "restarts. racks."])
-        .takes(1500, 2000).alone().reads(KUBERNETES_FILES).watches(&["deploy/chart", "docker"]).after(&["versitygw"])
+        .takes(1110, 400).alone().reads(KUBERNETES_FILES).watches(&["deploy/chart", "docker"]).after(&["versitygw"])
         .needs(&[PYTHON, GO]).uses(&[MMDEBSTRAP, UTIL_LINUX, IP]),
 
     // Clusters under load. They judge how long clients wait, or measure.
@@ -363,16 +363,16 @@ pub(crate) const STEPS: &[Step] = &[
     step("cluster", Full, Tests(Optimised, "process --test-threads 1"))
         .what("faults and operations in network namespaces, while real clients run")
         .parts(CLUSTER_PARTS)
-        .takes(1000, 900).alone().reads(PROCESS_FILES).watches(CORE).after(&["clients"])
+        .takes(470, 585).alone().reads(PROCESS_FILES).watches(CORE).after(&["clients"])
         .uses(&[IP, NFT, GO, EXT4, STRACE, FAKETIME]),
     // Alone, because `spare` sends directly whenever a follower has to wait for a processor.
     step("relay", Full, Tests(Optimised, "python3 tests/relay"))
         .what("the relay saves traffic between namespaces, and loses nothing in a storm with a faulty store")
-        .takes(400, 200).alone().reads(RELAY_FILES).watches(&["cluster/relay"]).after(&["versitygw"])
+        .takes(470, 300).alone().reads(RELAY_FILES).watches(&["cluster/relay"]).after(&["versitygw"])
         .needs(&[PYTHON, UTIL_LINUX]).uses(&[IP, NFT]),
     step("upgrade", Full, Tests(Optimised, "process cluster::upgrade"))
         .what("clusters of the first and the latest release are upgraded and downgraded under load")
-        .takes(300, 400).alone().reads(PROCESS_FILES).watches(CORE).after(&["clients"])
+        .takes(80, 150).alone().reads(PROCESS_FILES).watches(CORE).after(&["clients"])
         .needs(&[GIT]).uses(&[IP, NFT, GO]),
     // One test at a time: the brokers' timers also run during a measurement, so a message costs more if it takes longer.
     step("costs", Full, Tests(Optimised, "process binary::cluster::costs --test-threads 1"))

@@ -34,6 +34,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use http_body_util::{BodyExt, Either, Full};
 use hyper::server::conn::http1;
 use hyper::{Request, StatusCode};
@@ -98,18 +99,7 @@ pub(crate) fn start(
     subject: Subject,
     protection: Protection,
 ) -> io::Result<()> {
-    let Protection {
-        host,
-        tls,
-        has_authorizer,
-        has_open_metrics,
-    } = protection;
-    let authorizer = has_authorizer.then(|| subject.data_plane.clone());
-    let access_check = AccessCheck::new(authorizer, has_open_metrics);
-    let port = Port {
-        routes: Routes::new(subject, WebGuard::new(host), access_check),
-        tls,
-    };
+    let port = Port::new(subject, protection);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -120,10 +110,21 @@ pub(crate) fn start(
         if let Some(listener) = listener {
             tasks.spawn_local(serve(listener, port.clone()));
         }
-        tasks.spawn_local(serve_relayed(relayed, port));
+        // Not spawned with `klamm_data_plane::tasks`: a panic here must not end the process.
+        tasks.spawn_local(serve_relayed(relayed, port, tokio::task::spawn_local));
         runtime.block_on(tasks);
     })?;
     Ok(())
+}
+
+/// Answers relayed requests on the calling thread. A simulation has no other thread, and should notice a panic.
+pub(crate) async fn serve_simulated(
+    relayed: mpsc::Receiver<RelayedRequest>,
+    subject: Subject,
+    protection: Protection,
+) {
+    let port = Rc::new(Port::new(subject, protection));
+    serve_relayed(relayed, port, klamm_data_plane::tasks::spawn).await;
 }
 
 /// What all connections share.
@@ -171,20 +172,39 @@ async fn connection(stream: TcpStream, port: Rc<Port>) {
     }
 }
 
-async fn serve_relayed(mut relayed: mpsc::Receiver<RelayedRequest>, port: Rc<Port>) {
+async fn serve_relayed(
+    mut relayed: mpsc::Receiver<RelayedRequest>,
+    port: Rc<Port>,
+    spawn: fn(LocalBoxFuture<'static, ()>) -> JoinHandle<()>,
+) {
     while let Some((request, sender)) = relayed.recv().await {
         let port = port.clone();
-        tokio::task::spawn_local(async move {
+        spawn(Box::pin(async move {
             let response = tokio::time::timeout(RELAYED_LIMIT, port.answer_relayed(request)).await;
             if let Ok(Some(response)) = response {
                 // The sender may have given up.
                 sender.send(response).ok();
             }
-        });
+        }));
     }
 }
 
 impl Port {
+    fn new(subject: Subject, protection: Protection) -> Self {
+        let Protection {
+            host,
+            tls,
+            has_authorizer,
+            has_open_metrics,
+        } = protection;
+        let authorizer = has_authorizer.then(|| subject.data_plane.clone());
+        let access_check = AccessCheck::new(authorizer, has_open_metrics);
+        Self {
+            routes: Routes::new(subject, WebGuard::new(host), access_check),
+            tls,
+        }
+    }
+
     async fn serve(&self, stream: TcpStream) -> Result<(), ConnectionError> {
         let mut limits = http1::Builder::new();
         limits.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);

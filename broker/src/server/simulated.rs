@@ -1,7 +1,7 @@
 //! The broker on a [simulated machine](klamm_data_plane::simulation).
 //!
-//! It starts and serves with the same code as the process, from the sockets down to the disk. It has no
-//! admin port, console, or TLS, and ends only by being dropped.
+//! It starts and serves with the same code as the process, from the sockets down to the disk. Its admin
+//! port has no socket. It has no console or TLS, and ends only by being dropped.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -31,13 +31,18 @@ use super::threads::{BACKGROUND_THREADS_MAX, Threads};
 use super::{
     BinaryHooks, BucketOpener, ServeError, await_current_disks, become_ready, begin_serving,
 };
+use crate::admin::{self, Protection, Subject};
+use crate::admin_channel::AdminChannel;
 use crate::broker::data_plane_handle::{self, DataPlaneHandle};
 use crate::broker::{Broker, follow};
 use crate::registry_host::{self, RegistryHost};
 
 /// A running broker, as a simulation observes and operates it.
 #[derive(Clone)]
-pub struct SimulatedBroker(Rc<Broker>);
+pub struct SimulatedBroker {
+    broker: Rc<Broker>,
+    admin: AdminChannel,
+}
 
 impl SimulatedBroker {
     /// Runs a broker of a cluster, with one listener and one log directory. `started` is called once
@@ -60,6 +65,8 @@ impl SimulatedBroker {
             health: health.clone(),
             log: logging::prepare(&config.diagnostics).1,
         };
+        let (data_plane, questions) = DataPlaneHandle::new();
+        let admin = start_admin_port(&config, clock, &shared, data_plane.clone());
         let (bound, peers) = ports(&config, clients, peers);
         let starting = start::start(
             clock,
@@ -71,14 +78,17 @@ impl SimulatedBroker {
         );
         let starting = starting.await?;
         let broker = starting.broker.clone();
-        started(Self(broker.clone()));
+        started(Self {
+            broker: broker.clone(),
+            admin: admin.clone(),
+        });
         starting.join(&health).await?;
-        let (data_plane, questions) = DataPlaneHandle::new();
         tasks::spawn(data_plane_handle::answer(broker.clone(), questions));
         tasks::spawn(registry_host::connect(&broker).run(Rc::new(RegistryHost(data_plane))));
         let serving = async {
             await_current_disks(&broker, &health).await;
             begin_serving(starting, [None].into_iter());
+            broker.admin.get_or_init(|| admin);
             become_ready(&broker, &health).await
         };
         tokio::select! {
@@ -91,22 +101,27 @@ impl SimulatedBroker {
 
     /// The broker's partitions, metadata and connections.
     pub fn shard(&self) -> &Rc<Shard> {
-        &self.0.shard
+        &self.broker.shard
     }
 
     /// The offset after the last record of the metadata that is in the image.
     pub fn applied(&self) -> Offset {
-        self.0.controller.applied_offset()
+        self.broker.controller.applied_offset()
+    }
+
+    /// Answers a request to the admin port; `None` if it is no HTTP request, or takes too long.
+    pub async fn ask_admin(&self, request: AdminRequest) -> Option<AdminResponse> {
+        self.admin.ask(request).await
     }
 
     /// Carries out a command of `klamm cluster`, as the admin port does.
     pub async fn operate(&self, command: Value) -> Response {
-        commands::submit(&self.0.operations, command).await
+        commands::submit(&self.broker.operations, command).await
     }
 
     /// Carries out `klamm cluster force-election --accept-loss`.
     pub async fn force_election(&self) -> Response {
-        forcing::force_election(&self.0.operations, &self.0.recovery, true).await
+        forcing::force_election(&self.broker.operations, &self.broker.recovery, true).await
     }
 
     /// Carries out `klamm mirror create`, on the controller.
@@ -114,7 +129,7 @@ impl SimulatedBroker {
     /// # Errors
     /// Why it is refused.
     pub async fn create_mirror(&self, options: MirrorOptions) -> Result<MirrorChange, String> {
-        self.0
+        self.broker
             .mirrors
             .create(options)
             .await
@@ -128,29 +143,57 @@ impl SimulatedBroker {
         action: &str,
         command: &MirrorCommand,
     ) -> Option<Result<MirrorChange, String>> {
-        let done = self.0.mirrors.command(name, action, command).await;
+        let done = self.broker.mirrors.command(name, action, command).await;
         done.map(|done| done.map_err(|error| error.to_string()))
     }
 
     /// Answers a request to the schema registry.
     pub async fn ask_registry(&self, request: AdminRequest) -> AdminResponse {
-        self.0.registry.serve(request).await
+        self.broker.registry.serve(request).await
     }
 
     /// The status of all mirrors.
     pub async fn mirrors(&self) -> Mirrors {
-        self.0.mirrors.status(None).await
+        self.broker.mirrors.status(None).await
     }
 
     /// What this broker knows about the cluster.
     pub async fn snapshot(&self) -> Snapshot {
-        self.0.operations.snapshot().await
+        self.broker.operations.snapshot().await
     }
 
     /// Calls `watch` with the input and the result of each of the planner's rounds.
     pub fn watch_rounds(&self, watch: impl Fn(&Snapshot, &Round) + 'static) {
-        self.0.operations.watch_rounds(Box::new(watch));
+        self.broker.operations.watch_rounds(Box::new(watch));
     }
+}
+
+/// Starts the task that stands in for the admin port's thread.
+fn start_admin_port(
+    config: &BrokerConfig,
+    clock: Clock,
+    shared: &AdminShare,
+    data_plane: DataPlaneHandle,
+) -> AdminChannel {
+    let cluster = config.cluster.as_ref().expect("it has seed brokers");
+    let subject = Subject {
+        clock,
+        started_at: clock.wall(),
+        health: shared.health.clone(),
+        settled_after: cluster.settled_after,
+        counters: shared.counters.clone(),
+        data_plane,
+        log: shared.log.clone(),
+    };
+    let protection = Protection {
+        host: None,
+        tls: None,
+        has_authorizer: config.authorizer.is_some(),
+        has_open_metrics: false,
+    };
+    let (channel, relayed) = AdminChannel::new();
+    tasks::spawn(admin::serve_simulated(relayed, subject, protection));
+    channel
 }
 
 /// None of these threads is ever started: the simulated machine runs their work.

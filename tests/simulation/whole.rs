@@ -24,6 +24,7 @@
 mod beginning;
 mod broker_log;
 mod clients;
+mod copying;
 mod faults;
 mod forwarding;
 mod full_disk;
@@ -295,6 +296,18 @@ fn a_replica_that_is_opened_again_knows_what_has_changed_meanwhile() {
     pace.lost_one_in = u64::MAX;
     let run = World::run_with_changes_while_a_replica_opens;
     World::run((rules, pace, random), &Trace::default(), run);
+}
+
+#[test]
+fn a_follower_behind_the_start_of_the_log_gets_a_copy() {
+    run_twice(0, |seed, trace| {
+        let (mut rules, mut pace, random) = draw(seed, None);
+        rules.set("log.initial.task.delay.ms", 0);
+        rules.set("log.retention.check.interval.ms", 300);
+        pace.lost_one_in = u64::MAX;
+        let run = World::run_with_a_follower_that_needs_a_copy;
+        World::run((rules, pace, random), trace, run);
+    });
 }
 
 #[test]

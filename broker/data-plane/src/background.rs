@@ -22,6 +22,15 @@ pub const POPULATE_ROUNDS_MAX: usize = 16;
 /// for hundreds of milliseconds.
 const NICE: i32 = 10;
 
+/// The priority of threads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
+    /// That of the data plane.
+    Normal,
+    /// For work that no client waits for.
+    Low,
+}
+
 /// Lowers the priority of the calling thread.
 pub fn lower_priority() {
     // On Linux, this affects only the calling thread. If it is refused, the thread keeps the normal

@@ -4,9 +4,9 @@
 //! [worker](crate::workers) for many. Handshakes take longer than most responses, so a connection
 //! arrives here with its TLS session.
 
-mod blocking;
 mod buffers;
 mod bulk;
+mod exchange;
 pub(crate) mod handshake;
 mod piece;
 mod reader;
@@ -20,14 +20,13 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
-pub use self::blocking::BlockingChannel;
 pub use self::buffers::ReceiveBuffers;
+pub use self::exchange::Exchange;
 pub use self::piece::Piece;
 pub(crate) use self::piece::remove_front;
 pub(crate) use self::reader::Arrival;
@@ -97,13 +96,6 @@ impl Channel {
             socket::WriteHalf::Tcp(socket) => Some(Arc::downgrade(socket)),
             socket::WriteHalf::Simulated(_) => None,
         }
-    }
-
-    /// The same connection for a thread that may wait for the network. Reads and writes there fail
-    /// after `time_max`.
-    pub fn into_blocking(self, time_max: Duration) -> io::Result<BlockingChannel> {
-        let DetachedChannel { socket, session } = self.detach()?;
-        BlockingChannel::new(socket, session, time_max)
     }
 
     /// Takes the connection from this thread's runtime, so that another thread can use it.

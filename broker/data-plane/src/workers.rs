@@ -9,9 +9,9 @@ use std::rc::Rc;
 
 use tokio::runtime::Runtime;
 
-use crate::background::Background;
+use crate::background::{Background, Priority};
 
-/// The workers of one data plane. Their threads start when there is work, and end when they are idle.
+/// The workers of one data plane, or of one copy of a log. Their threads start when there is work, and end when they are idle.
 #[derive(Debug, Default)]
 pub struct Workers {
     /// `None` without workers.
@@ -26,6 +26,21 @@ struct Pool {
     runtime: Option<Runtime>,
 }
 
+impl Pool {
+    fn start(name: &'static str, threads: usize, priority: Priority) -> Rc<Self> {
+        let started = match priority {
+            Priority::Normal => Background::start(name, threads),
+            Priority::Low => Background::start_idle(name, threads),
+        };
+        let (runtime, background) = started.expect("a runtime without IO needs no resources");
+        Rc::new(Self {
+            threads,
+            background,
+            runtime: Some(runtime),
+        })
+    }
+}
+
 impl Drop for Pool {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
@@ -35,21 +50,20 @@ impl Drop for Pool {
 }
 
 impl Workers {
+    /// One worker for one long job. Its steps may also wait for a disk, because no other job waits for it.
+    pub fn single(name: &'static str, priority: Priority) -> Self {
+        Self {
+            pool: RefCell::new(Some(Pool::start(name, 1, priority))),
+        }
+    }
+
     /// Sets the number of workers. Work that has been started finishes on the previous ones.
     pub fn resize(&self, threads: usize) {
         let mut pool = self.pool.borrow_mut();
         if pool.as_ref().map_or(0, |pool| pool.threads) == threads {
             return;
         }
-        *pool = (threads > 0).then(|| {
-            let started = Background::start("klamm-worker", threads);
-            let (runtime, background) = started.expect("a runtime without IO needs no resources");
-            Rc::new(Pool {
-                threads,
-                background,
-                runtime: Some(runtime),
-            })
-        });
+        *pool = (threads > 0).then(|| Pool::start("klamm-worker", threads, Priority::Normal));
     }
 
     /// Whether there are any workers.

@@ -7,15 +7,12 @@
 
 pub mod bulk;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use klamm_control_plane::controller::snapshots;
-use klamm_data_plane::background;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::partition::holders::METADATA_GROUP;
 use klamm_data_plane::peer::wire::Purpose;
@@ -25,9 +22,9 @@ use klamm_data_plane::tasks;
 use klamm_model::TopicPartition;
 use klamm_replication::ReplicaId;
 use klamm_storage::{CopyError, DiskError, LogCopy};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::Semaphore;
 
-use self::bulk::{Pull, PullError, Source, pull};
+use self::bulk::{Pull, PullError, pull};
 
 /// Limit for large copies that are received at the same time, and for small ones.
 const COPIES_MAX: usize = 2;
@@ -50,8 +47,7 @@ pub struct Copies {
 /// The progress of one copy.
 struct CopyProgress {
     group: Group,
-    /// Updated by the thread that receives the copy.
-    copied_bytes: Arc<AtomicU64>,
+    copied_bytes: Rc<Cell<u64>>,
 }
 
 /// The outcome of a copy that was received completely.
@@ -82,8 +78,6 @@ pub(crate) enum CopyingError {
     NoSource,
     #[error(transparent)]
     Pull(#[from] PullError),
-    #[error("cannot start a thread: {0}")]
-    Thread(std::io::Error),
     #[error("the copy cannot replace the log: {0}")]
     Install(#[from] CopyError),
 }
@@ -129,7 +123,7 @@ impl Copies {
         if is_free {
             let progress = CopyProgress {
                 group: partition.group(),
-                copied_bytes: Arc::default(),
+                copied_bytes: Rc::default(),
             };
             in_progress.insert(partition.id().clone(), progress);
         }
@@ -142,7 +136,7 @@ impl Copies {
         in_progress
             .values()
             .filter(|copy| copy.group != METADATA_GROUP)
-            .map(|copy| (copy.group, copy.copied_bytes.load(Ordering::Relaxed)))
+            .map(|copy| (copy.group, copy.copied_bytes.get()))
             .collect()
     }
 
@@ -205,21 +199,9 @@ impl Copies {
         let (address, greeting) = connection.ok_or(CopyingError::NoSource)?;
         let encryption = self.shard.peers.encryption();
         let connected = socket::connect(&address, &greeting, encryption).await;
-        let source = connected.and_then(|(channel, _)| Source::new(channel, partition.group()));
-        let source = source.map_err(PullError::from)?;
+        let (channel, _) = connected.map_err(PullError::from)?;
         let request = self.prepare_pull(address, partition, size_bytes_max);
-        let (sender, receiver) = oneshot::channel();
-        let thread = std::thread::Builder::new().name("klamm-copy-in".to_owned());
-        let has_low_priority = self.shard.is_planned_move(partition);
-        let work = move || {
-            if has_low_priority {
-                background::lower_priority();
-            }
-            // If the process is stopping, nobody may be waiting for the result.
-            sender.send(pull(&request, source)).ok();
-        };
-        thread.spawn(work).map_err(CopyingError::Thread)?;
-        Ok(receiver.await.unwrap_or(Err(PullError::Cancelled))?)
+        Ok(pull(&request, channel).await?)
     }
 
     fn prepare_pull(&self, source: Address, partition: &Partition, size_bytes_max: u64) -> Pull {
@@ -227,7 +209,8 @@ impl Copies {
             source,
             dir: self.shard.log_dirs.shared_dir_of(partition.id()),
             partition: partition.id().clone(),
-            topic_id: partition.topic_id(),
+            group: partition.group(),
+            priority: bulk::priority(&self.shard, partition),
             size_bytes_max,
             throttle: self.shard.follower_throttle(partition),
             move_throttle: self.shard.move_throttle(partition),

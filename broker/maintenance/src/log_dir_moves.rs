@@ -11,16 +11,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_data_plane::background;
+use klamm_data_plane::background::Priority;
 use klamm_data_plane::log_dirs::moving::{ClosedLog, Move};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::{Shard, hosting};
 use klamm_data_plane::tasks;
+use klamm_data_plane::workers::Workers;
 use klamm_model::{BrokerId, TopicId, TopicPartition};
 use klamm_protocol::ErrorCode;
 use klamm_storage::log_dir::moving::{LeftLog, LogMove, MoveError, TakeOverError};
 use klamm_storage::{LogDir, LogFiles, OfflineError, Pace};
-use tokio::sync::oneshot;
 
 use crate::cleaner::Cleaner;
 
@@ -50,10 +50,6 @@ enum NotMoved {
         available_bytes: u64,
         missing_bytes: u64,
     },
-    #[error("cannot start a thread: {0}")]
-    Thread(std::io::Error),
-    #[error("the thread that copied the replica has ended")]
-    Copying,
     #[error(transparent)]
     Move(#[from] MoveError),
     #[error(transparent)]
@@ -178,10 +174,11 @@ async fn relocate(
     let shard = &mover.shard;
     let mut copy = begin_copy(shard, id, topic_id, active_move).await?;
     active_move.set_progress(copy.progress().clone());
+    let worker = Workers::single("klamm-move", Priority::Low);
     let partition = loop {
         match next(mover, id, topic_id, active_move, &copy).await {
             Ok(NextStep::Copy(files)) => {
-                copy = copy_slice(shard, copy, files, active_move).await?;
+                copy = copy_slice(shard, &worker, copy, files, active_move).await?;
             }
             Ok(NextStep::Close(partition)) => break partition,
             // The files of the copy tell the next start to restart the move.
@@ -320,9 +317,10 @@ impl Pace for Slice {
     }
 }
 
-/// Copies a slice of the listed files on a thread of lower priority.
+/// Copies a slice of the listed files on the worker.
 async fn copy_slice(
     shard: &Rc<Shard>,
+    worker: &Workers,
     mut copy: LogMove,
     files: LogFiles,
     active_move: &Move,
@@ -333,23 +331,14 @@ async fn copy_slice(
     let mut slice = Slice {
         left_bytes: left_bytes.min(SLICE_BYTES),
     };
-    let (sender, receiver) = oneshot::channel();
-    let thread = std::thread::Builder::new().name("klamm-move".to_owned());
-    let work = move || {
-        background::lower_priority();
-        let copied = copy.copy(&files, &mut slice);
-        let copied = match copied {
-            Ok(()) => Ok((before - copy.missing_bytes(&files), copy)),
-            Err(error) => {
-                copy.discard();
-                Err(error)
-            }
-        };
-        // If the process is stopping, nobody may be waiting for the result.
-        sender.send(copied).ok();
+    let work = move || match copy.copy(&files, &mut slice) {
+        Ok(()) => Ok((before - copy.missing_bytes(&files), copy)),
+        Err(error) => {
+            copy.discard();
+            Err(error)
+        }
     };
-    thread.spawn(work).map_err(NotMoved::Thread)?;
-    let (copied_bytes, copy) = receiver.await.map_err(|_| NotMoved::Copying)??;
+    let (copied_bytes, copy) = worker.start(work).await?;
     let copied_bytes = usize::try_from(copied_bytes).unwrap_or(usize::MAX);
     active_move.pause(throttle.count(copied_bytes)).await;
     Ok(copy)

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::IoSlice;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_protocol::frame::FrameDecoder;
@@ -16,6 +17,8 @@ use tokio::net::TcpListener;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
+use crate::background::Priority;
+use crate::peer::socket::LinkError;
 
 /// Client and server, after their handshake.
 async fn encrypted_pair() -> (Channel, Channel) {
@@ -333,30 +336,31 @@ fn damaged_data_is_an_error_and_not_an_end() {
 }
 
 #[test]
-fn an_encrypted_connection_continues_on_a_thread_that_may_wait() {
-    use std::io::{Read, Write};
-
+fn an_encrypted_exchange_carries_large_frames_and_notices_silence() {
     const BYTES: usize = 5_000_000;
     run(async {
-        let (client, mut server) = encrypted_pair().await;
-        // One byte is read here. The other one has arrived with it, and must not be lost.
-        client.writer.write_all(b"ab").await.expect("it is sent");
-        assert_eq!(server.reader.read_u8().await.expect("it arrives"), b'a');
-        let limit = Duration::from_secs(10);
-        let mut client = client.into_blocking(limit).expect("it is open");
-        let mut server = server.into_blocking(limit).expect("it is open");
-        std::thread::scope(|scope| {
-            scope.spawn(move || {
-                let mut request = [0; 2];
-                server.read_exact(&mut request).expect("it is sent");
-                assert_eq!(&request, b"bc");
-                server.write_all(&pattern(BYTES)).expect("it is read");
-            });
-            client.write_all(b"c").expect("it is open");
-            let mut received = vec![0; BYTES];
-            client.read_exact(&mut received).expect("it is sent");
-            assert!(received == pattern(BYTES));
-            assert_eq!(client.read(&mut received).expect("it was closed"), 0);
-        });
+        let (client, server) = encrypted_pair().await;
+        let exchange = |channel, silence_max| {
+            let worker = Rc::new(Workers::single("test", Priority::Low));
+            Exchange::new(channel, BYTES, silence_max).with_workers(&worker)
+        };
+        let mut client = exchange(client, Duration::from_secs(10));
+        let mut server = exchange(server, Duration::from_secs(10));
+        for size in [BYTES, 1, 1 << 20, 1 << 20] {
+            let body = Bytes::from(pattern(size));
+            let length = u32::try_from(size).expect("it is small").to_be_bytes();
+            let sending = server.send([Bytes::copy_from_slice(&length), body.clone()]);
+            let (sent, received) = tokio::join!(biased; sending, client.receive());
+            sent.expect("it is read");
+            assert!(received.expect("it is sent") == body);
+        }
+        drop(server);
+        assert!(client.receive().await.is_err());
+
+        let (client, _silent) = encrypted_pair().await;
+        let mut client = exchange(client, Duration::from_millis(50));
+        assert!(matches!(client.receive().await, Err(LinkError::Silent)));
+        let unread = client.send(vec![Bytes::from(pattern(BYTES)); 20]).await;
+        assert!(matches!(unread, Err(LinkError::Silent)));
     });
 }

@@ -4,21 +4,23 @@
 //! are still valid are kept. The copy is finished when little is missing; the leader then sends the
 //! rest as single entries.
 
-use std::io::Write;
+use std::cell::Cell;
+use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_data_plane::channel::{BlockingChannel, Channel};
+use klamm_data_plane::background::Priority;
+use klamm_data_plane::channel::{Channel, Exchange};
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::peer::socket::LinkError;
 use klamm_data_plane::peer::wire::{Address, Group};
 use klamm_data_plane::throttle::Throttle;
-use klamm_model::{TopicId, TopicPartition};
+use klamm_data_plane::workers::Workers;
+use klamm_model::TopicPartition;
 use klamm_storage::{CopyError, LogCopy, LogDir, LogManifest, MalformedManifest, WantedPart};
 
-use super::serving::read_frame;
 use super::wire::{CopyRequest, PART_BYTES, REPLY_BYTES_MAX, Reply};
 
 /// Timeout for a reply. The source may have to read its disk first, and may be throttled.
@@ -34,7 +36,8 @@ pub(crate) struct Pull {
     pub(crate) source: Address,
     pub(crate) dir: Arc<LogDir>,
     pub(crate) partition: TopicPartition,
-    pub(crate) topic_id: TopicId,
+    pub(crate) group: Group,
+    pub(crate) priority: Priority,
     /// A larger log is not copied.
     pub(crate) size_bytes_max: u64,
     /// The replication quota, if this replica is throttled.
@@ -42,7 +45,7 @@ pub(crate) struct Pull {
     /// The limit for reassignments if this is one, and the factor by which this copy may exceed it.
     pub(crate) move_throttle: Option<(Arc<Throttle>, usize)>,
     /// The bytes that have arrived.
-    pub(crate) copied_bytes: Arc<AtomicU64>,
+    pub(crate) copied_bytes: Rc<Cell<u64>>,
     pub(crate) counters: Arc<Counters>,
     /// Set when the copy is no longer needed.
     pub(crate) cancelled: Arc<AtomicBool>,
@@ -51,9 +54,9 @@ pub(crate) struct Pull {
 impl Pull {
     /// Counts bytes that have arrived. Returns how long to wait for the stricter of the limits.
     fn count(&self, bytes: usize) -> Duration {
-        for counter in [&*self.copied_bytes, &self.counters.moved_bytes] {
-            counter.fetch_add(bytes as u64, Ordering::Relaxed);
-        }
+        self.copied_bytes.update(|copied| copied + bytes as u64);
+        let moved_bytes = &self.counters.moved_bytes;
+        moved_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         let quota_pause = self.throttle.as_ref().map(|throttle| throttle.count(bytes));
         let move_pause = self
             .move_throttle
@@ -104,23 +107,35 @@ pub(crate) enum PullError {
     Cancelled,
 }
 
-/// Copies the log over this connection. The result can replace this replica's log. Blocks on the
-/// network and the disk, so it needs its own thread. Remaining files of a failed copy are removed by
-/// the next copy, or when the log directory is opened.
-pub(crate) fn pull(pull: &Pull, mut source: Source) -> Result<LogCopy, PullError> {
-    let manifest = source.manifest()?;
+/// Copies the log over this connection. The result can replace this replica's log. Remaining files of a
+/// failed copy are removed by the next copy, or when the log directory is opened.
+pub(crate) async fn pull(pull: &Pull, channel: Channel) -> Result<LogCopy, PullError> {
+    let worker = Rc::new(Workers::single("klamm-copy-in", pull.priority));
+    let mut source = Source {
+        exchange: Exchange::new(channel, REPLY_BYTES_MAX, REPLY_TIMEOUT).with_workers(&worker),
+        group: pull.group,
+        worker: worker.clone(),
+    };
+    let manifest = source.manifest().await?;
     if manifest.size_bytes() > pull.size_bytes_max {
         return Err(PullError::TooLarge);
     }
     tracing::debug!(partition = %pull.partition, source = %pull.source,
         size_bytes = manifest.size_bytes(), "copying the log from another broker");
-    let mut copy = pull
-        .dir
-        .begin_copy(&pull.partition, pull.topic_id, &manifest)?;
-    match copy_all(pull, &mut source, &mut copy) {
+    let dir = pull.dir.clone();
+    let partition = pull.partition.clone();
+    let topic_id = pull.group.topic_id;
+    let begin = move || dir.begin_copy(&partition, topic_id, &manifest);
+    let mut destination = Destination {
+        copy: Some(worker.start(begin).await?),
+        worker: worker.clone(),
+    };
+    let copied = copy_all(pull, &mut source, &mut destination).await;
+    let copy = destination.copy.expect(RETURNED);
+    match copied {
         Ok(()) => Ok(copy),
         Err(error) => {
-            discard(copy);
+            worker.start(move || discard(copy)).await;
             Err(error)
         }
     }
@@ -135,76 +150,113 @@ pub(crate) fn discard(copy: LogCopy) {
 }
 
 /// Copies in rounds until little is missing, and then verifies the whole copy.
-fn copy_all(pull: &Pull, source: &mut Source, copy: &mut LogCopy) -> Result<(), PullError> {
+async fn copy_all(
+    pull: &Pull,
+    source: &mut Source,
+    destination: &mut Destination,
+) -> Result<(), PullError> {
     let mut manifest_count = 1;
     loop {
-        copy_parts(pull, source, copy)?;
+        copy_parts(pull, source, destination).await?;
         // The source's log may have grown during this round.
-        let manifest = source.manifest()?;
+        let manifest = source.manifest().await?;
         let added = manifest
             .size_bytes()
-            .saturating_sub(copy.manifest().size_bytes());
+            .saturating_sub(destination.copy().manifest().size_bytes());
         if added <= REMAINING_BYTES_MAX || manifest_count == MANIFESTS_MAX {
             break;
         }
-        copy.renew(&manifest)?;
+        destination.step(move |copy| copy.renew(&manifest)).await?;
         manifest_count += 1;
     }
-    Ok(copy.finish()?)
+    Ok(destination.step(LogCopy::finish).await?)
 }
 
 /// Copies until all parts in the manifest are complete.
-fn copy_parts(pull: &Pull, source: &mut Source, copy: &mut LogCopy) -> Result<(), PullError> {
-    while let Some((base_offset, part, position)) = copy.next_missing() {
+async fn copy_parts(
+    pull: &Pull,
+    source: &mut Source,
+    destination: &mut Destination,
+) -> Result<(), PullError> {
+    while let Some((base_offset, part, position)) = destination.copy().next_missing() {
         if pull.cancelled.load(Ordering::Relaxed) {
             return Err(PullError::Cancelled);
         }
         let range = (position, pull.part_bytes());
-        let wanted = copy.manifest().wanted_part(base_offset, part, range);
-        match source.part(wanted.expect("missing parts are in the manifest"))? {
+        let manifest = destination.copy().manifest();
+        let wanted = manifest.wanted_part(base_offset, part, range);
+        let wanted = wanted.expect("missing parts are in the manifest");
+        match source.part(wanted).await? {
             Some(bytes) => {
-                super::wait(pull.count(bytes.len()));
-                copy.write(base_offset, part, position, &[bytes])?;
+                super::wait(pull.count(bytes.len())).await;
+                let write =
+                    move |copy: &mut LogCopy| copy.write(base_offset, part, position, &[bytes]);
+                destination.step(write).await?;
             }
             None => {
-                let manifest = source.manifest()?;
-                copy.renew(&manifest)?;
+                let manifest = source.manifest().await?;
+                destination.step(move |copy| copy.renew(&manifest)).await?;
             }
         }
     }
     Ok(())
 }
 
+/// The files of the copy, and the worker that writes them.
+struct Destination {
+    /// `None` while the worker has it.
+    copy: Option<LogCopy>,
+    worker: Rc<Workers>,
+}
+
+const RETURNED: &str = "each step returns the copy";
+
+impl Destination {
+    fn copy(&self) -> &LogCopy {
+        self.copy.as_ref().expect(RETURNED)
+    }
+
+    /// Lends the copy to the worker for a call that waits for the disk.
+    async fn step(
+        &mut self,
+        work: impl FnOnce(&mut LogCopy) -> Result<(), CopyError> + Send + 'static,
+    ) -> Result<(), CopyError> {
+        let mut copy = self.copy.take().expect(RETURNED);
+        let (result, copy) = self.worker.start(move || (work(&mut copy), copy)).await;
+        self.copy = Some(copy);
+        result
+    }
+}
+
 /// The connection to the broker that has the log.
-pub(crate) struct Source {
-    channel: BlockingChannel,
+struct Source {
+    exchange: Exchange,
     group: Group,
+    worker: Rc<Workers>,
 }
 
 impl Source {
-    /// Requests the log of this group over a bulk connection.
-    pub(crate) fn new(channel: Channel, group: Group) -> Result<Self, LinkError> {
-        Ok(Self {
-            channel: channel.into_blocking(REPLY_TIMEOUT)?,
-            group,
-        })
-    }
-
-    fn ask(&mut self, request: &CopyRequest) -> Result<Reply, LinkError> {
-        self.channel.write_all(&request.encode(self.group))?;
-        let reply = read_frame(&mut self.channel, REPLY_BYTES_MAX)?;
-        Ok(Reply::decode(reply)?)
+    async fn ask(&mut self, request: &CopyRequest) -> Result<Reply, LinkError> {
+        self.exchange.send([request.encode(self.group)]).await?;
+        let reply = self.exchange.receive().await?;
+        // Decoding checks the checksum of a part.
+        Ok(self.worker.start(move || Reply::decode(reply)).await?)
     }
 
     /// Requests a manifest. Retries while the source's log is being changed.
-    fn manifest(&mut self) -> Result<LogManifest, PullError> {
+    async fn manifest(&mut self) -> Result<LogManifest, PullError> {
         /// A compaction replaces segments in several steps, so the log may change many times.
         const TRIES: usize = 300;
         const PAUSE: Duration = Duration::from_millis(100);
         for _ in 0..TRIES {
-            match self.ask(&CopyRequest::Manifest)? {
-                Reply::Manifest(bytes) => return Ok(LogManifest::decode(&bytes)?),
-                Reply::Gone => super::wait(PAUSE),
+            match self.ask(&CopyRequest::Manifest).await? {
+                Reply::Manifest(bytes) => {
+                    return Ok(self
+                        .worker
+                        .start(move || LogManifest::decode(&bytes))
+                        .await?);
+                }
+                Reply::Gone => tokio::time::sleep(PAUSE).await,
                 Reply::Refused(reason) => return Err(PullError::Refused(reason)),
                 Reply::Part(_) => return Err(unexpected_reply()),
             }
@@ -213,8 +265,8 @@ impl Source {
     }
 
     /// Requests a part. `None` if the log has changed, and a new manifest is needed.
-    fn part(&mut self, wanted: WantedPart) -> Result<Option<Bytes>, PullError> {
-        match self.ask(&CopyRequest::Part(wanted))? {
+    async fn part(&mut self, wanted: WantedPart) -> Result<Option<Bytes>, PullError> {
+        match self.ask(&CopyRequest::Part(wanted)).await? {
             Reply::Part(bytes) if !bytes.is_empty() => Ok(Some(bytes)),
             Reply::Gone => Ok(None),
             Reply::Refused(reason) => Err(PullError::Refused(reason)),

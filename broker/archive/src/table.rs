@@ -29,6 +29,7 @@ pub mod proposing;
 mod records;
 pub mod redriving;
 mod scheduling;
+mod schemas;
 mod settings;
 mod writing;
 

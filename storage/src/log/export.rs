@@ -11,7 +11,8 @@
 //! kernel's lock on the process's memory mappings. The data plane would then stall as soon as it
 //! touches a page of a mapped segment.
 
-use std::ops::Range;
+use std::convert::Infallible;
+use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -244,11 +245,16 @@ impl ExportReader {
     pub fn run(self, mut each: impl FnMut(RecordBatch)) -> Result<Export, ExportError> {
         let Range { start, end } = self.range;
         let mut next = start;
-        let pieces = self.files.into_iter();
-        let files: Result<_, _> = pieces
-            .map(|open| open.walk(end, &mut next, &mut each))
-            .collect();
-        let files = files?;
+        let mut each = |batch| {
+            each(batch);
+            ControlFlow::<Infallible>::Continue(())
+        };
+        let mut files = Vec::new();
+        for mut open in self.files {
+            let ControlFlow::Continue(bytes) = open.walk(end, &mut next, &mut each)?;
+            let OpenPiece { path, file, .. } = open;
+            files.push(FilePiece { path, file, bytes });
+        }
         if next != end {
             return Err(ExportError::NotThere { start, end });
         }
@@ -259,23 +265,42 @@ impl ExportReader {
             producers: self.producers,
         })
     }
+
+    /// Like [`run`](Self::run), until `each` breaks. The range then begins with that batch, so the
+    /// next call continues there.
+    pub fn read_on<B>(
+        &mut self,
+        mut each: impl FnMut(RecordBatch) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>, ExportError> {
+        let Range { start, end } = self.range;
+        while let Some(open) = self.files.first_mut() {
+            if let ControlFlow::Break(reason) = open.walk(end, &mut self.range.start, &mut each)? {
+                return Ok(ControlFlow::Break(reason));
+            }
+            self.files.remove(0);
+        }
+        if self.range.start != end {
+            return Err(ExportError::NotThere { start, end });
+        }
+        Ok(ControlFlow::Continue(()))
+    }
 }
 
 impl OpenPiece {
-    /// Calls `each` with the batches from `next` up to `range_end`.
-    fn walk(
-        self,
+    /// Calls `each` with the batches from `next` up to `range_end`. Returns where they are in the file.
+    fn walk<B>(
+        &mut self,
         range_end: Offset,
         next: &mut Offset,
-        each: &mut impl FnMut(RecordBatch),
-    ) -> Result<FilePiece, ExportError> {
+        each: &mut impl FnMut(RecordBatch) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B, Range<u64>>, ExportError> {
         let Self { piece, path, file } = self;
-        let mut written = BufferedSegment::new(&*file, piece.length);
+        let mut written = BufferedSegment::new(&**file, piece.length);
         let (mut position, mut expected) =
             piece.begin(&mut written).map_err(ExportError::Unreadable)?;
         let mut begin = None;
         while expected < piece.end_offset.min(range_end) {
-            let damaged = || damaged(&path, position, expected, &piece);
+            let damaged = || damaged(path, position, expected, piece);
             let header = written.header(position).map_err(ExportError::Unreadable)?;
             let header = header.filter(|header| match piece.may_have_gaps {
                 true => header.base_offset() >= expected && header.last_offset() < piece.end_offset,
@@ -290,18 +315,17 @@ impl OpenPiece {
             if header.last_offset() >= *next {
                 let batch = written.batch(position, &header);
                 let batch = batch.map_err(ExportError::Unreadable)?;
-                each(batch.ok_or_else(damaged)?);
+                if let ControlFlow::Break(reason) = each(batch.ok_or_else(damaged)?) {
+                    piece.hint = Some((position, header.last_offset()));
+                    return Ok(ControlFlow::Break(reason));
+                }
                 begin = begin.or(Some(position));
                 *next = header.last_offset().plus(1);
             }
             position = end;
             expected = header.last_offset().plus(1);
         }
-        Ok(FilePiece {
-            path,
-            file,
-            bytes: begin.unwrap_or(position)..position,
-        })
+        Ok(ControlFlow::Continue(begin.unwrap_or(position)..position))
     }
 }
 

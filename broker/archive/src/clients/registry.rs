@@ -158,7 +158,20 @@ impl Registry {
 
     /// Returns the schema of an id that a record of a subject has, such as `orders-value`; `None` if
     /// the registry has none. Blocks on the network, so only background threads may call it.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "only the gateway calls it, which no simulation runs"
+    )]
     pub fn schema(
+        &self,
+        subject: &str,
+        id: SchemaId,
+        now: Instant,
+    ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
+        self.runtime.block_on(self.look_up(subject, id, now))
+    }
+
+    async fn look_up(
         &self,
         subject: &str,
         id: SchemaId,
@@ -166,7 +179,7 @@ impl Registry {
     ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
         // It has all schemas in memory, so a cache could only be out of date.
         if let Some(built_in) = self.built_in().filter(|_| !id.is_in_glue()) {
-            let schema = self.runtime.block_on(built_in.schema(subject, id));
+            let schema = built_in.schema(subject, id).await;
             return Ok(schema.map_err(RegistryError::Unavailable)?.map(Arc::new));
         }
         let known = || self.known.lock();
@@ -176,7 +189,7 @@ impl Registry {
         if let Some(known) = known().get(&key).filter(|known| known.is_recent(now)) {
             return Ok(known.schema.clone());
         }
-        let schema = self.fetch(subject, id)?.map(Arc::new);
+        let schema = self.fetch(subject, id).await?.map(Arc::new);
         let answer = CachedAnswer {
             schema: schema.clone(),
             since: now,
@@ -191,13 +204,13 @@ impl Registry {
 
     /// Like [`schema`](Self::schema), but fails if the id may be from another registry. Rows and columns are permanent, so a
     /// table waits for the operator instead of guessing.
-    pub(crate) fn schema_for_rows(
+    pub(crate) async fn schema_for_rows(
         &self,
         subject: &str,
         id: SchemaId,
         now: Instant,
     ) -> Result<Option<Arc<RegisteredSchema>>, RegistryError> {
-        let schema = self.schema(subject, id, now)?;
+        let schema = self.look_up(subject, id, now).await?;
         match schema.as_ref().map(|schema| schema.relation.clone()) {
             Some(Relation::OtherTopic(found)) => Err(RegistryError::Unrelated {
                 id,
@@ -214,7 +227,7 @@ impl Registry {
         known.retain(|_, known| known.is_complete());
     }
 
-    fn fetch(
+    async fn fetch(
         &self,
         subject: &str,
         id: SchemaId,
@@ -228,14 +241,14 @@ impl Registry {
             // subjects after the type.
             SchemaId::Number(_) => vec![path_of_id(&id, subject), format!("schemas/ids/{id}")],
             SchemaId::Guid(_) => vec![format!("schemas/guids/{id}")],
-            SchemaId::Glue(_) => return self.fetch_from_glue(id),
+            SchemaId::Glue(_) => return self.fetch_from_glue(id).await,
         };
         for path in paths {
-            if let Some(answer) = self.ask(&path)? {
+            if let Some(answer) = self.ask(&path).await? {
                 let mut references = References::default();
-                self.collect(&answer, 0, &mut references)?;
+                self.collect(&answer, 0, &mut references).await?;
                 return Ok(Some(RegisteredSchema {
-                    schema: self.text(&path, &answer)?,
+                    schema: self.text(&path, &answer).await?,
                     references: references.found,
                     // The operator has chosen this registry for all topics.
                     relation: Relation::default(),
@@ -248,16 +261,19 @@ impl Registry {
         Ok(None)
     }
 
-    fn fetch_from_glue(&self, id: SchemaId) -> Result<Option<RegisteredSchema>, RegistryError> {
+    async fn fetch_from_glue(
+        &self,
+        id: SchemaId,
+    ) -> Result<Option<RegisteredSchema>, RegistryError> {
         match &self.glue {
-            Some(glue) => Ok(self.runtime.block_on(glue.schema(id))?),
+            Some(glue) => Ok(glue.schema(id).await?),
             // An error would stop the table for good, whereas its error rows can be redriven.
             None => Ok(None),
         }
     }
 
     /// Collects the references of the schema in an answer.
-    fn collect(
+    async fn collect(
         &self,
         answer: &Value,
         depth: usize,
@@ -285,13 +301,13 @@ impl Registry {
                 continue;
             }
             let mut schema = None;
-            if let Some(referred) = self.ask(&path)? {
-                self.collect(&referred, depth + 1, references)?;
+            if let Some(referred) = self.ask(&path).await? {
+                Box::pin(self.collect(&referred, depth + 1, references)).await?;
                 let subject = referred["subject"].as_str().unwrap_or(&subject);
                 let path = referred["id"]
                     .as_i64()
                     .map_or(path, |id| path_of_id(&id, subject));
-                schema = Some(self.text(&path, &referred)?);
+                schema = Some(self.text(&path, &referred).await?);
             }
             references.found.push(Reference { name, schema });
         }
@@ -300,9 +316,9 @@ impl Registry {
 
     /// The schema in an answer. `path` is the URL path under which the registry offers it in other
     /// formats.
-    fn text(&self, path: &str, answer: &Value) -> Result<String, RegistryError> {
+    async fn text(&self, path: &str, answer: &Value) -> Result<String, RegistryError> {
         if answer["schemaType"] == "PROTOBUF"
-            && let Some(descriptor) = self.descriptor(path)?
+            && let Some(descriptor) = self.descriptor(path).await?
         {
             return Ok(descriptor);
         }
@@ -317,9 +333,12 @@ impl Registry {
     /// Returns the compiled form of a Protobuf file; `None` if the registry has only the text. Some
     /// registries ignore the requested format, and some refuse it, always or for files that import
     /// others.
-    fn descriptor(&self, path: &str) -> Result<Option<String>, RegistryError> {
+    async fn descriptor(&self, path: &str) -> Result<Option<String>, RegistryError> {
         let separator = if path.contains('?') { '&' } else { '?' };
-        match self.ask(&format!("{path}{separator}format=serialized")) {
+        match self
+            .ask(&format!("{path}{separator}format=serialized"))
+            .await
+        {
             Ok(answer) => Ok(answer.and_then(|answer| Some(answer["schema"].as_str()?.to_owned()))),
             Err(RegistryError::Refused { .. } | RegistryError::Malformed(_)) => Ok(None),
             Err(error) => Err(error),
@@ -332,7 +351,7 @@ impl Registry {
     }
 
     /// Sends a request to the servers in turn, until one of them answers without a failure of its own.
-    fn request(&self, path: &str) -> Result<WebAnswer, RegistryError> {
+    async fn request(&self, path: &str) -> Result<WebAnswer, RegistryError> {
         let config = self.config.as_ref().ok_or(RegistryError::None)?;
         let servers = config.servers.iter().enumerate().cycle();
         let servers = servers.skip(self.current.load(Ordering::Relaxed));
@@ -344,7 +363,7 @@ impl Registry {
                 user_info: server.user_info.clone(),
                 tls: config.tls.clone(),
             });
-            match self.runtime.block_on(asked) {
+            match asked.await {
                 Ok(answer) if answer.status < 500 => {
                     self.current.store(index, Ordering::Relaxed);
                     return Ok(answer);
@@ -357,8 +376,8 @@ impl Registry {
     }
 
     /// Requests a path; `None` if the registry answers that nothing is there.
-    fn ask(&self, path: &str) -> Result<Option<Value>, RegistryError> {
-        let WebAnswer { status, body } = self.request(path)?;
+    async fn ask(&self, path: &str) -> Result<Option<Value>, RegistryError> {
+        let WebAnswer { status, body } = self.request(path).await?;
         let value: Option<Value> = serde_json::from_slice(&body).ok();
         match (status, value) {
             (200, Some(value)) => Ok(Some(value)),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_admin_api::job::PartitionResult;
+use klamm_data_plane::background::Background;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
@@ -179,6 +180,11 @@ impl Archiver {
         future: impl Future<Output = T> + Send + 'static,
     ) -> T {
         tasks::run_on(&self.runtime, future).await
+    }
+
+    /// The archive's threads that may wait for a disk.
+    pub(crate) fn blocking_threads(&self) -> Background {
+        Background::on(self.runtime.clone(), "klamm-archive", 1)
     }
 
     /// Sets how many bytes per second may be written to the archive and read from it.

@@ -7,7 +7,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_data_plane::background::Background;
 use klamm_data_plane::tasks;
 use klamm_model::Backoff;
 use klamm_settings::{ArchivePlace, BrokerConfig};
@@ -164,7 +163,7 @@ async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArch
         reader: Arc::new(reader),
         founder,
         runtime: archiver.runtime.clone(),
-        threads: Background::on(archiver.runtime.clone(), "klamm-archive", 1),
+        threads: archiver.blocking_threads(),
     })
 }
 

@@ -1,5 +1,6 @@
 //! Creates the files of a plan, and writes those that do not exist yet.
 
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -8,14 +9,15 @@ use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_model::{LeaderEpoch, RecordBatch};
 use klamm_storage::AbortedTransaction;
 use klamm_table::{
-    Audit, LastError, PlanNote, SchemaChanged, SchemaWanted, TableBuilder, TableConfig, TableFile,
-    TableFiles, TablePlan, TableSchema,
+    Audit, LastError, PlanNote, RegisteredSchema, SchemaChanged, SchemaId, SchemaWanted,
+    TableBuilder, TableConfig, TableFile, TableFiles, TablePlan, TableSchema,
 };
 use klamm_tiering::{ObjectName, ObjectStore, StoreError};
 
 use super::error::TableError;
 use super::iceberg::PendingCommit;
 use super::records::{self, Records};
+use super::schemas;
 use super::{columns, earlier, places, settings};
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 
@@ -250,29 +252,67 @@ pub(super) async fn build(
     // memory may have made it.
     let affordable = archiver.memory().table_plan_bytes();
     config.row_group_bytes = config.row_group_bytes.min(affordable);
-    let registry = archiver.registry.clone();
-    let now = archiver.shard.clock.now();
     let range = plan.range;
     let subject = plan.subject();
-    let built = archive.run_blocking(move || {
-        let mut builder = TableBuilder::new(plan, config);
-        records.each(range.base(), |batch| {
-            // The batches that were read from the archive may extend beyond the plan.
-            let is_planned = batch.base_offset() < range.end();
-            while is_planned
-                && is_wanted(batch)
-                && let Err(SchemaWanted(id)) = builder.add(batch)
-            {
-                builder.learn(id, registry.schema_for_rows(&subject, id, now)?.as_deref());
+    let mut building = archive
+        .run_blocking(move || Building {
+            builder: TableBuilder::new(plan, config),
+            records,
+            range,
+            is_wanted: Box::new(is_wanted),
+        })
+        .await;
+    let mut learned: Option<(SchemaId, Option<Arc<RegisteredSchema>>)> = None;
+    loop {
+        let step = archive.run_blocking(move || {
+            if let Some((id, schema)) = learned {
+                building.builder.learn(id, schema.as_deref());
             }
-            Ok(is_planned)
+            building.advance()
+        });
+        let (id, paused) = match step.await? {
+            BuildStep::Done(conversion) => return Ok(conversion),
+            BuildStep::Wants(id, paused) => (id, paused),
+        };
+        building = *paused;
+        learned = Some((id, schemas::fetch(archiver, &subject, id).await?));
+    }
+}
+
+/// The conversion of a plan. It pauses when it needs a schema, so that no thread waits for the registry.
+struct Building {
+    builder: TableBuilder,
+    records: Records,
+    range: ObjectName,
+    is_wanted: Box<dyn Fn(&RecordBatch) -> bool + Send>,
+}
+
+enum BuildStep {
+    Done(Conversion),
+    Wants(SchemaId, Box<Building>),
+}
+
+impl Building {
+    /// Blocks on the disk.
+    fn advance(mut self) -> Result<BuildStep, TableError> {
+        let flow = self.records.read_on(self.range.base(), |batch| {
+            // The batches that were read from the archive may extend beyond the plan.
+            if batch.base_offset() < self.range.end()
+                && (self.is_wanted)(&batch)
+                && let Err(wanted) = self.builder.add(&batch)
+            {
+                return ControlFlow::Break(wanted);
+            }
+            ControlFlow::Continue(())
         })?;
-        Ok(match builder.finish() {
+        if let ControlFlow::Break(SchemaWanted(id)) = flow {
+            return Ok(BuildStep::Wants(id, Box::new(self)));
+        }
+        Ok(BuildStep::Done(match self.builder.finish() {
             Ok(files) => Conversion::Files(files),
             Err(SchemaChanged(schema)) => Conversion::NeedsColumns(schema),
-        })
-    });
-    built.await
+        }))
+    }
 }
 
 /// Writes a file unless it exists: an earlier attempt may have written it, on this broker or under

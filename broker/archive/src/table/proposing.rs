@@ -14,6 +14,7 @@ use klamm_table::Proposal;
 
 use super::error::TableError;
 use super::iceberg::{ServedTable, served_tables};
+use super::schemas;
 use crate::state::Archiver;
 
 /// The settings of a new table besides its formats. With a minute, its requests to S3 cost a few dollars a month.
@@ -77,18 +78,13 @@ pub fn propose<'a>(
         if let Some(other) = others.find(is_taken) {
             return Err(TableError::NameTaken(other.topic));
         }
-        let registry = archiver.registry.clone();
-        let now = archiver.shard.clock.now();
+        let has_registry = archiver.registry.is_configured() || archiver.registry.has_glue();
         let subject = format!("{topic}-value");
         let count = records.len() as u64;
-        let proposed = archiver.runtime.spawn_blocking(move || {
-            let ask = |id| registry.schema_for_rows(&subject, id, now);
-            let has_registry = registry.is_configured() || registry.has_glue();
-            Proposal::of(&records, has_registry.then_some(&ask))
+        let proposed = schemas::convert(archiver, &subject, move |lookup| {
+            Proposal::of(&records, has_registry.then_some(lookup))
         });
-        let proposal = proposed
-            .await
-            .map_err(|_| TableError::ArchiveUnavailable)??;
+        let Ok(proposal) = proposed.await?;
         let own = SETTINGS
             .into_iter()
             .map(|(name, value)| (name, value.to_owned()));

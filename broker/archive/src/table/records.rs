@@ -1,6 +1,7 @@
 //! Reads the records of a plan: from the log as far as it has them, otherwise from the archive.
 
-use std::ops::Range;
+use std::collections::VecDeque;
+use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -21,7 +22,7 @@ const ARCHIVED_BYTES: usize = 16 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Records {
     /// Batches from the archive.
-    archived: Vec<Bytes>,
+    archived: VecDeque<Bytes>,
     /// The following batches, which are in the log. They are read one by one.
     logged: Option<ExportReader>,
     pub(super) aborted: Vec<AbortedTransaction>,
@@ -117,7 +118,7 @@ pub(super) async fn read(
         }
         let archived = read_archived(archiver, partition, next, piece_bytes).await?;
         next = archived.records.next_offset;
-        records.archived.push(archived.records.records);
+        records.archived.push_back(archived.records.records);
         records.aborted.extend(archived.aborted);
     }
     Ok(records)
@@ -151,30 +152,29 @@ pub(crate) fn batches(mut bytes: Bytes, from: Offset) -> Result<Vec<RecordBatch>
 }
 
 impl Records {
-    /// Passes all batches in order to `each`, until it asks to stop. `from` is only used in errors.
-    /// Blocks on the disk.
-    pub(super) fn each(
-        self,
+    /// Passes the batches in order to `each`, until it breaks. The next call continues with that batch.
+    /// `from` is only used in errors. Blocks on the disk.
+    pub(super) fn read_on<B>(
+        &mut self,
         from: Offset,
-        mut each: impl FnMut(&RecordBatch) -> Result<bool, TableError>,
-    ) -> Result<(), TableError> {
-        for piece in self.archived {
-            for batch in batches(piece, from)? {
-                if !each(&batch)? {
-                    return Ok(());
+        mut each: impl FnMut(RecordBatch) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>, TableError> {
+        while let Some(piece) = self.archived.front_mut() {
+            while !piece.is_empty() {
+                let mut rest = piece.clone();
+                let batch = RecordBatch::parse_trusted(&mut rest);
+                let flow = each(batch.map_err(|_| TableError::Damaged(from))?);
+                if flow.is_break() {
+                    return Ok(flow);
                 }
+                *piece = rest;
             }
+            self.archived.pop_front();
         }
-        let Some(logged) = self.logged else {
-            return Ok(());
-        };
-        let mut continues = Ok(true);
-        logged.run(|batch| {
-            if matches!(continues, Ok(true)) {
-                continues = each(&batch);
-            }
-        })?;
-        continues.map(drop)
+        match &mut self.logged {
+            Some(logged) => Ok(logged.read_on(each)?),
+            None => Ok(ControlFlow::Continue(())),
+        }
     }
 }
 

@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use super::error::TableError;
 use super::plans::{FILE_BYTES_MAX, PlanFiles, Plans, plans_of};
+use super::schemas;
 use super::settings::table_config;
 use super::{columns, counts, files, places};
 use crate::state::archiver::{led_partitions, report_on_led};
@@ -133,8 +134,7 @@ impl Attempt {
                 schema,
                 aborted: Vec::new(),
             };
-            let registry = archiver.registry.clone();
-            let now = archiver.shard.clock.now();
+            let subject = plan.subject();
             let mut config = config.clone();
             config.row_group_bytes = config
                 .row_group_bytes
@@ -142,15 +142,12 @@ impl Attempt {
             let content = content.clone();
             let done = self.done.clone();
             let attempt = self.number;
-            let tried = archive.run_blocking(move || {
-                redrive(&content, (&plan, attempt), &config, &done, |id| {
-                    registry.schema_for_rows(&plan.subject(), id, now)
-                })
+            let tried = schemas::convert(archiver, &subject, move |lookup| {
+                redrive(&content, (&plan, attempt), &config, &done, lookup)
             });
-            match tried.await {
+            match tried.await? {
                 Ok(redriven) => return Ok(Some(redriven)),
                 Err(NotRedriven::NoErrors) => return Ok(None),
-                Err(NotRedriven::Schema(error)) => return Err(error.into()),
                 Err(NotRedriven::Changed(SchemaChanged(wanted))) => {
                     let version = columns::add(archive, partition, wanted).await?;
                     schema = columns::of_version(archive, partition, version).await?;

@@ -53,6 +53,26 @@ fn an_export_holds_the_batches_of_its_range_wherever_segments_begin() {
 }
 
 #[test]
+fn a_reader_continues_with_the_batch_at_which_it_has_paused() {
+    let mut world = long();
+    let ticket = world.log.begin_export(at(3)..at(28)).unwrap();
+    let mut reader = ticket.open().unwrap();
+    let mut seen = Vec::new();
+    let mut pauses = vec![27, 12, 11, 11, 3];
+    let mut each = |batch: RecordBatch| {
+        let offset = batch.base_offset().get();
+        if pauses.pop_if(|pause| *pause == offset).is_some() {
+            return ControlFlow::Break(());
+        }
+        seen.push(offset);
+        ControlFlow::Continue(())
+    };
+    while reader.read_on(&mut each).unwrap().is_break() {}
+    assert!(pauses.is_empty());
+    assert_eq!(seen, Vec::from_iter(3..28));
+}
+
+#[test]
 fn the_export_of_a_segment_is_its_file() {
     let mut world = long();
     let end = world.log.closed_segment_end(at(0), at(30)).unwrap();

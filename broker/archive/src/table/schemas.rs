@@ -1,0 +1,63 @@
+//! Fetches the schemas that the conversion of records needs, between steps of blocking work. No thread
+//! waits for the registry, and a simulation can run each step inline.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use klamm_table::{RegisteredSchema, SchemaId};
+
+use crate::clients::registry::RegistryError;
+use crate::state::Archiver;
+
+/// A schema; `None` if the registry has none with that id.
+type Found = Option<Arc<RegisteredSchema>>;
+
+/// Looks up a schema for blocking work.
+pub(super) type Lookup<'a> = &'a dyn Fn(SchemaId) -> Result<Found, Infallible>;
+
+/// Asks the registry, on the archive's thread.
+pub(super) async fn fetch(
+    archiver: &Archiver,
+    subject: &str,
+    id: SchemaId,
+) -> Result<Found, RegistryError> {
+    let registry = archiver.registry.clone();
+    let subject = subject.to_owned();
+    let now = archiver.shard.clock.now();
+    let fetching = async move { registry.schema_for_rows(&subject, id, now).await };
+    archiver.run(fetching).await
+}
+
+/// Runs `work` on a blocking thread, and again until it looks up no schema that was not fetched yet. Only the
+/// last result counts, so `work` must have no effects. It usually runs twice.
+pub(super) async fn convert<T: Send + 'static>(
+    archiver: &Archiver,
+    subject: &str,
+    work: impl Fn(Lookup<'_>) -> T + Send + Sync + 'static,
+) -> Result<T, RegistryError> {
+    let work = Arc::new(work);
+    let mut fetched: BTreeMap<SchemaId, Found> = BTreeMap::new();
+    loop {
+        let work = work.clone();
+        let known = fetched.clone();
+        let attempt = move || {
+            let missing = RefCell::new(BTreeSet::new());
+            let result = work(&|id| {
+                let found = known.get(&id).cloned();
+                missing.borrow_mut().extend(found.is_none().then_some(id));
+                Ok(found.flatten())
+            });
+            (result, missing.into_inner())
+        };
+        let (result, missing) = archiver.blocking_threads().run(attempt).await;
+        if missing.is_empty() {
+            return Ok(result);
+        }
+        drop(result);
+        for id in missing {
+            fetched.insert(id, fetch(archiver, subject, id).await?);
+        }
+    }
+}

@@ -93,6 +93,10 @@ pub(crate) struct Protection {
 
 /// Starts the thread, which runs until the process ends, so that the port also responds during a
 /// shutdown.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a simulation calls `serve_simulated` instead"
+)]
 pub(crate) fn start(
     listener: Option<TcpListener>,
     relayed: mpsc::Receiver<RelayedRequest>,

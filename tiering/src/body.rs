@@ -5,6 +5,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -17,6 +18,11 @@ pub const PIECE_BYTES: u64 = 8 * 1024 * 1024;
 pub trait ObjectBody: Send + Sync {
     /// The size in bytes.
     fn size_bytes(&self) -> u64;
+
+    /// Counts bytes that a store is about to read against a rate limit. Returns how long it has to wait first.
+    fn pause_before(&self, _size_bytes: u64) -> Duration {
+        Duration::ZERO
+    }
 
     /// Reads exactly the bytes in `range`, which must be within the size.
     ///

@@ -22,6 +22,7 @@ use tokio::sync::Semaphore;
 use crate::lru::Lru;
 use crate::object_store::{ObjectKey, ObjectStore, StoreError};
 use crate::single_flight::{Flight, InFlightGuard, SingleFlight};
+use crate::tasks;
 use chunk::CachedChunk;
 use files::Files;
 
@@ -275,7 +276,7 @@ impl Disk {
         let files = self.files.clone()?;
         let chunk = self.chunks().get(id)?.clone();
         let blocks = chunk.blocks_of(&part);
-        let read = self.runtime.spawn_blocking(move || {
+        let read = tasks::run_blocking_on(&self.runtime, move || {
             let bytes = files.read(chunk.file, blocks.clone())?;
             if !chunk.matches_checksums(blocks.start, &bytes) {
                 let message = "the checksum of a cached chunk does not match";
@@ -320,7 +321,7 @@ impl Disk {
         };
         self.remove(evicted);
         let number = self.next_file.fetch_add(1, Ordering::Relaxed);
-        let written = self.runtime.spawn_blocking(move || {
+        let written = tasks::run_blocking_on(&self.runtime, move || {
             files.write(number, &bytes)?;
             Ok(CachedChunk::new(number, &bytes))
         });
@@ -354,12 +355,15 @@ impl Disk {
         let Some(files) = self.files.clone().filter(|_| !numbers.is_empty()) else {
             return;
         };
-        self.runtime.spawn_blocking(move || {
-            for number in numbers {
-                // Files that cannot be removed now are removed at the next start.
-                let _ = files.remove(number);
-            }
-        });
+        tasks::start_blocking(
+            &self.runtime,
+            Box::new(move || {
+                for number in numbers {
+                    // Files that cannot be removed now are removed at the next start.
+                    let _ = files.remove(number);
+                }
+            }),
+        );
     }
 
     /// Logs the first disk error of the cache.

@@ -23,6 +23,7 @@ use crate::body::ObjectBody;
 use crate::object_store::{
     Completion, ListedObject, ObjectHead, ObjectKey, ObjectStore, ObjectTag, StoreError,
 };
+use crate::tasks;
 
 use listing::Listing;
 use place::{StoreRoot, listed, unavailable};
@@ -54,7 +55,7 @@ impl DirStore {
     ) -> Completion<'static, T> {
         let place = self.place.clone();
         Box::pin(async move {
-            let done = tokio::task::spawn_blocking(move || work(&place)).await;
+            let done = tasks::run_blocking(move || work(&place)).await;
             done.unwrap_or_else(|error| {
                 let reason = error.to_string();
                 Err(StoreError::Unavailable { reason })

@@ -31,6 +31,7 @@ mod reader;
 mod s3_settings;
 mod segment_index;
 mod single_flight;
+pub mod tasks;
 
 pub use archive_mark::{
     ArchiveMark, ArchiveMarkError, archive_mark, check_archive, claim_archive, founder_of_archive,

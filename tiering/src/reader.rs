@@ -24,6 +24,7 @@ use crate::object_store::{ObjectKey, ObjectStore, StoreError};
 use crate::partition_archive::ArchiveError;
 use crate::read_ahead::{ReadAheadLimits, Readers};
 use crate::segment_index::{AbortedSearch, INTERVAL_BYTES, SegmentIndex, SegmentIndexError};
+use crate::tasks;
 use indexes::Indexes;
 use walk::{BatchRun, ReadRequest, WalkResult, Window};
 
@@ -215,7 +216,7 @@ impl ArchiveReader {
             let read = self.read(group, object, next, SEARCH_BYTES).await?;
             let search = move || time::first_record(read.records, timestamp, from);
             // Decompression takes time, so it runs on another thread.
-            let found = self.runtime.spawn_blocking(search).await;
+            let found = tasks::run_blocking_on(&self.runtime, search).await;
             let found = found.map_err(|error| ArchiveReadError::Unavailable {
                 reason: error.to_string(),
             })?;

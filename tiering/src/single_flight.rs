@@ -11,6 +11,8 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use crate::tasks;
+
 /// Work in progress, by key.
 pub(crate) struct SingleFlight<K, T, E> {
     running: Mutex<FlightTable<K, T, E>>,
@@ -75,19 +77,22 @@ where
             number,
         };
         let work = work();
-        runtime.spawn(async move {
-            let guard = guard;
-            match work.await {
-                Ok(outcome) => {
-                    sender.send_replace(Some(Ok(outcome.clone())));
-                    cache(outcome, guard).await;
+        tasks::spawn(
+            runtime,
+            Box::pin(async move {
+                let guard = guard;
+                match work.await {
+                    Ok(outcome) => {
+                        sender.send_replace(Some(Ok(outcome.clone())));
+                        cache(outcome, guard).await;
+                    }
+                    Err(error) => {
+                        drop(guard);
+                        sender.send_replace(Some(Err(error)));
+                    }
                 }
-                Err(error) => {
-                    drop(guard);
-                    sender.send_replace(Some(Err(error)));
-                }
-            }
-        });
+            }),
+        );
         Flight(receiver)
     }
 

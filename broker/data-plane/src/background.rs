@@ -147,6 +147,10 @@ impl Background {
     }
 
     /// Not generic, for the reason that [`tasks`] gives.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a simulation takes the other branch"
+    )]
     fn start_boxed(
         &self,
         work: Box<dyn FnOnce() -> BoxedResult + Send>,

@@ -42,7 +42,12 @@ fn spawn_boxed_on(
     runtime: &Handle,
     future: Pin<Box<dyn Future<Output = BoxedResult> + Send>>,
 ) -> AbortOnDrop<BoxedResult> {
-    AbortOnDrop(runtime.spawn(future))
+    match simulation::machine() {
+        None => AbortOnDrop(runtime.spawn(future)),
+        // Outside the broker's `LocalSet`, the task would run while the broker is suspended, and would
+        // see the real wall clock.
+        Some(_) => AbortOnDrop(tokio::task::spawn_local(future)),
+    }
 }
 
 pub(crate) fn unbox<T: 'static>(result: BoxedResult) -> T {

@@ -49,6 +49,7 @@ impl Gateway {
 
 /// Runs slow work, such as searching records, on another thread, so that other requests need not
 /// wait for it.
+#[expect(clippy::disallowed_methods, reason = "no simulation runs the gateway")]
 pub(crate) async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {

@@ -107,6 +107,7 @@ pub struct Port {
 
 /// Starts the thread, which runs until the process ends. It has normal priority, because producers wait for the
 /// registry's port. Searches and other slow work run on threads of low priority.
+#[expect(clippy::disallowed_methods, reason = "no simulation runs the gateway")]
 pub fn start(config: Config, host: Box<dyn Host>) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -128,6 +128,10 @@ struct ConnectionPermit {
 }
 
 /// Starts the thread, which runs until the process ends.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "no simulation runs the ports for devices"
+)]
 pub fn start(
     config: Config,
     http: Port,

@@ -68,6 +68,10 @@ impl std::fmt::Display for Address {
 }
 
 /// Runs a future on the sockets' thread. It is cancelled if the caller is.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a simulation connects without this thread"
+)]
 pub(crate) async fn on_socket_thread<T: Send + 'static>(
     future: impl Future<Output = io::Result<T>> + Send + 'static,
 ) -> io::Result<T> {

@@ -13,6 +13,7 @@ use klamm_metadata::controller::NewPartitions;
 use klamm_model::archive::ArchiveState;
 use klamm_model::{PartitionIndex, ProducerId, Term, TopicId, TopicName, TopicPartition};
 use klamm_storage::{GroupId, LogManifest};
+use klamm_tiering::tasks::spawn_in;
 use klamm_tiering::{ObjectStore, StoreError};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -167,7 +168,7 @@ async fn prepare_archives(
     for (number, (group, surveyed)) in partitions.into_iter().enumerate() {
         let store = store.clone();
         let permits = permits.clone();
-        tasks.spawn(async move {
+        spawn_in(&mut tasks, async move {
             let _permit = permits.acquire().await;
             (number, prepare_archive(&*store, group, surveyed).await)
         });

@@ -18,6 +18,7 @@ use klamm_metadata::TopicConfig;
 use klamm_model::{LeaderEpoch, PartitionIndex};
 use klamm_storage::GroupId;
 use klamm_table::{PlanNote, TableFileName};
+use klamm_tiering::tasks::spawn_in;
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -62,7 +63,7 @@ pub(super) async fn find_rows(
         let id = topic.id;
         let store = store.clone();
         let permits = permits.clone();
-        lookups.spawn(async move {
+        spawn_in(&mut lookups, async move {
             let _permit = permits.acquire().await;
             (number, plans(&*store, &name, id, &settings).await)
         });

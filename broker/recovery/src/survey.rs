@@ -11,6 +11,7 @@ use klamm_metadata::topic_config::Configs;
 use klamm_metadata::{MirrorLink, TopicConfig};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use klamm_storage::GroupId;
+use klamm_tiering::tasks::spawn_in;
 use klamm_tiering::{
     ArchiveOwner, ObjectKey, ObjectStore, PLACEHOLDER_OFFSETS_MAX, PartitionArchive, Survivor,
     founder_of_archive, layout, list_keys,
@@ -397,7 +398,7 @@ async fn find_records(
             };
             let store = store.clone();
             let permits = permits.clone();
-            lookups.spawn(async move {
+            spawn_in(&mut lookups, async move {
                 let _permit = permits.acquire().await;
                 let found = PartitionArchive::survivor(&*store, &owner).await;
                 (number, index, found)

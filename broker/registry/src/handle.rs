@@ -175,6 +175,10 @@ impl RegistryHandle {
 
 impl Inbox {
     /// Starts the thread, which runs until the process ends. It has normal priority, because producers wait for it.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a simulation calls `run` instead"
+    )]
     pub fn start(self, host: impl Host + Send + 'static) -> io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()

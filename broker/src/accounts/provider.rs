@@ -102,6 +102,10 @@ impl Provider {
         self.fetched.notify_waiters();
     }
 
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no simulation has an identity provider"
+    )]
     async fn download(&self) -> Result<Jwks, String> {
         let document = match self.config.keys_url.strip_prefix("file:") {
             Some(path) => {

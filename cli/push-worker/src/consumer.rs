@@ -67,6 +67,10 @@ struct Member {
 
 impl Consumer {
     /// Joins the group.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the worker is a process of its own"
+    )]
     pub(crate) fn start(
         name: &str,
         subscription: &Subscription,

@@ -305,6 +305,10 @@ impl Membership<'_> {
         Ok(self.dead_letters.insert(producer))
     }
 
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the worker is a process of its own"
+    )]
     fn dead_letter_ended(&mut self, id: CallId, result: Result<(), String>) {
         if result.is_ok() {
             self.dispatcher.dead_letter_written(id);
@@ -331,6 +335,10 @@ impl Membership<'_> {
     }
 
     /// Commits the progress that has changed, unless a commit is running.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the worker is a process of its own"
+    )]
     fn commit(&mut self) {
         let id = self.context.subscription.definition.id;
         let commits = self.dispatcher.sources().map(|partition| {
@@ -361,6 +369,10 @@ impl Membership<'_> {
     }
 
     /// Reads the commits of other members, if a failing record needs proof that the endpoint works.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the worker is a process of its own"
+    )]
     fn look_up_success_elsewhere(&mut self) {
         if !self.dispatcher.is_awaiting_proof() || self.is_looking_up_success {
             return;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::Timestamp;
+use klamm_tiering::tasks::spawn_in;
 use klamm_tiering::{ListedObject, ObjectKey, ObjectStore, StoreError, list_each};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::ParquetMetaData;
@@ -198,7 +199,7 @@ where
     loop {
         for (index, item) in items.by_ref().take(CONCURRENT_REQUESTS_MAX - running.len()) {
             let work = work(item);
-            running.spawn(async move { (index, work.await) });
+            spawn_in(&mut running, async move { (index, work.await) });
         }
         let Some(done) = running.join_next().await else {
             results.sort_by_key(|(index, _)| *index);

@@ -38,6 +38,7 @@ pub(crate) async fn create(
         }
         return create_in_parts(bucket, key, body).await;
     }
+    pause(&*body, size_bytes).await;
     let content = blocking(move || read_piece(&*body, 0..size_bytes)).await?;
     let mut put = bucket.put(key, content).if_none_match("*").customize();
     if !bucket.signs_bodies {
@@ -233,6 +234,7 @@ async fn read_on(
     range: Range<u64>,
     mut digest: Crc64NvmeDigest,
 ) -> Result<(Bytes, Crc64NvmeDigest), StoreError> {
+    pause(&*body, range.end - range.start).await;
     let read = move || {
         let content = read_piece(&*body, range)?;
         digest.add(&content);
@@ -241,11 +243,19 @@ async fn read_on(
     blocking(read).await
 }
 
+/// Waits until the body's rate limit allows reading this much.
+async fn pause(body: &dyn ObjectBody, size_bytes: u64) {
+    let time = body.pause_before(size_bytes);
+    if !time.is_zero() {
+        tokio::time::sleep(time).await;
+    }
+}
+
 /// Runs work that waits for a disk on a thread where this blocks nobody else.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, StoreError> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = klamm_tiering::tasks::run_blocking(work).await;
     done.unwrap_or_else(|gone| {
         let reason = gone.to_string();
         Err(StoreError::Unavailable { reason })

@@ -238,6 +238,7 @@ impl StoreRoot {
 
 fn copy(body: &dyn ObjectBody, mut file: File, key: &ObjectKey) -> Result<(), StoreError> {
     for range in pieces(body.size_bytes(), PIECE_BYTES) {
+        std::thread::sleep(body.pause_before(range.end - range.start));
         let piece = read_piece(body, range)?;
         file.write_all(&piece)
             .map_err(|error| store_error(error, key))?;

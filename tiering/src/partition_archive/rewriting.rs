@@ -16,6 +16,7 @@ use crate::checksum::{Crc64Nvme, holds};
 use crate::layout::{self, ObjectName};
 use crate::object_store::{ObjectKey, ObjectStore, StoreError};
 use crate::segment_index::{INTERVAL_BYTES, SegmentIndex, SegmentIndexBuilder};
+use crate::tasks;
 
 /// Why objects were not read or rewritten. The archive is as it was.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -144,7 +145,7 @@ impl PartitionArchive {
             let mut input = self.batches(object.name, object.bytes);
             while let Some(batches) = input.next().await? {
                 let includes_last = input.is_done() && object.name == last.name;
-                let filtering = tokio::task::spawn_blocking(move || {
+                let filtering = tasks::run_blocking(move || {
                     let filtered = filter_all(&mut filter, batches, includes_last);
                     (filter, filtered)
                 });

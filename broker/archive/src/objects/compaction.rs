@@ -220,7 +220,7 @@ impl Compaction {
             let mut input = self.archive.batches(object.name, object.bytes);
             while let Some(mut batches) = input.next().await? {
                 batches.retain(|batch| batch.next_offset() > self.first_dirty);
-                let mapped = tokio::task::spawn_blocking(move || {
+                let mapped = klamm_tiering::tasks::run_blocking(move || {
                     (
                         batches.iter().all(|batch| compaction.map(batch)),
                         compaction,

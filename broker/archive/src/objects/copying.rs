@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_data_plane::partition::Partition;
@@ -16,7 +17,6 @@ use klamm_tiering::{
     ObjectBody, ObjectDetails, ObjectKey, ObjectName, ObjectStore, ObjectTag, OpenTransaction,
     PartitionArchive, SegmentIndex, SegmentIndexBuilder, StoreError, holds, layout, placeholder,
 };
-use tokio::runtime::Handle;
 
 use crate::state::{Archiver, OpenArchive};
 
@@ -65,12 +65,9 @@ pub(crate) async fn copy(
             let open = previous
                 .as_ref()
                 .map_or_else(Vec::new, |index| index.open_transactions().to_vec());
-            let pace = Pace {
-                throttle: archiver.throttle.clone(),
-                runtime: archive.runtime.clone(),
-            };
+            let throttle = archiver.throttle.clone();
             let records = archive.export(partition, range.clone()).await?;
-            let made = archive.run_blocking(move || Segment::make(name, records, &open, pace));
+            let made = archive.run_blocking(move || Segment::make(name, records, &open, throttle));
             let made = made.await;
             // An export reads the files by itself, so the log has to be told about the damage.
             if let Err(CopyError::Export(ExportError::Damaged(_) | ExportError::Unreadable(_))) =
@@ -122,7 +119,7 @@ impl Segment {
         name: ObjectName,
         records: ExportReader,
         open: &[OpenTransaction],
-        pace: Pace,
+        throttle: Arc<Throttle>,
     ) -> Result<Option<Self>, CopyError> {
         let mut index = SegmentIndexBuilder::new(name.base(), INTERVAL_BYTES, open);
         let mut checksum = Crc64NvmeDigest::default();
@@ -140,7 +137,7 @@ impl Segment {
         Ok((index.bytes() > 0).then(|| Self {
             name,
             index: index.finish(name.end(), aborted, producers),
-            records: Arc::new(PacedBody { records, pace }),
+            records: Arc::new(PacedBody { records, throttle }),
             checksum: checksum.finish(),
         }))
     }
@@ -202,16 +199,10 @@ fn is_created(written: Result<ObjectTag, StoreError>) -> Result<bool, StoreError
     }
 }
 
-/// Limits how fast a broker copies.
-struct Pace {
-    throttle: Arc<Throttle>,
-    runtime: Handle,
-}
-
 /// A body of records that is read at the permitted pace.
 struct PacedBody {
     records: Export,
-    pace: Pace,
+    throttle: Arc<Throttle>,
 }
 
 impl ObjectBody for PacedBody {
@@ -219,12 +210,12 @@ impl ObjectBody for PacedBody {
         self.records.size_bytes()
     }
 
+    fn pause_before(&self, size_bytes: u64) -> Duration {
+        self.throttle
+            .count(usize::try_from(size_bytes).unwrap_or(usize::MAX))
+    }
+
     fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        let size = usize::try_from(range.end - range.start).map_err(io::Error::other)?;
-        let wait = self.pace.throttle.count(size);
-        if !wait.is_zero() {
-            self.pace.runtime.block_on(tokio::time::sleep(wait));
-        }
         self.records.read(range).map_err(io::Error::other)
     }
 }

@@ -77,6 +77,10 @@ impl UserClient {
     }
 
     /// The first record at or after an offset.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no simulation runs the gateway, which reads through this client"
+    )]
     pub async fn first_record(
         &self,
         partition: &Partition,

@@ -115,6 +115,10 @@ impl WatchedConnection {
 
 impl Watchdog {
     /// Starts the thread, which runs until the process ends.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no simulation starts the watchdog"
+    )]
     pub fn start(self: &Arc<Self>, health: Arc<Health>, clock: Clock) -> io::Result<()> {
         let watchdog = self.clone();
         let thread = std::thread::Builder::new().name("klamm-watchdog".to_owned());

@@ -293,6 +293,10 @@ impl Drop for Call {
 }
 
 /// Runs a parser, on another thread if its input is large.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "no simulation runs the ports for devices"
+)]
 pub(super) async fn parse<T: Send + 'static>(
     body: Bytes,
     parser: impl FnOnce(Bytes) -> T + Send + 'static,

@@ -63,6 +63,10 @@ struct Slot {
 
 impl Spool {
     /// Starts the thread, which ends with the last handle.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no simulation runs the ports for devices"
+    )]
     pub(crate) fn start(directory: PathBuf, bytes_max: usize) -> io::Result<Self> {
         let (sender, mut jobs) = mpsc::channel::<Job>(JOBS_MAX);
         let mut file = BlockFile {

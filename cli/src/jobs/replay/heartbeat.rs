@@ -20,6 +20,10 @@ const INTERRUPTED: i32 = 130;
 
 /// Starts a thread that ends this process when the heartbeats stop, whatever the process is doing.
 /// Returns the client properties.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a replay is a process of its own"
+)]
 pub(super) fn watch() -> Result<Vec<(String, String)>, CliError> {
     let lines = Lines::of(None)?;
     let LineEvent::Line(first) = lines.next(HEARTBEAT_TIMEOUT)? else {

@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_tiering::tasks;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedMutexGuard, mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -67,15 +69,18 @@ impl SharedLock {
         let (grant, granted) = oneshot::channel();
         let (release, mut released) = oneshot::channel();
         // A task of its own gives the lock back even if the caller is cancelled while it waits.
-        tokio::spawn(async move {
-            let hold = Query::Hold { lock, holder };
-            committer.ask(&hold).await;
-            grant.send(()).ok();
-            while timeout(RENEWAL_INTERVAL, &mut released).await.is_err() {
+        tasks::spawn(
+            &Handle::current(),
+            Box::pin(async move {
+                let hold = Query::Hold { lock, holder };
                 committer.ask(&hold).await;
-            }
-            committer.ask(&Query::Release { lock, holder }).await;
-        });
+                grant.send(()).ok();
+                while timeout(RENEWAL_INTERVAL, &mut released).await.is_err() {
+                    committer.ask(&hold).await;
+                }
+                committer.ask(&Query::Release { lock, holder }).await;
+            }),
+        );
         granted.await.ok();
         LockGuard {
             _local: local,
@@ -93,11 +98,14 @@ impl SharedLock {
         let (renew, mut renewals) = mpsc::channel(1);
         self.leases.lock().insert(holder, renew);
         let leases = self.leases.clone();
-        tokio::spawn(async move {
-            while timeout(LEASE, renewals.recv()).await == Ok(Some(())) {}
-            leases.lock().remove(&holder);
-            drop(guard);
-        });
+        tasks::spawn(
+            &Handle::current(),
+            Box::pin(async move {
+                while timeout(LEASE, renewals.recv()).await == Ok(Some(())) {}
+                leases.lock().remove(&holder);
+                drop(guard);
+            }),
+        );
     }
 
     pub(super) fn end_lease(&self, holder: u64) {

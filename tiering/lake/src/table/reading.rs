@@ -167,7 +167,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     key: &ObjectKey,
     work: impl FnOnce() -> Result<T, LakeError> + Send + 'static,
 ) -> Result<T, LakeError> {
-    tokio::task::spawn_blocking(work)
+    klamm_tiering::tasks::run_blocking(work)
         .await
         .map_err(LakeError::damaged(key))?
 }

@@ -343,7 +343,7 @@ async fn read(
 ) -> Result<RecordFilter, RewriteError> {
     let mut input = objects.batches(name, bytes);
     while let Some(batches) = input.next().await? {
-        let searched = tokio::task::spawn_blocking(move || {
+        let searched = klamm_tiering::tasks::run_blocking(move || {
             batches
                 .into_iter()
                 .for_each(|batch| drop(record_filter.filter(batch, false)));

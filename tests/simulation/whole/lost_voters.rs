@@ -78,6 +78,9 @@ impl World {
                 .brokers()
                 .all(|(_, broker)| broker.shard().image() == world.operator.image())
         };
-        assert!(self.wait_for(ELECTION, agree).await && self.is_led());
+        assert!(self.wait_for(ELECTION, agree).await, "images differ");
+        // A partition may be on its way back to its preferred leader.
+        let is_led = self.wait_for(ELECTION, Self::is_led).await;
+        assert!(is_led, "not every group has a leader");
     }
 }

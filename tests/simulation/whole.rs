@@ -51,6 +51,7 @@ mod targeted;
 mod vote_bar;
 mod world;
 mod wrong_archive;
+mod wrong_clock;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -295,6 +296,16 @@ fn a_replica_that_is_opened_again_knows_what_has_changed_meanwhile() {
     rules.founders = 4;
     pace.lost_one_in = u64::MAX;
     let run = World::run_with_changes_while_a_replica_opens;
+    World::run((rules, pace, random), &Trace::default(), run);
+}
+
+#[test]
+fn a_replica_moves_to_a_broker_with_a_wrong_clock_but_does_not_lead() {
+    let (mut rules, mut pace, random) = draw(0, None);
+    rules.brokers = 4;
+    rules.founders = 4;
+    pace.lost_one_in = u64::MAX;
+    let run = World::run_with_a_move_to_a_wrong_clock;
     World::run((rules, pace, random), &Trace::default(), run);
 }
 

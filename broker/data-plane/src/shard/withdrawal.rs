@@ -41,12 +41,20 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Whether the cause affects replicas in all log directories.
-    fn affects_all(&self) -> bool {
+    /// Whether the cause makes a replica unfit, in whichever log directory it is.
+    fn affects(&self, shard: &Shard, partition: &Partition) -> bool {
         match self {
             Self::DiskHangs(_) => false,
             Self::Links(broken) => broken.gives_way,
-            Self::Isolated | Self::Clock => true,
+            Self::Isolated => true,
+            // An unfit learner gets no vote, so its reassignment would never end. A wrong clock harms only
+            // leaders, and a learner cannot lead.
+            Self::Clock => {
+                let own = partition.replica_on(shard.node_id);
+                let driver = partition.driver();
+                let mut voters = driver.members().all_voters();
+                partition.group() == METADATA_GROUP || voters.any(|voter| Some(voter) == own)
+            }
         }
     }
 
@@ -170,15 +178,13 @@ fn hand_over(
     causes: &[Cause],
     partitions: &[(usize, Rc<Partition>)],
 ) -> BTreeMap<usize, usize> {
-    let of_broker = causes
-        .iter()
-        .any(Cause::affects_all)
-        .then_some(Unfitness::StepsDown);
     // A change of the metadata waits for any disk on which it deletes a partition.
     let of_any_disk = shard.disks.hanging().next().map(|_| Unfitness::StepsDown);
     let unfit = partitions.iter().filter_map(|(directory, partition)| {
         let of_controller = of_any_disk.filter(|_| partition.group() == METADATA_GROUP);
         let of_disk = shard.disks.unfitness(*directory).max(of_controller);
+        let withdraws = causes.iter().any(|cause| cause.affects(shard, partition));
+        let of_broker = withdraws.then_some(Unfitness::StepsDown);
         let driver = partition.driver();
         let of_log = partition
             .has_open_damage(driver.log())

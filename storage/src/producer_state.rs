@@ -122,9 +122,10 @@ impl ProducerState {
         }
     }
 
-    /// Checks a batch that another cluster will append: it must not overtake a refused one.
-    pub fn check_refused(&self, header: &BatchHeader) -> Result<(), ProducerRefusal> {
-        self.refused.check(header)
+    /// Whether a batch that another cluster will append may overtake a refused one. That is not certain: another
+    /// broker may have passed the refused batch on, and this log may lag for hours. So old refusals do not count.
+    pub fn may_overtake_refused(&self, header: &BatchHeader, arrived_at: Timestamp) -> bool {
+        self.refused.follows_recent(header, arrived_at)
     }
 
     /// Notes that another cluster has appended a batch of this producer, and checks its later ones.

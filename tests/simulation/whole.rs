@@ -310,6 +310,15 @@ fn a_replica_moves_to_a_broker_with_a_wrong_clock_but_does_not_lead() {
 }
 
 #[test]
+fn a_new_leader_of_a_mirror_that_has_refused_a_batch_lets_the_producer_retry_the_next() {
+    let (mut rules, mut pace, random) = draw(0, None);
+    rules.set("auto.leader.rebalance.enable", false);
+    pace.lost_one_in = u64::MAX;
+    let run = World::run_with_a_batch_that_a_follower_refuses;
+    World::run((rules, pace, random), &Trace::default(), run);
+}
+
+#[test]
 fn a_follower_behind_the_start_of_the_log_gets_a_copy() {
     run_twice(0, |seed, trace| {
         let (mut rules, mut pace, random) = draw(seed, None);

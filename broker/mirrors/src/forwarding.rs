@@ -14,7 +14,7 @@ use klamm_data_plane::tasks;
 use klamm_metadata::MirrorPhase;
 use klamm_mirror_client::{AppendedBatch, SourceError};
 use klamm_model::record_batch::TimestampType;
-use klamm_model::{Instant, RecordBatch};
+use klamm_model::{Instant, RecordBatch, Timestamp};
 use klamm_partition::StageError;
 use klamm_protocol::ErrorCode;
 
@@ -64,6 +64,7 @@ struct Lane {
 struct ForwardedBatch {
     led: Rc<LedPartition>,
     batch: RecordBatch,
+    arrived_at: Timestamp,
     deadline: Instant,
     retry_at: Instant,
     respond: Box<dyn FnOnce(ForwardResult)>,
@@ -116,6 +117,7 @@ impl Mirrors {
         partition: &Partition,
         mut batch: RecordBatch,
         connection: u64,
+        arrived_at: Timestamp,
         respond: Box<dyn FnOnce(ForwardResult)>,
     ) {
         let (mirror, led) = match self.check_forwarding(partition, &batch) {
@@ -134,6 +136,7 @@ impl Mirrors {
         lane.queue.borrow_mut().push_back(ForwardedBatch {
             led,
             batch,
+            arrived_at,
             deadline: now + PRODUCER_WAIT_MAX,
             retry_at: now,
             respond,
@@ -276,21 +279,23 @@ impl ForwardedBatch {
     }
 
     fn check_still_allowed(&self) -> Result<(), ForwardError> {
-        let checked = match self.led.phase() {
-            None => Err(StageError::NotLeader),
-            Some(phase) if !phase.fetches() => Err(StageError::Mirrored),
+        match self.led.phase() {
+            None => Err(StageError::NotLeader.into()),
+            Some(phase) if !phase.fetches() => Err(StageError::Mirrored.into()),
             // A batch must not overtake a failed one of its producer. Kafka lets an unknown producer start at any
-            // sequence number, and would then refuse the earlier batch forever.
-            Some(_) => self
-                .led
-                .partition
-                .driver()
-                .log()
-                .producers()
-                .check_refused(self.batch.header())
-                .map_err(StageError::Producer),
-        };
-        checked.map_err(ForwardError::from)
+            // sequence number, and would then refuse the earlier batch forever. The error is retriable, because
+            // another leader may have forwarded that batch. An error about the order would then be fatal.
+            Some(_) if self.may_overtake_refused() => {
+                Err(retriable("an earlier batch of this producer was refused"))
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    fn may_overtake_refused(&self) -> bool {
+        let driver = self.led.partition.driver();
+        let producers = driver.log().producers();
+        producers.may_overtake_refused(self.batch.header(), self.arrived_at)
     }
 
     /// Whether the error is temporary, and a second attempt cannot append the batch twice.

@@ -13,6 +13,9 @@ use super::ProducerRefusal;
 
 /// Number of producers to remember. The lowest id, which is the oldest, is forgotten first.
 const PRODUCERS_MAX: usize = 1_000;
+/// Kafka's default for `request.timeout.ms`. After this time, a producer knows that its batch has failed, and
+/// sends no later one first.
+const RECENT_MS: i64 = 30_000;
 
 /// The lowest refused sequence number of each producer, in its newest epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,7 +36,7 @@ impl RefusedBatches {
             refused_at: now,
         };
         let known = self.0.entry(header.producer_id()).or_insert(new);
-        if new.epoch > known.epoch || new.epoch == known.epoch && new.sequence < known.sequence {
+        if new.epoch > known.epoch || new.epoch == known.epoch && new.sequence <= known.sequence {
             *known = new;
         }
         if self.0.len() > PRODUCERS_MAX {
@@ -56,6 +59,13 @@ impl RefusedBatches {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether a batch follows one that was refused shortly before it arrived.
+    pub(super) fn follows_recent(&self, header: &BatchHeader, arrived_at: Timestamp) -> bool {
+        let refused = self.0.get(&header.producer_id());
+        self.check(header).is_err()
+            && refused.is_some_and(|refused| arrived_at < refused.refused_at.plus_millis(RECENT_MS))
     }
 
     /// Forgets a producer that the log knows now.

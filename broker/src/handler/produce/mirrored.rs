@@ -45,6 +45,7 @@ fn pass_on(mirrors: &Mirrors, connection: u64, batch: AdmittedBatch, now: Timest
         &partition,
         records,
         connection,
+        now,
         Box::new(move |forwarded| match forwarded {
             Ok(appended) => {
                 let reply = PartitionReply {

@@ -204,19 +204,30 @@ impl Controller<'_> {
         }
     }
 
-    /// Places new partitions on the brokers that take new replicas.
-    fn placement(&self) -> Placement<'_> {
-        self.placement_without(&[])
+    /// Places new partitions with `factor` replicas.
+    fn placement(&self, factor: usize) -> Placement<'_> {
+        self.placement_without(factor, &[])
     }
 
-    fn placement_without(&self, full: &[BrokerId]) -> Placement<'_> {
-        let brokers = self
-            .image
-            .brokers()
-            .filter(|broker| !full.contains(&broker.id));
-        let brokers = brokers.filter(|broker| self.image.duty(broker.id).takes_replicas());
-        let brokers = brokers.map(|broker| (broker.id, broker.site()));
-        Placement::on(brokers, |id| self.alive.contains(&id))
+    /// Uses the brokers with their full duty. If they are too few, adds as many as needed of those that should get
+    /// nothing new. Draining brokers get nothing, or their drain would never end.
+    fn placement_without(&self, factor: usize, full: &[BrokerId]) -> Placement<'_> {
+        let is_alive = |id: BrokerId| self.alive.contains(&id);
+        let duty = |id: BrokerId| self.image.duty(id);
+        let candidates = self.image.brokers().map(|broker| broker.id);
+        let candidates = candidates.filter(|id| !full.contains(id) && !duty(*id).drains());
+        let (mut chosen, mut avoided): (Vec<_>, Vec<_>) =
+            candidates.partition(|id| duty(*id).takes_replicas());
+        avoided.sort_by_key(|id| (!is_alive(*id), duty(*id)));
+        let mut avoided = avoided.into_iter();
+        loop {
+            let brokers = self.image.brokers().filter(|broker| chosen.contains(&broker.id));
+            let placement = Placement::on(brokers.map(|broker| (broker.id, broker.site())), is_alive);
+            match avoided.next() {
+                Some(next) if !placement.fits(factor) => chosen.push(next),
+                _ => return placement,
+            }
+        }
     }
 
     /// The reason why a replication factor of `asked` is not possible.

@@ -49,6 +49,11 @@ impl<'a> Placement<'a> {
         }
     }
 
+    /// The brokers, whether they are alive or not.
+    pub(crate) fn brokers(&self) -> impl Iterator<Item = BrokerId> {
+        self.ring.iter().map(|seat| seat.broker)
+    }
+
     /// The number of brokers that are alive.
     pub(crate) fn alive_count(&self) -> usize {
         self.alive

@@ -137,7 +137,7 @@ impl Controller<'_> {
                 Ok(assignments.clone())
             }
             None => {
-                let placement = self.placement();
+                let placement = self.placement(factor);
                 if !placement.fits(factor) {
                     let asked = i16::try_from(factor).unwrap_or(i16::MAX);
                     return Err(self.too_few_brokers(asked, &placement));

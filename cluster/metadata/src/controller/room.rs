@@ -94,12 +94,13 @@ impl Controller<'_> {
         factor: usize,
         place: impl Fn(&Placement) -> Vec<Vec<BrokerId>>,
     ) -> Vec<Vec<BrokerId>> {
-        let all = self.placement();
+        let all = self.placement(factor);
         let usual = place(&all);
         let mut full = Vec::from_iter(room.overflowing(&usual));
         while !full.is_empty() {
-            let others = self.placement_without(&full);
-            if !others.fits(factor) || !others.spreads_like(&all, factor) {
+            let others = self.placement_without(factor, &full);
+            let uses_avoided = others.brokers().any(|id| all.turn_of(id).is_none());
+            if uses_avoided || !others.fits(factor) || !others.spreads_like(&all, factor) {
                 break;
             }
             let placed = place(&others);

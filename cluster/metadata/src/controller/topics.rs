@@ -8,7 +8,6 @@ use super::room::Room;
 use super::{Controller, Decision, PARTITIONS_PER_REQUEST_MAX};
 use crate::describe::{ConfigEntry, topic_entries};
 use crate::image::{ConfigResource, PartitionImage, ResourceKind, TRANSACTIONS_LEVEL};
-use crate::placement::Placement;
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 use crate::setting::ConfigError;
@@ -339,26 +338,27 @@ impl Controller<'_> {
             count => count,
         };
         let count = usize::try_from(count).ok().filter(|count| *count > 0);
-        let placement = self.placement();
-        let factor = self.replication_factor(topic.replication_factor, &placement);
         // Check the replication factor first, as Kafka does.
-        let factor = factor?;
+        let factor = self.replication_factor(topic.replication_factor)?;
         let count = count.ok_or(Refusal::PartitionCount)?;
         Ok(self.place_within(room, factor, |on| on.place(turn, 0, count, factor)))
     }
 
-    fn replication_factor(&self, asked: i16, placement: &Placement) -> Result<usize, Refusal> {
+    fn replication_factor(&self, asked: i16) -> Result<usize, Refusal> {
         let asked = match asked {
             -1 => self.rules.default_replication_factor,
             asked => asked,
         };
         match usize::try_from(asked) {
             Err(_) | Ok(0) => Err(Refusal::ReplicationFactor),
-            Ok(factor) if placement.fits(factor) => Ok(factor),
             Ok(factor) => {
+                let placement = self.placement(factor);
+                if placement.fits(factor) {
+                    return Ok(factor);
+                }
                 let mut fewer = (1..factor).rev().filter(|factor| placement.fits(*factor));
                 let clamped = fewer.next().filter(|_| self.rules.clamp_replication_factor);
-                clamped.ok_or_else(|| self.too_few_brokers(asked, placement))
+                clamped.ok_or_else(|| self.too_few_brokers(asked, &placement))
             }
         }
     }

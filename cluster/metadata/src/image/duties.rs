@@ -14,7 +14,7 @@ pub enum Duty {
     /// The broker does everything.
     #[default]
     Full = 0,
-    /// It gets no new replicas.
+    /// It gets new replicas only if the other brokers are too few.
     NothingNew = 1,
     /// It leads only partitions that no other broker can lead.
     Follows = 2,
@@ -45,7 +45,7 @@ impl Duty {
         }
     }
 
-    /// Whether the broker may get new replicas.
+    /// Whether the broker is a first choice for new replicas.
     pub fn takes_replicas(self) -> bool {
         self == Self::Full
     }
@@ -114,9 +114,9 @@ impl MetadataImage {
         self.duties.iter().map(|(id, order)| (*id, order.duty))
     }
 
-    /// The number of brokers that may get new replicas.
+    /// The number of brokers that may get new replicas: all that are not draining.
     pub fn open_broker_count(&self) -> usize {
-        self.broker_count() - self.duties.size()
+        self.broker_count() - self.duties().filter(|(_, duty)| duty.drains()).count()
     }
 
     /// The broker that should lead a partition when all replicas are alive: the first one whose

@@ -23,8 +23,24 @@ fn topic(name: &str, replication_factor: i16) -> NewTopic {
 }
 
 #[test]
-fn only_brokers_with_their_full_duty_get_new_replicas() {
-    for duty in &Duty::ALL[1..] {
+fn a_broker_that_is_avoided_gets_new_replicas_only_if_the_others_are_too_few() {
+    let mut world = World::of_brokers(4);
+    order(&mut world, 2, Duty::Follows);
+    order(&mut world, 3, Duty::NothingNew);
+    let mut holders = |name, replication_factor| {
+        world.create(topic(name, replication_factor)).expect("it fits");
+        let partitions = world.image.topic(name).expect("created").partitions.iter();
+        let ids = partitions.flat_map(PartitionImage::broker_ids).map(|id| id.0);
+        Vec::from_iter(ids.collect::<std::collections::BTreeSet<_>>())
+    };
+    assert_eq!(holders("two", 2), [1, 4]);
+    assert_eq!(holders("three", 3), [1, 3, 4]);
+    assert_eq!(holders("four", 4), [1, 2, 3, 4]);
+}
+
+#[test]
+fn a_draining_broker_gets_no_new_replicas() {
+    for duty in &[Duty::Drains, Duty::Leaves] {
         let mut world = World::of_brokers(3);
         order(&mut world, 2, *duty);
         world.create(topic("two", 2)).expect("two are left");

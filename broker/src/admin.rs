@@ -52,15 +52,13 @@ use tokio::task::{JoinHandle, LocalSet};
 
 use self::access_check::AccessCheck;
 use self::routes::Routes;
-use crate::admin_channel::RelayedRequest;
+use crate::admin_channel::{RELAYED_LIMIT, RelayedRequest};
 use crate::broker::data_plane_handle::DataPlaneHandle;
 
 /// The limit of concurrent connections. A further connection closes the oldest one.
 const CONNECTIONS_MAX: usize = 16;
 /// How long a connection may last, including its one request and response.
 const CONNECTION_LIMIT: Duration = Duration::from_secs(10);
-/// How long a relayed request may take. Its sender gives up earlier.
-const RELAYED_LIMIT: Duration = Duration::from_secs(30);
 /// The longest head of a request; longer ones are refused. This is the smallest limit that hyper
 /// allows.
 const HEAD_BYTES_MAX: usize = 8192;

@@ -1,9 +1,13 @@
 //! Carries requests to the admin port's thread that have not arrived at the port itself: those of
 //! the gateway, on this broker or on another.
 
+use std::time::Duration;
+
 use klamm_data_plane::peer::{AdminRequest, AdminResponse};
 use tokio::sync::{mpsc, oneshot};
 
+/// How long a relayed request may take.
+pub(crate) const RELAYED_LIMIT: Duration = Duration::from_secs(30);
 /// Requests that wait for the thread. Senders wait while there are more.
 const QUEUED_MAX: usize = 16;
 

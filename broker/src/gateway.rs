@@ -9,7 +9,7 @@ use klamm_client::Connector;
 use klamm_data_plane::channel::DetachedChannel;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
-use klamm_data_plane::peer::{AdminRequest, AdminResponse, Answer, Request};
+use klamm_data_plane::peer::{AdminRequest, AdminResponse, Answer, NoAnswer, Request};
 use klamm_data_plane::shard::Shard;
 use klamm_gateway::{
     ClusterState, DISCONNECTED, Host, HostFuture, RegisteredSchema, SchemaId, Schemas,
@@ -18,7 +18,7 @@ use klamm_http::login::{Login, LoginError};
 use klamm_identity::http::HttpLogin;
 use klamm_model::BrokerId;
 
-use crate::admin_channel::AdminChannel;
+use crate::admin_channel::{AdminChannel, RELAYED_LIMIT};
 use crate::broker::Broker;
 use crate::broker::data_plane_handle::{DataPlaneHandle, STOPPING};
 
@@ -94,10 +94,16 @@ impl Host for BrokerHost {
         }
         self.ask(move |broker| async move {
             let request = Request::Admin(Box::new(request));
-            match broker.shard.peers.ask(broker_id, &request).await {
-                Some(Answer::Admin(response)) => Ok(response),
-                Some(Answer::Refused { reason, .. }) => Err(reason),
-                Some(_) | None => Err(DISCONNECTED.to_owned()),
+            match broker
+                .shard
+                .peers
+                .ask(broker_id, &request, RELAYED_LIMIT)
+                .await
+            {
+                Ok(Answer::Admin(response)) => Ok(response),
+                Ok(Answer::Refused { reason, .. }) => Err(reason),
+                Err(error @ NoAnswer::TimedOut) => Err(error.to_string()),
+                Ok(_) | Err(_) => Err(DISCONNECTED.to_owned()),
             }
         })
     }

@@ -30,11 +30,11 @@ pub fn append(
             };
             match shard
                 .peers
-                .ask(leader.broker, &Request::Append(target, batch))
+                .ask(leader.broker, &Request::Append(target, batch), TIME)
                 .await
             {
-                Some(Answer::Done) => Ok(()),
-                Some(Answer::Refused { code, .. }) => {
+                Ok(Answer::Done) => Ok(()),
+                Ok(Answer::Refused { code, .. }) => {
                     Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
                 }
                 _ => Err(ErrorCode::NotLeaderOrFollower),

@@ -14,6 +14,7 @@ mod greetings;
 pub mod incoming;
 mod leaders;
 pub mod link;
+mod pending;
 pub mod replies;
 mod request;
 mod send_buffer;
@@ -46,6 +47,7 @@ use crate::partition::holders::METADATA_GROUP;
 pub(crate) use self::fitness::{UnfitReplicas, Unfitness};
 pub use self::leaders::Leader;
 pub use self::link::LinkState;
+pub use self::pending::NoAnswer;
 pub use self::request::{
     AdminRequest, AdminResponse, Answer, Enlist, Mark, Request, SchemasChunk, SchemasRequest,
     SettleRequest, ShareState,
@@ -462,31 +464,26 @@ impl Peers {
             .ok();
     }
 
-    /// Sends a request to the controller and waits for the answer. `None` if the controller is
-    /// unknown or unreachable, or the connection ends first.
-    pub async fn ask_controller(&self, request: &Request) -> Option<Answer> {
-        self.ask(self.controller()?, request).await
+    /// Sends a request to the controller, and waits up to `timeout` for the answer.
+    pub async fn ask_controller(
+        &self,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Answer, NoAnswer> {
+        let controller = self.controller().ok_or(NoAnswer::NotSent)?;
+        self.ask(controller, request, timeout).await
     }
 
-    /// Sends a request to another broker and waits for the answer. `None` if the broker is
-    /// unreachable, or the connection ends first.
-    pub async fn ask(&self, broker: BrokerId, request: &Request) -> Option<Answer> {
-        let link = self.link(broker)?;
-        link.ask(request).await
-    }
-
-    /// Sends a request to all other reachable brokers, and waits until each has answered or is
-    /// lost.
-    pub fn ask_all<'a>(&'a self, request: &'a Request) -> LocalBoxFuture<'a, ()> {
-        Box::pin(async move {
-            let links: Vec<_> = self.links.borrow().values().cloned().collect();
-            let mut asking = tokio::task::JoinSet::new();
-            for link in links.into_iter().filter(|link| link.is_up()) {
-                let request = request.clone();
-                asking.spawn_local(async move { link.ask(&request).await });
-            }
-            asking.join_all().await;
-        })
+    /// Sends a request to another broker, and waits up to `timeout` for the answer. A working connection is no
+    /// reason to wait longer: the other broker may itself be waiting for a disk that hangs.
+    pub async fn ask(
+        &self,
+        broker: BrokerId,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Answer, NoAnswer> {
+        let link = self.link(broker).ok_or(NoAnswer::NotSent)?;
+        link.ask(request, timeout).await
     }
 
     /// Sends a request to several other brokers at once. Returns the answers that arrive in time.
@@ -512,8 +509,8 @@ impl Peers {
             for link in brokers.into_iter().filter_map(|broker| self.link(broker)) {
                 let request = request.clone();
                 asking.spawn_local(async move {
-                    let answer = tokio::time::timeout(timeout, link.ask(&request)).await;
-                    Some((link.broker(), answer.ok()??))
+                    let answer = link.ask(&request, timeout).await;
+                    Some((link.broker(), answer.ok()?))
                 });
             }
             asking.join_all().await.into_iter().flatten().collect()

@@ -10,7 +10,7 @@ use klamm_admin_api::UnreachableBroker;
 use klamm_admin_api::mirror::Mirrors as Statuses;
 use klamm_control_plane::controller::requests::await_known;
 use klamm_data_plane::partition::AckWhen;
-use klamm_data_plane::peer::{Answer, Request};
+use klamm_data_plane::peer::{Answer, NoAnswer, Request};
 use klamm_data_plane::tasks;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{Fence, GroupHome, MetadataRecord, MirrorPhase, Refusal};
@@ -132,11 +132,12 @@ pub(super) async fn ask<T: DeserializeOwned>(
         };
         match shard
             .peers
-            .ask(broker, &Request::Mirror(encode(&query)))
+            .ask(broker, &Request::Mirror(encode(&query)), limit)
             .await
         {
-            Some(Answer::Document(document)) => Ok(document),
-            Some(Answer::Refused { reason, .. }) => Err(reason),
+            Ok(Answer::Document(document)) => Ok(document),
+            Ok(Answer::Refused { reason, .. }) => Err(reason),
+            Err(error @ NoAnswer::TimedOut) => Err(error.to_string()),
             _ => Err("it is not connected".to_owned()),
         }
     };

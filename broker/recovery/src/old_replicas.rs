@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::recovery::RecoveryReport;
@@ -23,6 +24,11 @@ use klamm_tiering::{ArchiveError, ObjectStore, StoreError, layout};
 use super::report::report;
 use super::survey::{Survey, SurveyedTopic, survey};
 use super::{Recovery, RecoveryError, connect_store, restore};
+
+/// How long a broker may take to say whether it has a replica.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it may take to continue its replicas at the end of their archives, which it has to read first.
+const SKIP_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 /// Takes these partitions out of service: new records would get the offsets of archived ones.
 pub(super) async fn withhold(recovery: &Recovery, partitions: Vec<Rc<Partition>>) {
@@ -103,8 +109,11 @@ async fn is_closed(recovery: &Recovery, broker: BrokerId, group: Group) -> bool 
     if broker == shard.node_id {
         return shard.hosted(group).is_none();
     }
-    let answer = shard.peers.ask(broker, &Request::ReportLog(group)).await;
-    matches!(answer, Some(Answer::Refused { .. }))
+    let answer = shard
+        .peers
+        .ask(broker, &Request::ReportLog(group), REPORT_TIMEOUT)
+        .await;
+    matches!(answer, Ok(Answer::Refused { .. }))
 }
 
 /// Asks a broker, which may be this one, to run [`skip_to_archive_end`]. The error is that broker's text.
@@ -116,17 +125,17 @@ pub fn order_skip(
     Box::pin(async move {
         let shard = &recovery.shard;
         let answer = match broker == shard.node_id {
-            true => Some(skip_to_archive_end(recovery, &groups).await),
+            true => Ok(skip_to_archive_end(recovery, &groups).await),
             false => {
                 shard
                     .peers
-                    .ask(broker, &Request::SkipToArchiveEnd(groups))
+                    .ask(broker, &Request::SkipToArchiveEnd(groups), SKIP_TIMEOUT)
                     .await
             }
         };
         match answer {
-            Some(Answer::Done) => Ok(()),
-            Some(Answer::Refused { reason, .. }) => Err(reason),
+            Ok(Answer::Done) => Ok(()),
+            Ok(Answer::Refused { reason, .. }) => Err(reason),
             _ => Err("it does not answer".to_owned()),
         }
     })

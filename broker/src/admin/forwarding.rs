@@ -44,17 +44,17 @@ pub(super) async fn forward(mut call: Call<'_>, controller: BrokerId, head: &Par
         .subject
         .data_plane
         .ask_while_connected(move |broker| async move {
-            broker.shard.peers.ask(controller, &request).await
+            broker.shard.peers.ask(controller, &request, TIMEOUT).await
         });
     let id = controller.0;
     match tokio::time::timeout(TIMEOUT, asked).await {
-        Ok(Some(Some(peer::Answer::Admin(response)))) => {
+        Ok(Some(Ok(peer::Answer::Admin(response)))) => {
             match StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY) {
                 StatusCode::OK => Ok(response::whole(StatusCode::OK, JSON, response.body)),
                 status => Ok(text(status, response.body)),
             }
         }
-        Ok(Some(Some(peer::Answer::Refused { reason, .. }))) => Err(Failure::new(
+        Ok(Some(Ok(peer::Answer::Refused { reason, .. }))) => Err(Failure::new(
             StatusCode::MISDIRECTED_REQUEST,
             format!("ask broker {id}, which is the controller, at its own admin port: {reason}"),
         )),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use klamm_admin_api::UnreachableBroker;
-use klamm_data_plane::peer::{AdminRequest, Answer, Request};
+use klamm_data_plane::peer::{AdminRequest, Answer, NoAnswer, Request};
 use klamm_gateway::DISCONNECTED;
 use klamm_http::Parameters;
 use serde::de::DeserializeOwned;
@@ -46,19 +46,14 @@ pub(super) async fn ask_others<T: DeserializeOwned + Send + 'static>(
             .brokers()
             .map(|broker| broker.id)
             .filter(|id| *id != shard.node_id);
-        let ask = async |id| {
-            (
-                id,
-                tokio::time::timeout(PART_TIME, shard.peers.ask(id, &request)).await,
-            )
-        };
+        let ask = async |id| (id, shard.peers.ask(id, &request, PART_TIME).await);
         join_all(others.map(ask)).await
     });
     let mut parts = Vec::new();
     let mut unreachable = Vec::new();
     for (broker, answer) in answers.await? {
         let reason = match answer {
-            Ok(Some(Answer::Admin(response))) => match serde_json::from_slice(&response.body) {
+            Ok(Answer::Admin(response)) => match serde_json::from_slice(&response.body) {
                 Ok(part) if response.status == 200 => {
                     parts.push(part);
                     continue;
@@ -66,9 +61,9 @@ pub(super) async fn ask_others<T: DeserializeOwned + Send + 'static>(
                 _ if response.status == 404 => "it runs an older version".to_owned(),
                 _ => format!("it has answered with the status {}", response.status),
             },
-            Ok(Some(Answer::Refused { reason, .. })) => reason,
-            Ok(_) => DISCONNECTED.to_owned(),
-            Err(_) => "it does not respond".to_owned(),
+            Ok(Answer::Refused { reason, .. }) => reason,
+            Err(error @ NoAnswer::TimedOut) => error.to_string(),
+            Ok(_) | Err(_) => DISCONNECTED.to_owned(),
         };
         unreachable.push(UnreachableBroker {
             broker: broker.0,

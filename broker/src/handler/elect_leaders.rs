@@ -252,11 +252,10 @@ fn hand_over(shard: &Rc<Shard>, group: Group, leader: BrokerId, heir: BrokerId) 
     if leader == shard.node_id {
         shard.hand_over(group, heir);
     } else {
-        // Nobody waits for the reply, because a leader that hangs never sends one. The new leader
-        // shows whether this succeeded.
+        // Nobody waits for the reply: the new leader shows whether this succeeded.
         let shard = shard.clone();
         let request = Request::HandOver { group, to: heir };
-        tasks::spawn(async move { drop(shard.peers.ask(leader, &request).await) });
+        tasks::spawn(async move { drop(shard.peers.ask(leader, &request, Duration::ZERO).await) });
     }
 }
 

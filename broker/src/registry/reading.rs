@@ -77,12 +77,16 @@ async fn read_from(
         return read_as_leader(archiver, from, confirms).await;
     }
     let request = Request::Schemas(SchemasRequest::Read { from, confirms });
-    match shard.peers.ask(remote_leader(shard)?, &request).await {
-        Some(Answer::Document(chunk)) => {
+    match shard
+        .peers
+        .ask(remote_leader(shard)?, &request, READ_TIME)
+        .await
+    {
+        Ok(Answer::Document(chunk)) => {
             SchemasChunk::decode(chunk).map_err(|error| Unavailable(error.to_string()))
         }
-        Some(Answer::Refused { reason, .. }) => Err(Unavailable(reason)),
-        Some(_) | None => Err(NO_LEADER.into()),
+        Ok(Answer::Refused { reason, .. }) => Err(Unavailable(reason)),
+        Ok(_) | Err(_) => Err(NO_LEADER.into()),
     }
 }
 

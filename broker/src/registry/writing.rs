@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use klamm_data_plane::peer::{AdminRequest, AdminResponse, Answer, Request, SchemasRequest};
+use klamm_data_plane::peer::{
+    AdminRequest, AdminResponse, Answer, NoAnswer, Request, SchemasRequest,
+};
 use klamm_data_plane::shard::Shard;
 use klamm_model::RecordBatch;
 use klamm_partition::AppendOrigin;
@@ -61,9 +63,10 @@ pub(crate) async fn forward(
 ) -> Result<AdminResponse, WriteError> {
     let leader = remote_leader(shard)?;
     let request = Request::Schemas(SchemasRequest::Change(Box::new(request)));
-    match timeout(FORWARD_TIME, shard.peers.ask(leader, &request)).await {
-        Ok(Some(Answer::Admin(response))) => Ok(response),
-        Ok(Some(Answer::Refused { reason, .. })) => Err(Unavailable(reason).into()),
+    match shard.peers.ask(leader, &request, FORWARD_TIME).await {
+        Ok(Answer::Admin(response)) => Ok(response),
+        Ok(Answer::Refused { reason, .. }) => Err(Unavailable(reason).into()),
+        Err(NoAnswer::NotSent) => Err(Unavailable::from(NO_LEADER).into()),
         Ok(_) | Err(_) => Err(WriteError::Uncertain(format!(
             "broker {}, the leader of _schemas, has not answered",
             leader.0

@@ -41,6 +41,8 @@ use tokio::time::Instant;
 
 use super::seeking;
 
+/// How long to wait for another broker's answer. An admission waits for the disks of the voters.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two searches.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Interval of the log line about the search.
@@ -221,7 +223,15 @@ impl Candidate {
         };
         const REDIRECTIONS_MAX: usize = 3;
         for _ in 0..REDIRECTIONS_MAX {
-            match ask_once(&at, &self.greeting(), &self.encryption, &request).await {
+            match ask_once(
+                &at,
+                &self.greeting(),
+                &self.encryption,
+                &request,
+                ANSWER_TIMEOUT,
+            )
+            .await
+            {
                 Ok(Answer::Admitted { cluster_id, broker }) => {
                     tracing::info!("admitted to cluster {cluster_id} as broker {}", broker.0);
                     return Ok(Owner {
@@ -259,7 +269,14 @@ impl Candidate {
         };
         let mut promises = 1;
         for address in others.values() {
-            let promised = ask_once(address, &self.greeting(), &self.encryption, &request).await;
+            let promised = ask_once(
+                address,
+                &self.greeting(),
+                &self.encryption,
+                &request,
+                ANSWER_TIMEOUT,
+            )
+            .await;
             promises += usize::from(matches!(promised, Ok(Answer::Done)));
         }
         if promises < size {

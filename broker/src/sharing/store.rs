@@ -86,14 +86,18 @@ async fn attempt(
     match sharing
         .shard
         .peers
-        .ask(coordinator, &peer::Request::ShareState(request))
+        .ask(
+            coordinator,
+            &peer::Request::ShareState(request),
+            WRITE_TIMEOUT,
+        )
         .await
     {
-        Some(Answer::Done) => Ok(None),
-        Some(Answer::Document(loaded)) => SharePartitionState::decode(&loaded)
+        Ok(Answer::Done) => Ok(None),
+        Ok(Answer::Document(loaded)) => SharePartitionState::decode(&loaded)
             .map(Some)
             .map_err(|_| ErrorCode::CorruptMessage),
-        Some(Answer::Refused { code, .. }) => Err(code_of(code)),
+        Ok(Answer::Refused { code, .. }) => Err(code_of(code)),
         _ => Err(ErrorCode::NotCoordinator),
     }
 }

@@ -223,7 +223,7 @@ impl PushSupervisor {
                     target: format!("/push/{name}/pause"),
                     body: Default::default(),
                 }));
-                shard.peers.ask(controller, &request).await;
+                shard.peers.ask(controller, &request, WAIT_TIME).await.ok();
             }
             _ => drop(changes::set_pause(&self.controller, name, Some(GONE.to_owned())).await),
         }

@@ -221,8 +221,12 @@ impl Controller<'_> {
         avoided.sort_by_key(|id| (!is_alive(*id), duty(*id)));
         let mut avoided = avoided.into_iter();
         loop {
-            let brokers = self.image.brokers().filter(|broker| chosen.contains(&broker.id));
-            let placement = Placement::on(brokers.map(|broker| (broker.id, broker.site())), is_alive);
+            let brokers = self
+                .image
+                .brokers()
+                .filter(|broker| chosen.contains(&broker.id));
+            let placement =
+                Placement::on(brokers.map(|broker| (broker.id, broker.site())), is_alive);
             match avoided.next() {
                 Some(next) if !placement.fits(factor) => chosen.push(next),
                 _ => return placement,

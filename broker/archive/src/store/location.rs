@@ -129,8 +129,8 @@ async fn ask_for_token(shard: &Rc<Shard>, token: TopicId) -> Result<(), WrongLoc
         let shard = shard.clone();
         requests.spawn_local(async move {
             let request = Request::FindToken(token);
-            let answer = tokio::time::timeout(TOKEN_TIMEOUT, shard.peers.ask(broker, &request));
-            (broker, answer.await.ok().flatten())
+            let answer = shard.peers.ask(broker, &request, TOKEN_TIMEOUT);
+            (broker, answer.await.ok())
         });
     }
     // A broker that cannot tell is no reason to doubt an archive that the cluster has used before.

@@ -16,8 +16,8 @@ pub fn catch_up(controller: &Rc<Controller>) -> LocalBoxFuture<'_, bool> {
             true => controller.partition.driver().log_end_offset(),
             false => {
                 let request = Request::ReportLog(METADATA_GROUP);
-                match shard.peers.ask_controller(&request).await {
-                    Some(Answer::LogReport(held)) if held.leads => held.end_offset,
+                match shard.peers.ask_controller(&request, CATCH_UP_TIME).await {
+                    Ok(Answer::LogReport(held)) if held.leads => held.end_offset,
                     _ => return false,
                 }
             }

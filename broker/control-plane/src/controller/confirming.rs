@@ -35,22 +35,19 @@ pub fn still_leads<'a>(
         for broker in others.filter_map(|voter| partition.broker_of(voter)) {
             let shard = shard.clone();
             let request = Request::ReportLog(partition.group());
-            asking.spawn_local(async move { shard.peers.ask(broker, &request).await });
+            asking.spawn_local(async move { shard.peers.ask(broker, &request, TIMEOUT).await });
         }
         let mut agreeing = vec![own];
-        let confirmed = async {
-            while !members.have_majority(|voter| agreeing.contains(&voter)) {
-                let Some(answer) = asking.join_next().await else {
-                    return false;
-                };
-                if let Ok(Some(Answer::LogReport(held))) = answer
-                    && held.term.leader_epoch() <= epoch
-                {
-                    agreeing.push(held.replica);
-                }
+        while !members.have_majority(|voter| agreeing.contains(&voter)) {
+            let Some(answer) = asking.join_next().await else {
+                return false;
+            };
+            if let Ok(Ok(Answer::LogReport(held))) = answer
+                && held.term.leader_epoch() <= epoch
+            {
+                agreeing.push(held.replica);
             }
-            true
-        };
-        tokio::time::timeout(TIMEOUT, confirmed).await == Ok(true)
+        }
+        true
     })
 }

@@ -56,11 +56,13 @@ pub async fn ask_with<F: Future<Output = Answer>>(
         let answered = match controller.shard.is_controller() {
             true => Some(answer_here().await),
             false => {
-                let asked = controller.shard.peers.ask_controller(request);
-                tokio::time::timeout_at(deadline, asked)
+                let time_left = deadline.saturating_duration_since(Instant::now());
+                controller
+                    .shard
+                    .peers
+                    .ask_controller(request, time_left)
                     .await
                     .ok()
-                    .flatten()
             }
         };
         match answered {
@@ -476,9 +478,11 @@ pub(super) async fn await_spread(controller: &Rc<Controller>, offset: Offset) {
         offset: offset.get(),
         topics: Vec::new(),
     };
-    let asked = controller.shard.peers.ask_all(&request);
+    let peers = &controller.shard.peers;
     // Slower brokers learn of the change later.
-    tokio::time::timeout(PROPAGATION_TIMEOUT, asked).await.ok();
+    peers
+        .ask_each(peers.alive(), &request, PROPAGATION_TIMEOUT)
+        .await;
 }
 
 /// Waits until this broker knows the metadata below `offset`, and the leaders of the topics.
@@ -508,8 +512,10 @@ pub fn await_leaders<'a>(
             offset: 0,
             topics: names.to_vec(),
         };
-        let asked = controller.shard.peers.ask_all(&request);
-        tokio::time::timeout(PROPAGATION_TIMEOUT, asked).await.ok();
+        let peers = &controller.shard.peers;
+        peers
+            .ask_each(peers.alive(), &request, PROPAGATION_TIMEOUT)
+            .await;
     })
 }
 

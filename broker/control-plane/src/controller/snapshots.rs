@@ -7,6 +7,7 @@
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
@@ -146,10 +147,13 @@ pub fn start_of_log(shard: &Shard) -> Answer {
 
 /// Starts this broker's metadata log again where that of the controller begins.
 pub fn skip_to_start_of(shard: &Rc<Shard>, controller: BrokerId) -> LocalBoxFuture<'_, ()> {
+    const TIMEOUT: Duration = Duration::from_secs(10);
     Box::pin(async move {
         // The controller asks again if this fails.
-        let Some(Answer::Document(bytes)) =
-            shard.peers.ask(controller, &Request::MetadataStart).await
+        let Ok(Answer::Document(bytes)) = shard
+            .peers
+            .ask(controller, &Request::MetadataStart, TIMEOUT)
+            .await
         else {
             return;
         };

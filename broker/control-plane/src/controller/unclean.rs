@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use klamm_data_plane::peer::{Answer, Group, Request};
+use klamm_data_plane::peer::{Answer, Group, NoAnswer, Request};
 use klamm_metadata::controller::{Contender, UncleanOutcome};
 use klamm_metadata::{Decision, LogEnd, Refusal};
 use klamm_model::BrokerId;
@@ -123,10 +123,14 @@ async fn report_from(
     group: Group,
 ) -> Result<Option<Contender>, Refusal> {
     let request = Request::ReportLog(group);
-    let asked = async {
-        match broker == controller.shard.node_id {
-            true => Some(holding(controller, group)),
-            false => controller.shard.peers.ask(broker, &request).await,
+    let answer = match broker == controller.shard.node_id {
+        true => Ok(holding(controller, group)),
+        false => {
+            controller
+                .shard
+                .peers
+                .ask(broker, &request, REPORT_TIMEOUT)
+                .await
         }
     };
     let silent = |reason: &str| Refusal::ReplicaIsSilent {
@@ -134,13 +138,13 @@ async fn report_from(
         reason: reason.to_owned(),
     };
     let storage_error = ErrorCode::KafkaStorageError.code();
-    match tokio::time::timeout(REPORT_TIMEOUT, asked).await {
-        Ok(Some(Answer::LogReport(held))) => Ok(Some(contender(&held))),
-        Ok(Some(Answer::Refused { code, .. })) if code == storage_error => Ok(None),
-        Ok(Some(Answer::Refused { reason, .. })) => Err(silent(&reason)),
-        Ok(Some(_)) => Err(silent("it sent an unexpected reply")),
-        Ok(None) => Ok(None),
-        Err(_) => Err(silent("it does not answer")),
+    match answer {
+        Ok(Answer::LogReport(held)) => Ok(Some(contender(&held))),
+        Ok(Answer::Refused { code, .. }) if code == storage_error => Ok(None),
+        Ok(Answer::Refused { reason, .. }) => Err(silent(&reason)),
+        Ok(_) => Err(silent("it sent an unexpected reply")),
+        Err(NoAnswer::NotSent | NoAnswer::Disconnected) => Ok(None),
+        Err(NoAnswer::TimedOut) => Err(silent("it does not answer")),
     }
 }
 

@@ -35,6 +35,10 @@ pub use self::enlisting::{Enlistments, Resume, error_of};
 use self::markers::Markers;
 use self::settling::TransactionWatch;
 
+/// How long to wait for another broker that adds a partition to a transaction, or writes a marker. It may have to wait
+/// for several fsyncs of slow disks. Both requests can be repeated.
+const PEER_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The coordinators of transactions on this broker.
 pub struct Transactions {
     shard: Rc<Shard>,
@@ -118,9 +122,9 @@ impl Transactions {
 
     /// Sends a request to the coordinators on another broker.
     async fn ask(&self, broker: BrokerId, request: &peer::Request) -> Result<(), TransactionError> {
-        match self.shard.peers.ask(broker, request).await {
-            Some(peer::Answer::Done) => Ok(()),
-            Some(peer::Answer::Refused { code, .. }) => Err(TransactionError::from_code(code)),
+        match self.shard.peers.ask(broker, request, PEER_TIMEOUT).await {
+            Ok(peer::Answer::Done) => Ok(()),
+            Ok(peer::Answer::Refused { code, .. }) => Err(TransactionError::from_code(code)),
             _ => Err(TransactionError::NotCoordinator),
         }
     }

@@ -104,9 +104,9 @@ impl Peers {
             offset: 0,
             topics: Vec::new(),
         };
-        let asked = tokio::time::timeout(DUPLICATE_CHECK_TIMEOUT, link.ask(&request)).await;
+        let asked = link.ask(&request, DUPLICATE_CHECK_TIMEOUT).await;
         match asked {
-            Ok(Some(Answer::Done)) if link.incarnation() == known => Err(GreetingRefusal {
+            Ok(Answer::Done) if link.incarnation() == known => Err(GreetingRefusal {
                 reason: already_running(link.broker(), &link.address()),
                 cause: Cause::Removal,
             }),

@@ -6,7 +6,6 @@
 //! the connection that it makes.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -18,11 +17,12 @@ use klamm_partition::OutgoingMessage;
 use klamm_protocol::ErrorCode;
 use klamm_relay::SectionNumber;
 use klamm_replication::frame::Format;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 use tokio::time::MissedTickBehavior;
 
 use super::encryption::Encryption;
 use super::fitness::UnfitReplicas;
+use super::pending::{NoAnswer, PendingRequests};
 use super::replies::Replies;
 use super::request::{Answer, Request};
 use super::send_buffer::SendBuffer;
@@ -53,8 +53,7 @@ pub(crate) struct Link {
     has_timed_out: Cell<bool>,
     /// Why the connection must be replaced.
     broken: RefCell<Option<LinkError>>,
-    pending_requests: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
-    next_request: Cell<u64>,
+    pending_requests: PendingRequests,
     failures: LogLimit,
 }
 
@@ -121,8 +120,7 @@ impl Link {
             is_closed: Cell::new(false),
             has_timed_out: Cell::new(false),
             broken: RefCell::default(),
-            pending_requests: RefCell::default(),
-            next_request: Cell::new(0),
+            pending_requests: PendingRequests::default(),
             failures: LogLimit::once_per(REPORT_INTERVAL),
         }
     }
@@ -300,25 +298,23 @@ impl Link {
         }
     }
 
-    /// Sends a request and waits for the answer. `None` if there is no connection, or it ends
-    /// first.
-    pub(super) async fn ask(&self, request: &Request) -> Option<Answer> {
-        let number = self.next_request.get();
-        self.next_request.set(number + 1);
+    /// Sends a request, and waits up to `timeout` for the answer.
+    pub(super) async fn ask(
+        &self,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Answer, NoAnswer> {
         if !self.is_up() {
-            return None;
+            return Err(NoAnswer::NotSent);
         }
         if self.level() < request.level() {
-            return Some(self.unsupported_request());
+            return Ok(self.unsupported_request());
         }
-        let (sender, receiver) = oneshot::channel();
-        self.pending_requests.borrow_mut().insert(number, sender);
-        let frame = wire::request(number, &request.encode());
+        let pending = self.pending_requests.begin();
+        let frame = wire::request(pending.number, &request.encode());
         self.send(|unsent| unsent.push(&frame));
         self.flush();
-        let answer = receiver.await.ok();
-        self.pending_requests.borrow_mut().remove(&number);
-        answer
+        pending.answer(timeout).await
     }
 
     /// The protocol level that both brokers use.
@@ -391,7 +387,7 @@ impl Link {
         self.has_timed_out.set(end.is_silence());
         self.up.take();
         self.since.set(clock.now());
-        self.pending_requests.take();
+        self.pending_requests.fail_all();
         // Failures to connect again are reported only if they last.
         self.failures.reported(clock.now());
         if !self.is_closed() {
@@ -464,7 +460,9 @@ impl Link {
                 Frame::Message { group, envelope } => {
                     handler.take_message(self.broker, group, envelope)
                 }
-                Frame::Reply { number, body } => self.pass_on_answer(number, Answer::decode(body)?),
+                Frame::Reply { number, body } => {
+                    self.pending_requests.pass_on(number, Answer::decode(body)?)
+                }
                 Frame::Relay(body) => match RelayFrame::decode(body)? {
                     RelayFrame::Receipt { section, result } => {
                         handler.take_receipt(self.broker, section, result)
@@ -477,13 +475,6 @@ impl Link {
             }
         }
         Ok(())
-    }
-
-    fn pass_on_answer(&self, number: u64, answer: Answer) {
-        if let Some(caller) = self.pending_requests.borrow_mut().remove(&number) {
-            // The caller may have stopped waiting.
-            caller.send(answer).ok();
-        }
     }
 
     fn report(&self, address: &Address, error: &LinkError, now: Instant) {
@@ -500,12 +491,14 @@ impl OpenConnection {
     }
 }
 
-/// Sends one request over a connection of its own. The caller need not be a broker.
+/// Sends one request over a connection of its own, and waits up to `timeout` for the answer. The caller need not be a
+/// broker.
 pub fn ask_once<'a>(
     address: &'a Address,
     greeting: &'a Greeting,
     encryption: &'a Encryption,
     request: &'a Request,
+    timeout: Duration,
 ) -> LocalBoxFuture<'a, Result<Answer, LinkError>> {
     Box::pin(async move {
         let (Channel { reader, writer }, _) =
@@ -514,7 +507,8 @@ pub fn ask_once<'a>(
             .write_all(&wire::request(0, &request.encode()))
             .await?;
         let mut replies = Frames::new(reader, FRAME_BYTES_MAX);
-        match Frame::decode(replies.next().await?)? {
+        let reply = tokio::time::timeout(timeout, replies.next()).await;
+        match Frame::decode(reply.unwrap_or(Err(LinkError::NoAnswer))?)? {
             Frame::Reply { body, .. } => Ok(Answer::decode(body)?),
             _ => Err(NOT_A_REPLY),
         }

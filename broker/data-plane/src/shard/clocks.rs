@@ -117,9 +117,8 @@ pub fn compare(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
         for broker in shard.peers.alive() {
             let shard = shard.clone();
             asking.spawn_local(async move {
-                let asked =
-                    tokio::time::timeout(TIMEOUT, shard.peers.ask(broker, &Request::ReadClock));
-                if let Ok(Some(Answer::Document(bytes))) = asked.await
+                let asked = shard.peers.ask(broker, &Request::ReadClock, TIMEOUT);
+                if let Ok(Answer::Document(bytes)) = asked.await
                     && let Ok(millis) = bytes[..].try_into()
                 {
                     let reading =

@@ -112,7 +112,7 @@ async fn tell(shard: &Rc<Shard>, partition: &Rc<Partition>, broker: BrokerId) {
     let group = partition.group();
     let offset = partition.driver().log_start_offset();
     let request = Request::SetLogStart { group, offset };
-    if shard.peers.ask(broker, &request).await == Some(Answer::Done) {
+    if shard.peers.ask(broker, &request, REFUSAL_TIME_MAX).await == Ok(Answer::Done) {
         partition.note_start_told(broker, offset);
     }
 }

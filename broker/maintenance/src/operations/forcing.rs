@@ -105,19 +105,21 @@ async fn order_continue_alone(
     survivor: BrokerId,
     followers: Vec<BrokerId>,
 ) -> Result<(), Rejection> {
+    /// The survivor closes and reopens its metadata log, and then writes to it.
+    const TIMEOUT: Duration = Duration::from_secs(60);
     let shard = &operations.shard;
     let answer = match survivor == shard.node_id {
-        true => Some(forced::continue_alone(&operations.controller, &followers).await),
+        true => Ok(forced::continue_alone(&operations.controller, &followers).await),
         false => {
             shard
                 .peers
-                .ask(survivor, &Request::ContinueAlone(followers))
+                .ask(survivor, &Request::ContinueAlone(followers), TIMEOUT)
                 .await
         }
     };
     let reason = match answer {
-        Some(Answer::Done) => return Ok(()),
-        Some(Answer::Refused { reason, .. }) => reason,
+        Ok(Answer::Done) => return Ok(()),
+        Ok(Answer::Refused { reason, .. }) => reason,
         _ => "it does not answer".to_owned(),
     };
     let text = format!(

@@ -14,7 +14,6 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_model::{BrokerId, Instant};
 use klamm_operations::{Condition, ReplicaReport, Report};
-use tokio::task::JoinSet;
 
 use super::{Operations, alarms, stopping};
 
@@ -29,25 +28,15 @@ pub(super) type Reports = BTreeMap<BrokerId, Report>;
 /// Asks all reachable brokers for their reports.
 pub(super) async fn collect(operations: &Rc<Operations>, timeout: Duration) -> Reports {
     let shard = &operations.shard;
-    let mut requests = JoinSet::new();
-    for id in shard
+    let asking = shard
         .peers
-        .alive()
-        .into_iter()
-        .filter(|id| *id != shard.node_id)
-    {
-        let shard = shard.clone();
-        requests.spawn_local(async move {
-            let asked = shard.peers.ask(id, &Request::Report);
-            match tokio::time::timeout(timeout, asked).await {
-                Ok(Some(Answer::Document(bytes))) => Some((id, Report::decode(&bytes)?)),
-                _ => None,
-            }
-        });
-    }
-    let own = (shard.node_id, own(operations).await);
-    let others = requests.join_all().await.into_iter().flatten();
-    let reports: Reports = others.chain([own]).collect();
+        .ask_each(shard.peers.alive(), &Request::Report, timeout);
+    let (answers, own) = tokio::join!(biased; asking, own(operations));
+    let others = answers.into_iter().filter_map(|(id, answer)| match answer {
+        Answer::Document(bytes) => Some((id, Report::decode(&bytes)?)),
+        _ => None,
+    });
+    let reports: Reports = others.chain([(shard.node_id, own)]).collect();
     let limits = reports.iter();
     let limits = limits.filter_map(|(id, report)| Some((*id, report.replicas_max?)));
     let known = &operations.controller.reported_replicas_max;

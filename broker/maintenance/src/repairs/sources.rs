@@ -119,8 +119,7 @@ async fn from_replicas(
             group: partition.group(),
             offsets: offsets.clone(),
         };
-        let response = tokio::time::timeout(TIMEOUT, shard.peers.ask(broker, &request));
-        match response.await.ok().flatten() {
+        match shard.peers.ask(broker, &request, TIMEOUT).await.ok() {
             Some(Answer::Document(bytes)) => {
                 if let Some(piece) = Piece::parse(bytes, offsets) {
                     return Ok(piece);

@@ -12,19 +12,21 @@ use klamm_storage::GroupId;
 
 /// How often a request checks that its receiver still leads.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The leader may have to wait for a slow store, and for a merge that is running.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Sends a request to another broker that leads a partition. `None` if there is none, or if it is replaced before it
-/// answers. There is no timeout, because the leader may have to wait for a slow store.
+/// answers.
 pub(super) async fn ask(shard: &Shard, group: GroupId, request: &Request) -> Option<Answer> {
     let other_leader = || {
         let leader = shard.peers.leader(group)?.broker;
         (leader != shard.node_id && led_here(shard, group).is_none()).then_some(leader)
     };
     let leader = other_leader()?;
-    let mut answer = pin!(shard.peers.ask(leader, request));
+    let mut answer = pin!(shard.peers.ask(leader, request, ANSWER_TIMEOUT));
     while other_leader() == Some(leader) {
         if let Ok(answer) = tokio::time::timeout(CHECK_INTERVAL, &mut answer).await {
-            return answer;
+            return answer.ok();
         }
     }
     None

@@ -134,9 +134,13 @@ impl MarkerTask {
 }
 
 async fn ask(shard: &Shard, leader: BrokerId, mark: Mark) -> Result<(), ErrorCode> {
-    match shard.peers.ask(leader, &Request::Mark(mark)).await {
-        Some(Answer::Done) => Ok(()),
-        Some(Answer::Refused { code, .. }) => {
+    match shard
+        .peers
+        .ask(leader, &Request::Mark(mark), super::PEER_TIMEOUT)
+        .await
+    {
+        Ok(Answer::Done) => Ok(()),
+        Ok(Answer::Refused { code, .. }) => {
             Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
         }
         _ => Err(ErrorCode::NotLeaderOrFollower),

@@ -28,9 +28,13 @@ fn a_broker_that_is_avoided_gets_new_replicas_only_if_the_others_are_too_few() {
     order(&mut world, 2, Duty::Follows);
     order(&mut world, 3, Duty::NothingNew);
     let mut holders = |name, replication_factor| {
-        world.create(topic(name, replication_factor)).expect("it fits");
+        world
+            .create(topic(name, replication_factor))
+            .expect("it fits");
         let partitions = world.image.topic(name).expect("created").partitions.iter();
-        let ids = partitions.flat_map(PartitionImage::broker_ids).map(|id| id.0);
+        let ids = partitions
+            .flat_map(PartitionImage::broker_ids)
+            .map(|id| id.0);
         Vec::from_iter(ids.collect::<std::collections::BTreeSet<_>>())
     };
     assert_eq!(holders("two", 2), [1, 4]);

@@ -410,6 +410,11 @@ impl Consensus {
         self.node.raft.state == StateRole::Leader
     }
 
+    /// Whether this replica has raised its term, and waits for votes.
+    pub(crate) fn is_candidate(&self) -> bool {
+        self.node.raft.state == StateRole::Candidate
+    }
+
     pub(crate) fn term(&self) -> Term {
         Term::new(self.node.raft.term)
     }

@@ -21,6 +21,7 @@ pub mod frame;
 mod log_progress;
 mod members;
 mod outbox;
+mod patience;
 mod persistence;
 mod position;
 mod recovery;

@@ -27,6 +27,9 @@ use crate::{Effect, JournalTicket, ReplicaId};
 pub(crate) struct Outbox {
     /// Vote requests. On a full disk they can wait forever, so no other message waits behind them.
     vote_requests: VecDeque<HeldMessage>,
+    /// Appends. Heartbeats do not wait behind them: during a slow fsync of the journal, the followers would elect
+    /// another leader.
+    appends: VecDeque<HeldMessage>,
     others: VecDeque<HeldMessage>,
     acknowledgement: Option<Acknowledgement>,
 }
@@ -76,7 +79,7 @@ impl Outbox {
         }
         let (queue, durable_through, journal) = match envelope.message {
             PeerMessage::VoteRequest { .. } => (&mut self.vote_requests, last, persistence.vote()),
-            PeerMessage::Append { .. } => (&mut self.others, LogIndex::ZERO, journal),
+            PeerMessage::Append { .. } => (&mut self.appends, LogIndex::ZERO, journal),
             _ => (&mut self.others, LogIndex::ZERO, persistence.vote()),
         };
         if queue.len() < Self::HELD_MAX {
@@ -144,7 +147,7 @@ impl Outbox {
         persistence: &Persistence,
         effects: &mut Vec<Effect>,
     ) {
-        for queue in [&mut self.vote_requests, &mut self.others] {
+        for queue in [&mut self.vote_requests, &mut self.appends, &mut self.others] {
             while let Some(oldest) = queue.front() {
                 let is_current = oldest.envelope.term >= term;
                 let waits = oldest.durable_through > persistence.durable()

@@ -19,6 +19,7 @@ use crate::early_election::{CandidateOrder, EarlyElection};
 use crate::election::TICK;
 use crate::log_progress::{Kind, LogProgress};
 use crate::outbox::Outbox;
+use crate::patience::Patience;
 use crate::persistence::Persistence;
 use crate::position::Positions;
 use crate::recovery::Recovery;
@@ -93,6 +94,7 @@ pub struct Replica {
     last_led: Option<Term>,
     preferred: bool,
     early_election: EarlyElection,
+    patience: Patience,
     sleep: Sleep,
     /// Whether the leader has just allowed this replica to sleep.
     sleep_offered: bool,
@@ -186,6 +188,7 @@ impl Replica {
             last_led: None,
             preferred: settings.preferred,
             early_election: EarlyElection::new(settings.seed),
+            patience: Patience::default(),
             sleep: Sleep::new(settings.seed),
             sleep_offered: false,
             flush_wanted: false,
@@ -358,7 +361,7 @@ impl Replica {
         // A late tick counts once: after a pause, messages from the others are processed before an
         // election begins.
         self.next_tick = Some(now + TICK);
-        match self.may_stand() {
+        match !self.awaits_election() && self.may_stand() {
             true => {
                 self.stand_early();
                 self.consensus.tick();
@@ -367,6 +370,24 @@ impl Replica {
         }
         self.announce_recovery(effects);
         self.count_idle_ticks();
+    }
+
+    /// Counts a tick. Returns whether an election may be waiting for a disk, so that standing would only end it.
+    fn awaits_election(&mut self) -> bool {
+        if self.consensus.leader().is_some() {
+            self.patience = Patience::default();
+            return false;
+        }
+        if !self.persistence.has_journaled(self.persistence.vote()) {
+            self.patience.wait_for_disk();
+            return true;
+        }
+        if self.consensus.is_refused() {
+            self.patience.give_up();
+        } else if self.consensus.is_candidate() {
+            self.patience.stands_in(self.consensus.term());
+        }
+        self.patience.tick()
     }
 
     fn stand_early(&mut self) {

@@ -33,7 +33,11 @@ impl World<'_> {
             return;
         }
         let room = committed.since(start).unsigned_abs();
-        let before = start.plus(1 + self.random.below(room) as i64);
+        // A follower needs a copy only if it is behind all that is deleted.
+        let before = match self.random.one_in(2) {
+            true => committed,
+            false => start.plus(1 + self.random.below(room) as i64),
+        };
         let deleted = driver.log_mut().delete_records(before, committed);
         if let Some(ticket) = deleted.expect("the disk works") {
             ticket.run().expect("the disk works");

@@ -169,3 +169,43 @@ fn two_candidates_that_refuse_each_other_stand_again_soon() {
     // The shortest election timeout has 20 ticks.
     assert!(ticks[95] < 20, "{ticks:?}");
 }
+
+/// The time until one of two replicas leads, if their fsyncs take these times and the third replica is down. Panics if
+/// that leader is replaced afterwards.
+fn election_time(seed: u64, fsync_ms: [u64; 2]) -> Duration {
+    let mut group = Group::seeded(3, seed);
+    group.replicas.truncate(2);
+    let mut running: [Option<(Instant, JournalTicket)>; 2] = [None; 2];
+    let mut elected = None;
+    for _ in 0..2_400 {
+        group.tick();
+        for nth in [0, 1] {
+            if let Some((_, ticket)) = running[nth].take_if(|(end, _)| *end <= group.now) {
+                group.handle(nth, Event::JournalSynced(ticket));
+            }
+            if running[nth].is_none() {
+                let end = group.now + Duration::from_millis(fsync_ms[nth]);
+                running[nth] = group.unsynced[nth].take().map(|ticket| (end, ticket));
+            }
+        }
+        (0..4).for_each(|_| group.deliver());
+        assert!(elected.is_none() || group.leading() == 1, "the leader is replaced");
+        elected = elected.or((group.leading() == 1).then_some(group.now));
+    }
+    elected.expect("there is a leader after two minutes").since(Instant::START)
+}
+
+#[test]
+fn an_election_gets_slower_with_the_disks_but_ends() {
+    let check = |fsync_ms, seconds_max| {
+        for seed in 0..40 {
+            let time = election_time(seed, fsync_ms);
+            assert!(time.as_secs() < seconds_max, "{fsync_ms:?}, seed {seed}: {time:?}");
+        }
+    };
+    check([1, 1], 6);
+    check([2_000, 2_000], 20);
+    check([1, 2_000], 20);
+    check([5_000, 5_000], 45);
+    check([1, 8_000], 90);
+}

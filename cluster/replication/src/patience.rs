@@ -1,0 +1,60 @@
+//! Lets an election take as long as slow disks need.
+//!
+//! A candidate asks for votes after its own fsync, and each voter answers after another. If these take longer than
+//! the election timeout, each election is ended by the next one. So a replica without a leader does not stand:
+//!
+//! 1. while its own term or vote waits for the disk;
+//! 2. for twice that time afterwards, because the other disks may be just as slow;
+//! 3. for a time that doubles with each of its elections that remain unanswered, because they may be slower.
+//!
+//! With quick disks, the first election is not delayed at all.
+
+use klamm_model::Term;
+
+use crate::election::ELECTION_TICKS;
+
+/// The limit for the second rule, 12 s. A disk that has hung for minutes says nothing about the others.
+const DISK_TICKS_MAX: usize = 12 * ELECTION_TICKS;
+/// The limit for the third rule, 63 s.
+const DOUBLINGS_MAX: u32 = 6;
+
+/// For how long a replica that knows no leader waits for the election in progress.
+#[derive(Debug, Default)]
+pub(crate) struct Patience {
+    ticks_left: usize,
+    /// The elections in which this replica has stood since it last knew a leader.
+    candidacies: u32,
+    /// The term of the last of them.
+    term: Term,
+}
+
+impl Patience {
+    /// Counts a tick during which the replica's term or vote was not durable.
+    pub(crate) fn wait_for_disk(&mut self) {
+        if self.ticks_left < DISK_TICKS_MAX {
+            self.ticks_left += 2;
+        }
+    }
+
+    /// Called while the replica is a candidate whose vote requests have left. A majority has just granted its
+    /// pre-votes, so an outage alone does not make the waits grow.
+    pub(crate) fn stands_in(&mut self, term: Term) {
+        if std::mem::replace(&mut self.term, term) != term {
+            let factor = 1 << self.candidacies.min(DOUBLINGS_MAX);
+            self.ticks_left += (factor - 1) * ELECTION_TICKS;
+            self.candidacies += 1;
+        }
+    }
+
+    /// Called when waiting is pointless: the votes were refused, or messages were lost.
+    pub(crate) fn give_up(&mut self) {
+        self.ticks_left = 0;
+    }
+
+    /// Counts a tick. Returns whether the replica still waits.
+    pub(crate) fn tick(&mut self) -> bool {
+        let waits = self.ticks_left > 0;
+        self.ticks_left -= usize::from(waits);
+        waits
+    }
+}

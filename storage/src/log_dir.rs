@@ -42,6 +42,7 @@ mod strays;
 mod unsynced;
 mod watched;
 
+use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -50,7 +51,7 @@ use klamm_model::TopicPartition;
 use parking_lot::Mutex;
 
 use crate::copy::Turns;
-use crate::disk::{Disk, DiskCalls, DiskError, DiskLock, Space};
+use crate::disk::{Disk, DiskCalls, DiskError, DiskLock, OpenMode, Space};
 use crate::journal::Journal;
 use crate::log::AppendedBytes;
 use crate::segment::mappings::Mappings;
@@ -257,6 +258,18 @@ impl LogDir {
                 return Ok(());
             }
         }
+    }
+
+    /// Writes and syncs a small file, and removes it again. The time that this takes shows how slow the disk is.
+    ///
+    /// # Errors
+    /// The disk is full, or has failed.
+    pub fn probe(&self) -> Result<(), DiskError> {
+        let path = self.path.join("klamm.probe");
+        let file = self.disk.open(&path, OpenMode::Create)?;
+        let written = file.write_at(&mut [IoSlice::new(b"\n")], 0);
+        let synced = written.and_then(|()| file.sync_data());
+        synced.and(self.disk.remove_file(&path))
     }
 
     /// The Raft journal.

@@ -7,6 +7,7 @@
 
 pub mod clocks;
 mod copy_throttles;
+pub mod disk_probes;
 pub mod disks;
 pub mod electors;
 pub mod events;
@@ -48,6 +49,7 @@ use tokio::sync::{Mutex, Notify};
 
 use self::clocks::Clocks;
 use self::copy_throttles::CopyThrottles;
+use self::disk_probes::DiskProbes;
 use self::disks::Disks;
 use self::electors::Electors;
 use self::events::{Events, PartitionEvent};
@@ -126,6 +128,7 @@ pub struct Shard {
     pub log_dirs: LogDirs,
     /// The state of the log directories' disks.
     pub disks: Disks,
+    disk_probes: DiskProbes,
     pub(crate) journals: Journals,
     /// The threads for work that may block.
     pub background: Background,
@@ -202,6 +205,7 @@ impl Shard {
             syncs: Syncs::of(&parts.log_dirs),
             log_dirs: parts.log_dirs,
             disks: parts.disks,
+            disk_probes: DiskProbes::default(),
             background: parts.background,
             copy_throttles: CopyThrottles::new(parts.clock),
             health: parts.health,

@@ -164,6 +164,7 @@ pub fn answer(controller: &Rc<Controller>, request: Request) -> LocalBoxFuture<'
             | Request::ListLinks
             | Request::ReadBatches { .. }
             | Request::CheckLogs
+            | Request::ProbeDisks
             | Request::SuspectLog(_)
             | Request::ListStarts { .. }
             | Request::FindToken(_)

@@ -139,6 +139,8 @@ pub enum Request {
     MqttSessions(Bytes),
     /// A request of the schema registry.
     Schemas(SchemasRequest),
+    /// Asks for an answer as soon as each of the other broker's disks has synced a small file.
+    ProbeDisks,
 }
 
 mod kind {
@@ -178,6 +180,7 @@ mod kind {
     pub(super) const REBUILD_TABLE: u8 = 34;
     pub(super) const MQTT_SESSIONS: u8 = 35;
     pub(super) const SCHEMAS: u8 = 36;
+    pub(super) const PROBE_DISKS: u8 = 37;
 }
 
 impl Request {
@@ -203,6 +206,7 @@ impl Request {
             Self::CommitTable(..) | Self::RebuildTable(..) => Levels::TABLE_COMMITS,
             Self::MqttSessions(_) => Levels::MQTT_SESSIONS,
             Self::Schemas(_) => Levels::SCHEMAS,
+            Self::ProbeDisks => Levels::SLOWNESS,
             _ => Levels::FIRST,
         }
     }
@@ -323,6 +327,7 @@ impl Request {
                 out.put_i64(offsets.end.get());
             }
             Self::CheckLogs => out.put_u8(kind::CHECK_LOGS),
+            Self::ProbeDisks => out.put_u8(kind::PROBE_DISKS),
             Self::SuspectLog(group) => {
                 out.put_u8(kind::SUSPECT_LOG);
                 put_group(&mut out, *group);
@@ -414,6 +419,7 @@ impl Request {
                 offsets: take_offset(bytes)?..take_offset(bytes)?,
             },
             kind::CHECK_LOGS => Self::CheckLogs,
+            kind::PROBE_DISKS => Self::ProbeDisks,
             kind::SUSPECT_LOG => Self::SuspectLog(take_group(bytes)?),
             kind::LIST_STARTS => Self::ListStarts {
                 broker: BrokerId(bytes.try_get_i32()?),
@@ -512,6 +518,7 @@ mod tests {
                 offsets: Offset::new(3)..Offset::new(9),
             },
             Request::CheckLogs,
+            Request::ProbeDisks,
             Request::SuspectLog(group),
             Request::ListStarts {
                 broker: BrokerId(2),

@@ -95,14 +95,16 @@ pub(crate) fn step_down(
     }
     // A vote has to be fsynced. If the election needs this replica's, it would leave the partition
     // without a leader, whereas a leader whose fsyncs hang still accepts records.
-    if own.unfitness == Some(Unfitness::Hangs) && !can_elect_without_own_vote(shard, partition) {
+    let hangs = own.unfitness == Some(Unfitness::Hangs);
+    if hangs && !can_elect_without_own_vote(shard, partition) {
         return false;
     }
     let successor = best_successor(shard, newcomers, partition);
     let is_better = |successor: &BrokerId| {
         let replica = partition.replica_on(*successor);
         let has_caught_up = replica.is_some_and(|successor| partition.has_caught_up(successor));
-        has_caught_up && Unsuitability::of(shard, *successor, group).is_better_than(own)
+        let is_quick = !hangs || shard.disk_probes.is_quick(*successor);
+        has_caught_up && is_quick && Unsuitability::of(shard, *successor, group).is_better_than(own)
     };
     successor
         .filter(is_better)
@@ -115,6 +117,7 @@ fn can_elect_without_own_vote(shard: &Shard, partition: &Partition) -> bool {
         let unfitness = shard.peers.unfit(broker, partition.group());
         broker != shard.node_id
             && shard.peers.is_alive(broker)
+            && shard.disk_probes.is_quick(broker)
             && unfitness < Some(Unfitness::Hangs)
     };
     let driver = partition.driver();

@@ -18,7 +18,7 @@ use klamm_partition::OfflineReason;
 
 use super::disks::{self, SpaceMeter};
 use super::links::BrokenLinks;
-use super::{Shard, leadership};
+use super::{Shard, disk_probes, leadership};
 use crate::health::{HealthProblem, Withdrawal};
 use crate::partition::Partition;
 use crate::partition::holders::METADATA_GROUP;
@@ -128,6 +128,7 @@ pub fn watch(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
         let mut meter = SpaceMeter::default();
         loop {
             meter.measure(&shard).await;
+            disk_probes::probe_others(&shard).await;
             review(&shard);
             shard.disks.await_next_review().await;
         }

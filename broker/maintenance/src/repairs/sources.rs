@@ -125,7 +125,7 @@ async fn from_replicas(
                     return Ok(piece);
                 }
             }
-            Some(Answer::Refused { code, .. }) if code == ErrorCode::UnsupportedVersion.code() => {
+            Some(answer) if answer.is_unsupported() => {
                 error = error.max(SourceError::UnsupportedVersion);
             }
             _ => error = SourceError::NoAnswer,

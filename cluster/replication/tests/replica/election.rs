@@ -189,10 +189,15 @@ fn election_time(seed: u64, fsync_ms: [u64; 2]) -> Duration {
             }
         }
         (0..4).for_each(|_| group.deliver());
-        assert!(elected.is_none() || group.leading() == 1, "the leader is replaced");
+        assert!(
+            elected.is_none() || group.leading() == 1,
+            "the leader is replaced"
+        );
         elected = elected.or((group.leading() == 1).then_some(group.now));
     }
-    elected.expect("there is a leader after two minutes").since(Instant::START)
+    elected
+        .expect("there is a leader after two minutes")
+        .since(Instant::START)
 }
 
 #[test]
@@ -200,7 +205,10 @@ fn an_election_gets_slower_with_the_disks_but_ends() {
     let check = |fsync_ms, seconds_max| {
         for seed in 0..40 {
             let time = election_time(seed, fsync_ms);
-            assert!(time.as_secs() < seconds_max, "{fsync_ms:?}, seed {seed}: {time:?}");
+            assert!(
+                time.as_secs() < seconds_max,
+                "{fsync_ms:?}, seed {seed}: {time:?}"
+            );
         }
     };
     check([1, 1], 6);

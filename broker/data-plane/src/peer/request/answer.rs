@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use klamm_model::{BrokerId, ByteReader, LogIndex, Term};
 use klamm_partition::HoldingReport;
+use klamm_protocol::ErrorCode;
 use klamm_replication::{Configuration, EntryId, Members, ReplicaId};
 
 use super::super::wire::{
@@ -65,6 +66,11 @@ mod kind {
 }
 
 impl Answer {
+    /// Whether the other broker runs a version that does not know the request.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Self::Refused { code, .. } if *code == ErrorCode::UnsupportedVersion.code())
+    }
+
     /// Encodes the body of a reply frame.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();

@@ -6,6 +6,7 @@
 //! comes back as a local task.
 
 pub mod clocks;
+pub mod confirmation;
 mod copy_throttles;
 pub mod disk_probes;
 pub mod disks;
@@ -66,6 +67,7 @@ use crate::clock::Clock;
 use crate::counters::Counters;
 use crate::health::Health;
 use crate::log_dirs::LogDirs;
+use crate::log_limit::LogLimit;
 use crate::net::connection::NetShared;
 use crate::net::quota::ConnectionLimits;
 use crate::opening::{self, Opener};
@@ -148,6 +150,10 @@ pub struct Shard {
     internal_listener: ListenerAddress,
     config: RefCell<Arc<BrokerConfig>>,
     image: RefCell<Arc<MetadataImage>>,
+    /// The offset after the last record of the metadata that is in the image.
+    image_end: Cell<Offset>,
+    /// Limits log lines about metadata that could not be confirmed.
+    unconfirmed: LogLimit,
     touched: RefCell<Vec<Rc<Partition>>>,
     /// Notified when a write on another thread has finished.
     written: Notify,
@@ -219,6 +225,8 @@ impl Shard {
             internal_listener: parts.internal_listener,
             config: RefCell::new(Arc::new(parts.config)),
             image: RefCell::default(),
+            image_end: Cell::new(Offset::ZERO),
+            unconfirmed: LogLimit::once_per(Duration::from_secs(60)),
             touched: RefCell::default(),
             written: Notify::new(),
             removing_files: Mutex::default(),
@@ -243,9 +251,10 @@ impl Shard {
         self.image().cluster_id().unwrap_or_default().to_owned()
     }
 
-    /// Replaces the metadata image. References to the previous one remain valid.
-    pub fn publish(&self, image: Arc<MetadataImage>) {
+    /// Replaces the metadata image by one with the records below `end`. References to the previous one remain valid.
+    pub fn publish(&self, image: Arc<MetadataImage>, end: Offset) {
         self.image.replace(image);
+        self.image_end.set(end);
     }
 
     /// The partitions of all topics at this moment. The list does not change while the caller

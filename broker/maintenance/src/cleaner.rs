@@ -17,6 +17,7 @@ use klamm_data_plane::background::Background;
 use klamm_data_plane::entropy;
 use klamm_data_plane::partition::{Partition, WHOLE_LOG};
 use klamm_data_plane::shard::Shard;
+use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::tasks;
 use klamm_metadata::TopicConfig;
 use klamm_model::{Offset, TopicPartition};
@@ -49,7 +50,7 @@ pub struct Cleaner {
 enum CompactionResult {
     /// The compaction is complete.
     Complete,
-    /// The log was changed or closed, its topic is no longer compacted, or the process is stopping.
+    /// The log was changed or closed, its settings have changed or are not confirmed, or the process is stopping.
     Abandoned,
 }
 
@@ -192,6 +193,12 @@ async fn clean(
     cleanable: &CleanableRange,
     rule: &CompactionRule,
 ) -> Result<CompactionResult, CleanError> {
+    // Without this check, a broker that is cut off would read the whole log again and again, for nothing.
+    let config = partition.config();
+    if rule_of(&config).as_ref() != Some(rule) || !still_applies(cleaner, partition, &config).await
+    {
+        return Ok(CompactionResult::Abandoned);
+    }
     let _work = partition.begin_work();
     let (mut compaction, mut throttle) = begin(cleaner, partition, cleanable, rule)?;
     loop {
@@ -200,9 +207,10 @@ async fn clean(
         let Some(group) = result? else {
             break;
         };
-        if !partition.config().cleanup_policy.compact || partition.keeps_records() {
+        // The swap cannot be undone, and making the copy may have taken minutes.
+        if !still_applies(cleaner, partition, &config).await {
             tracing::info!(partition = %partition.id(),
-                "compaction stopped: the topic is no longer compacted");
+                "compaction stopped: the topic is no longer compacted in the same way, or that cannot be confirmed");
             cleaner.threads.run(move || compaction.discard(group)).await;
             return Ok(CompactionResult::Abandoned);
         }
@@ -213,6 +221,14 @@ async fn clean(
     finish(cleaner, partition, &compaction);
     note_pass(cleaner, partition.id(), cleanable, compaction.cleaned_to());
     Ok(CompactionResult::Complete)
+}
+
+/// Whether the cluster's current settings remove the same records as `begun`, with which a compaction began.
+async fn still_applies(cleaner: &Cleaner, partition: &Partition, begun: &TopicConfig) -> bool {
+    confirm_metadata(&cleaner.shard).await
+        && !partition.is_deleted()
+        && !partition.keeps_records()
+        && partition.config().compacts_like(begun)
 }
 
 type RunningCompaction = (Compaction, Throttle);

@@ -28,6 +28,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::partition::holders::METADATA_GROUP;
 use klamm_data_plane::peer::Group;
 use klamm_data_plane::shard::Shard;
+use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::tasks;
 use klamm_model::{Instant, Offset};
 use klamm_storage::{AppendError, Damage, PatchError};
@@ -313,7 +314,9 @@ impl Repairs {
         partition: &Rc<Partition>,
         damage: &Damage,
     ) -> Result<RepairOutcome, RepairError> {
-        let may_delete = self.archiver.may_delete_locally(partition) && !partition.keeps_records();
+        let may_delete = confirm_metadata(&self.shard).await
+            && self.archiver.may_delete_locally(partition)
+            && !partition.keeps_records();
         if !may_delete || partition.is_deleted() {
             return Err(RepairError::OnlyInArchive);
         }

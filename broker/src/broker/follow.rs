@@ -44,7 +44,7 @@ fn catch_up(broker: &Broker, inspect: &impl Fn(&Changes)) -> Result<(), LoadErro
         if image.is_removed(shard.node_id) {
             shard.peers.note_removed(shard.node_id);
         }
-        shard.publish(Arc::new(image));
+        shard.publish(Arc::new(image), last.next_offset);
         controller.note_applied(&last);
     }
     Ok(())
@@ -74,7 +74,7 @@ async fn apply_next(broker: &Broker) -> Result<bool, LoadError> {
     // without a leader.
     let opening = shard.hosting.lock().await;
     let opened = hosting::open_new(shard, &after, changes.records()).await;
-    shard.publish(Arc::new(after));
+    shard.publish(Arc::new(after), changes.next_offset);
     let removed = notify_features(broker, &before, &changes, opened);
     // Before the next change, which may create partitions with the same names.
     hosting::delete_files(shard, removed).await;

@@ -124,6 +124,16 @@ impl CleanupPolicy {
 }
 
 impl TopicConfig {
+    /// Whether compaction removes the same records under both settings.
+    pub fn compacts_like(&self, other: &Self) -> bool {
+        self.cleanup_policy.compact == other.cleanup_policy.compact
+            && self.min_compaction_lag_ms == other.min_compaction_lag_ms
+            && self.delete_retention_ms == other.delete_retention_ms
+            // Records wait until the archive and the table have them.
+            && self.remote.is_enabled == other.remote.is_enabled
+            && self.table.is_enabled == other.table.is_enabled
+    }
+
     /// The settings of a topic that has none of its own, on this broker.
     pub fn defaults(layers: &BrokerLayers<'_>) -> Self {
         let mut config = Self::of_kafka();

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::entropy;
+use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_model::{Offset, RecordBatch, Timestamp};
 use klamm_storage::{BatchCompaction, CleanerConfig};
 use klamm_tiering::{
@@ -134,6 +135,11 @@ async fn compact(
             written,
             is_map_full,
         } = archive.run(work.run()).await?;
+        // The new objects replace the old ones for good. If they are not used, they are deleted as left behind.
+        if !confirm_metadata(&archiver.shard).await || !partition.config().compacts_like(&config) {
+            partition.local().compacted.set(Some(after));
+            return Ok(());
+        }
         tracing::debug!(partition = %partition.id(), %end, objects = written.len(), "archive compacted");
         removing::delete_later(archiver, partition, reviser.finish(written).await?);
         after.end = end;

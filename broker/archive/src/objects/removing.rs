@@ -7,6 +7,7 @@
 
 use std::rc::Rc;
 
+use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::tasks;
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
@@ -46,7 +47,8 @@ pub(crate) async fn apply_retention(
         return Ok(());
     };
     let beyond = partition.driver().log().size_bytes_from(state.end());
-    let limits = limits(&partition.config(), archiver.shard.checked_wall(), beyond);
+    let config = partition.config();
+    let limits = limits(&config, archiver.shard.checked_wall(), beyond);
     let searched = objects.clone();
     let expired = archive
         .run(async move { searched.expired(limits).await })
@@ -56,7 +58,10 @@ pub(crate) async fn apply_retention(
         true => expired.start.min(state.table_end()),
         false => expired.start,
     };
-    if expired.objects > 0 && start > state.start() {
+    if expired.objects > 0
+        && start > state.start()
+        && still_applies(archiver, partition, &config).await
+    {
         tracing::info!(partition = %partition.id(), objects = expired.objects, bytes = expired.bytes,
             %start, "removing expired records from the archive");
         agree_on_start(archiver, partition, start).await;
@@ -70,6 +75,15 @@ pub(crate) async fn apply_retention(
     }
     local.reviewed.set(Some(archiver.shard.clock.now()));
     Ok(())
+}
+
+/// Whether these are still the topic's settings in the whole cluster. Otherwise the next review decides again.
+async fn still_applies(
+    archiver: &Archiver,
+    partition: &ArchivedPartition,
+    config: &TopicConfig,
+) -> bool {
+    confirm_metadata(&archiver.shard).await && *partition.config() == *config
 }
 
 /// Whether this broker still has objects loaded that the group has removed from the archive.
@@ -103,8 +117,12 @@ pub(crate) async fn clear(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
+    let config = partition.config();
     let _guard = partition.local().revising.lock().await;
     confirm_location(archiver, archive).await?;
+    if !still_applies(archiver, partition, &config).await {
+        return Ok(false);
+    }
     let store = archive.store.clone();
     let group = partition.group();
     let listed = archive.run(async move {

@@ -50,7 +50,7 @@ pub struct Changes {
     /// The offset of each record.
     offsets: Vec<Offset>,
     /// The offset after the last record.
-    pub(super) next_offset: Offset,
+    pub next_offset: Offset,
     /// The image in a snapshot, if the log no longer has the changes before it. `records` then only
     /// describe the differences.
     image: Option<MetadataImage>,

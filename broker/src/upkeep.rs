@@ -3,14 +3,16 @@
 
 pub(crate) mod checkpoints;
 pub(crate) mod replicas;
+mod retention;
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_archive::{Archiver, worker};
+use klamm_archive::worker;
 use klamm_control_plane::controller::{Controller, change, snapshots};
 use klamm_control_plane::coordinator::transactions::settling;
 use klamm_data_plane::counters::history;
+use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::shard::{
     Shard, clocks, disks, hosting, in_sync, links, log_starts, withdrawal,
 };
@@ -69,12 +71,7 @@ pub(crate) fn start(broker: &Rc<Broker>) {
         tasks::spawn(rounds::run(broker.operations.clone()));
         tasks::spawn(outages::watch(broker.operations.clone()));
     }
-    tasks::spawn(repeat(
-        broker.archiver.clone(),
-        config.log.initial_task_delay,
-        config.log.retention_check_interval,
-        apply_retention,
-    ));
+    tasks::spawn(retention::repeat(broker.archiver.clone()));
     tasks::spawn(open_missing(shard.clone()));
     every(repairs::INTERVAL, &broker.repairs, Repairs::start_pending);
     tasks::spawn(checking::in_background(shard.clone()));
@@ -121,11 +118,11 @@ const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Starts a task that repeats some work.
 fn every<T: 'static>(interval: Duration, subject: &Rc<T>, work: fn(&Rc<T>)) {
-    tasks::spawn(repeat(subject.clone(), interval, interval, work));
+    tasks::spawn(repeat(subject.clone(), interval, work));
 }
 
-async fn repeat<T>(subject: Rc<T>, first_after: Duration, interval: Duration, work: fn(&Rc<T>)) {
-    tokio::time::sleep(first_after).await;
+async fn repeat<T>(subject: Rc<T>, interval: Duration, work: fn(&Rc<T>)) {
+    tokio::time::sleep(interval).await;
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -200,42 +197,17 @@ fn note_recovered(shard: &Rc<Shard>) {
     }
 }
 
-/// Drops segments that exceed the retention time or size. Their files are deleted in the
-/// background.
-fn apply_retention(archiver: &Rc<Archiver>) {
-    let shard = &archiver.shard;
+/// Forgets idle producers. Their retries would be taken for new records, so the setting has to be current.
+fn expire_producers(shard: &Rc<Shard>) {
+    let shard = shard.clone();
     let now = shard.checked_wall();
-    for partition in shard.partitions() {
-        let may_delete = archiver.may_delete_locally(&partition) && !partition.keeps_records();
-        let dropped = {
-            let mut driver = partition.driver_mut();
-            driver.forget_old_entries().and_then(|()| match may_delete {
-                true => driver.apply_retention(now),
-                false => Ok(None),
-            })
-        };
-        match dropped {
-            Ok(None) => {}
-            Ok(Some(ticket)) => {
-                let shard = shard.clone();
-                tasks::spawn(async move {
-                    if let Err(error) = shard.drop_segments(&partition, ticket).await {
-                        tracing::error!(partition = %partition.id(), %error, "old segments cannot be deleted");
-                    }
-                });
-            }
-            Err(error) => {
-                tracing::error!(partition = %partition.id(), %error, "retention cannot be applied");
+    tasks::spawn(async move {
+        if confirm_metadata(&shard).await {
+            for partition in shard.partitions() {
+                partition.driver_mut().log_mut().expire_producers(now);
             }
         }
-    }
-}
-
-fn expire_producers(shard: &Rc<Shard>) {
-    let now = shard.checked_wall();
-    for partition in shard.partitions() {
-        partition.driver_mut().log_mut().expire_producers(now);
-    }
+    });
 }
 
 fn sample_latencies(broker: &Rc<Broker>) {

@@ -104,6 +104,7 @@ fn row(record: &journal::Record) -> JournalRow {
                 MetaKind::Noop => "Noop",
                 MetaKind::Membership(_) => "Membership",
                 MetaKind::Archive(_) => "Archive",
+                MetaKind::LogStart(_) => "LogStart",
             },
             vec![
                 ("index", entry.index.0 as i64),

@@ -99,6 +99,8 @@ pub struct Partition {
     /// Whether the replica has caught up after a loss of power since the last call of
     /// `take_recovered`.
     recovered: Cell<bool>,
+    /// Whether the group has deleted records since the last call of `take_start_moved`.
+    start_moved: Cell<bool>,
     /// Set when this replica needs a copy of that replica's log: the entries it lacks no longer
     /// exist. Cleared when read.
     copy_wanted: Cell<Option<ReplicaId>>,
@@ -156,6 +158,7 @@ impl Partition {
             flushing: FlushState::default(),
             leadership: Cell::new(None),
             recovered: Cell::new(false),
+            start_moved: Cell::new(false),
             copy_wanted: Cell::default(),
             starts_told: RefCell::default(),
             awaits_journal: Cell::new(false),
@@ -283,7 +286,11 @@ impl Partition {
 
     /// Whether a turn has anything to do for the partition.
     pub(crate) fn wants_turn(&self) -> bool {
-        if self.waiters.have_news() || self.leadership.get().is_some() || self.recovered.get() {
+        if self.waiters.have_news()
+            || self.leadership.get().is_some()
+            || self.recovered.get()
+            || self.start_moved.get()
+        {
             return true;
         }
         let driver = self.driver.borrow();
@@ -303,6 +310,11 @@ impl Partition {
     /// Whether the replica has caught up after a loss of power since the last call.
     pub(crate) fn take_recovered(&self) -> bool {
         self.recovered.take()
+    }
+
+    /// Whether the group has deleted records since the last call.
+    pub(crate) fn take_start_moved(&self) -> bool {
+        self.start_moved.take()
     }
 
     /// Marks the partition as waiting for the next fsync of the journal. Returns `false` if it was
@@ -407,6 +419,10 @@ impl Partition {
                 Outcome::CommitMoved { .. } => {}
                 Outcome::ArchiveMoved { state } => {
                     tracing::debug!(partition = %self.id, %state, "archived");
+                    self.stirred.notify_waiters();
+                }
+                Outcome::LogStartMoved => {
+                    self.start_moved.set(true);
                     self.stirred.notify_waiters();
                 }
                 Outcome::Recovered => self.recovered.set(true),

@@ -41,6 +41,15 @@ impl Archives {
         !self.uncommitted.is_empty()
     }
 
+    /// Whether a state that is not known to be committed removes records.
+    pub(crate) fn is_shrinking(&self) -> bool {
+        let mut later = self.uncommitted.iter();
+        later.any(|(_, state)| {
+            self.agreed
+                .is_some_and(|agreed| state.start() > agreed.start())
+        })
+    }
+
     /// Called when a state is appended to the log.
     pub(crate) fn push(&mut self, index: LogIndex, state: ArchiveState) {
         self.uncommitted.push_back((index, state));

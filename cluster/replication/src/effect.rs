@@ -75,6 +75,9 @@ pub enum Effect {
     /// The group has agreed on a new state of its archive. The state from before the replica
     /// started is returned by [`Replica::archive`](crate::Replica::archive).
     Archive(ArchiveState),
+    /// The group has agreed to delete the records before this offset. The offset from before the replica started is
+    /// returned by [`Replica::agreed_log_start`](crate::Replica::agreed_log_start).
+    LogStart(Offset),
     /// The batches of a proposal were dropped. The log contains none of them.
     ProposalDropped,
     /// The high watermark has risen: consumers can read below it, and producers get their answers.
@@ -177,6 +180,7 @@ impl std::fmt::Display for Effect {
             Self::Recovered => f.write_str("recovered"),
             Self::Members { index, members } => write!(f, "members #{index} {members}"),
             Self::Archive(state) => write!(f, "archive {state}"),
+            Self::LogStart(offset) => write!(f, "log-start {offset}"),
             Self::ProposalDropped => f.write_str("proposal-dropped"),
             Self::Visible(position) => write!(f, "visible {position}"),
             Self::Commit(position) => write!(f, "commit {position}"),
@@ -191,6 +195,7 @@ fn write_meta(f: &mut std::fmt::Formatter<'_>, meta: &MetaEntry) -> std::fmt::Re
     match &meta.kind {
         MetaKind::Noop => write!(f, " noop#{index}/{term}@{offset}"),
         MetaKind::Archive(state) => write!(f, " archive#{index}/{term}@{offset} {state}"),
+        MetaKind::LogStart(start) => write!(f, " log-start#{index}/{term}@{offset} {start}"),
         MetaKind::Membership(bytes) => {
             write!(f, " members#{index}/{term}@{offset}")?;
             match Members::decode(bytes) {

@@ -2,7 +2,7 @@
 
 use klamm_model::archive::ArchiveState;
 use klamm_model::raft::LogEntry;
-use klamm_model::{LogIndex, RecordBatch};
+use klamm_model::{LogIndex, Offset, RecordBatch};
 
 use crate::{EntryId, Envelope, JournalTicket, Members, ReplicaId};
 
@@ -96,6 +96,9 @@ pub enum Event {
     /// dropped unless [`Replica::can_change_archive`](crate::Replica::can_change_archive); the
     /// caller repeats it.
     Archive(ArchiveState),
+    /// Proposes to delete the records before an offset, which happens once the group has agreed. Silently dropped
+    /// unless this replica leads and the log has no such entry yet; the caller repeats it. Panics beyond the log's end.
+    RaiseLogStart(Offset),
     /// Transfers leadership to another voter, which catches up, syncs its log and stands for
     /// election. Meanwhile proposals are dropped. If there is no new leader within an election
     /// timeout, the old one continues. Ignored by replicas that do not lead.

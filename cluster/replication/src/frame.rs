@@ -8,12 +8,13 @@
 //!                                     2, term 4 B, offset 8 B, length 4 B, bytes: a membership,
 //!                                     3 and its record batch, the first one of a segment,
 //!                                     4 and its record batch, not the first one of a segment,
-//!                                     5, term 4 B, offset 8 B, length 4 B, bytes: an archive state
+//!                                     5, term 4 B, offset 8 B, length 4 B, bytes: an archive state,
+//!                                     6, term 4 B, offset 8 B, a log start offset 8 B
 //! ```
 //!
 //! Format 1 lacks the entry kinds 3 and 4: each replica then decides on its own where segments
-//! begin. Format 3 adds kind 5. A broker that does not know it refuses the message, so a leader
-//! proposes such entries only when all brokers support it.
+//! begin. Format 3 adds kind 5, and later kind 6. A broker that does not know a kind refuses the
+//! message, so a leader proposes such entries only when `klamm.version` allows them.
 //!
 //! Numbers are big-endian, as everywhere in Kafka's protocol. Batches are sent as they are in the
 //! log: they contain their own length, offset and term, and their checksums are verified. Their
@@ -85,6 +86,7 @@ mod entry {
     pub(super) const BEGINS: u8 = 3;
     pub(super) const CONTINUES: u8 = 4;
     pub(super) const ARCHIVE: u8 = 5;
+    pub(super) const LOG_START: u8 = 6;
 }
 
 /// Why bytes from another broker are not a valid message.

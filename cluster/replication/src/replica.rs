@@ -3,6 +3,7 @@
 mod archiving;
 mod changing;
 mod copying;
+mod deleting;
 mod following;
 mod leading;
 mod peers;
@@ -18,6 +19,7 @@ use crate::consensus::{Consensus, Setup, StepOutput};
 use crate::early_election::{CandidateOrder, EarlyElection};
 use crate::election::TICK;
 use crate::log_progress::{Kind, LogProgress};
+use crate::log_starts::LogStarts;
 use crate::outbox::Outbox;
 use crate::patience::Patience;
 use crate::persistence::Persistence;
@@ -76,6 +78,7 @@ pub struct Replica {
     id: ReplicaId,
     configurations: Configurations,
     archives: Archives,
+    log_starts: LogStarts,
     positions: Positions,
     write_queue: WriteQueue,
     persistence: Persistence,
@@ -132,7 +135,7 @@ pub struct ReplicaSettings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Leadership {
     None,
-    /// Elected, but the no-op is not in the journal yet.
+    /// Elected, but the no-op is not in the journal yet, or a deletion before it is not known to be committed.
     Elected {
         noop: LogIndex,
     },
@@ -172,6 +175,9 @@ impl Replica {
             false => Position::START,
         };
         let archives = Archives::restored(restored, known.index.max(hard_state.commit));
+        let before_first = LogIndex(restored.first_index.0 - 1);
+        let committed = known.index.max(hard_state.commit).max(before_first);
+        let log_starts = LogStarts::restored(&restored.log_starts, committed);
         Ok(Self {
             positions: Positions::new(last),
             write_queue: WriteQueue::new(last.index),
@@ -199,6 +205,7 @@ impl Replica {
             next_tick: None,
             configurations,
             archives,
+            log_starts,
             consensus,
             id,
         })
@@ -227,6 +234,7 @@ impl Replica {
             }
             Event::ChangeMembers(wanted) => self.change_members(wanted, effects),
             Event::Archive(state) => self.change_archive(state, effects),
+            Event::RaiseLogStart(offset) => self.raise_log_start(offset, effects),
             Event::TransferLeadership(to) => self.transfer_leadership(to),
             Event::Announce => self.consensus.announce(),
             Event::VisibleWhen(rule) => self.visible_when = rule,
@@ -476,6 +484,7 @@ impl Replica {
         self.positions.push(Position { index, offset });
         self.note_membership(entry);
         self.note_archive(entry);
+        self.note_log_start(entry);
         let kind = match entry {
             LogEntry::Records(_) => Kind::Batch,
             LogEntry::Meta(_) => Kind::Meta,
@@ -578,6 +587,8 @@ impl Replica {
         if commit_moved {
             effects.push(Effect::Commit(self.commit));
             self.announce_archive(effects);
+            self.announce_log_start(effects);
+            self.begin_to_lead(effects);
             self.positions.drop_before(committed);
         }
     }

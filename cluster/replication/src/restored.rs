@@ -5,7 +5,7 @@ use klamm_model::raft::HardState;
 use klamm_model::{LogIndex, Term};
 
 use crate::terms::Terms;
-use crate::{Members, Position};
+use crate::{LogStart, Members, Position};
 
 /// Journal and log of a replica. All of it must be fsynced before the replica is created, because
 /// raft-rs considers everything that it finds as persisted.
@@ -28,6 +28,8 @@ pub struct RestoredState {
     pub memberships: Vec<(LogIndex, Members)>,
     /// The archive entries, ascending, including at least the last one from before `first_index`.
     pub archives: Vec<(LogIndex, ArchiveState)>,
+    /// The entries with log start offsets, ascending, including the last one from before `first_index`.
+    pub log_starts: Vec<LogStart>,
 }
 
 /// Why log and journal are inconsistent: they do not belong together, or one of them is damaged.
@@ -77,6 +79,7 @@ impl RestoredState {
             members: Members::default(),
             memberships: Vec::new(),
             archives: Vec::new(),
+            log_starts: Vec::new(),
         }
     }
 

@@ -60,6 +60,8 @@ pub enum MetaKind {
     Membership(Bytes),
     /// A new archive state.
     Archive(ArchiveState),
+    /// A new log start offset: the records before it are deleted. It is at most the entry's own offset.
+    LogStart(Offset),
 }
 
 /// The state that Raft must keep across restarts, in addition to the entries.

@@ -174,17 +174,22 @@ impl GroupState {
     }
 
     /// Removes entries without records before `first_index`. Keeps all membership changes, since
-    /// they are few and needed to compute the current members, and the last archive state.
+    /// they are few and needed to compute the current members, the last archive state, and the last log start offset.
     fn forget_metas_before(&mut self, first_index: LogIndex) {
         let is_before = |meta: &MetaEntry| meta.index < first_index;
-        let of_archive = |meta: &&MetaEntry| matches!(meta.kind, MetaKind::Archive(_));
-        let before = self.metas.iter().filter(|meta| is_before(meta));
-        let last = before.filter(of_archive).map(|meta| meta.index).next_back();
+        let last_before = |is_wanted: fn(&MetaKind) -> bool| {
+            let mut metas = self.metas.iter();
+            let last = metas.rfind(|meta| is_before(meta) && is_wanted(&meta.kind));
+            last.map(|meta| meta.index)
+        };
+        let last_archive = last_before(|kind| matches!(kind, MetaKind::Archive(_)));
+        let last_start = last_before(|kind| matches!(kind, MetaKind::LogStart(_)));
         self.metas.retain(|meta| match meta.kind {
             _ if !is_before(meta) => true,
             MetaKind::Noop => false,
             MetaKind::Membership(_) => true,
-            MetaKind::Archive(_) => Some(meta.index) == last,
+            MetaKind::Archive(_) => Some(meta.index) == last_archive,
+            MetaKind::LogStart(_) => Some(meta.index) == last_start,
         });
     }
 

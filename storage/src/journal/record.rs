@@ -83,6 +83,7 @@ const COPY_PLACED: u8 = 11;
 const NOOP: u8 = 0;
 const MEMBERSHIP: u8 = 1;
 const ARCHIVE: u8 = 2;
+const LOG_START: u8 = 3;
 
 impl Record {
     pub(crate) fn group(&self) -> GroupId {
@@ -354,6 +355,10 @@ fn put_meta(bytes: &mut Vec<u8>, entry: &MetaEntry) {
             bytes.put_u8(ARCHIVE);
             bytes.put_slice(&state.encode());
         }
+        MetaKind::LogStart(offset) => {
+            bytes.put_u8(LOG_START);
+            bytes.put_i64(offset.get());
+        }
     }
 }
 
@@ -366,6 +371,7 @@ fn take_meta(bytes: &mut &[u8]) -> Option<MetaEntry> {
             NOOP => MetaKind::Noop,
             MEMBERSHIP => MetaKind::Membership(take_rest(bytes)),
             ARCHIVE => MetaKind::Archive(ArchiveState::decode(&take_rest(bytes)).ok()?),
+            LOG_START => MetaKind::LogStart(take_offset(bytes)?),
             _ => return None,
         },
     })

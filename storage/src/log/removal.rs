@@ -125,12 +125,7 @@ impl Log {
         rolls: bool,
     ) -> Result<Option<DeleteTicket>, AppendError> {
         self.online()?;
-        let mut count = self.count_deletable(now, bound);
-        // If an append is in progress, the active segment is about to get newer records.
-        if count == self.segments.len() && (!rolls || self.has_pending_entries()) {
-            count -= 1;
-        }
-        count = count.min(self.before_swap());
+        let count = self.count_expired(now, bound, rolls);
         if count == 0 {
             return Ok(None);
         }
@@ -139,6 +134,22 @@ impl Log {
         }
         let start = self.log_start.max(self.segments[count].base_offset());
         self.drop_front(count, start).map(Some)
+    }
+
+    /// The log start offset that [`apply_retention`](Self::apply_retention) would leave.
+    pub fn start_after_retention(&self, now: Timestamp, bound: Offset, rolls: bool) -> Offset {
+        let first_kept = self.segments.get(self.count_expired(now, bound, rolls));
+        let start = first_kept.map_or(self.log_end_offset(), Segment::base_offset);
+        start.max(self.log_start)
+    }
+
+    fn count_expired(&self, now: Timestamp, bound: Offset, rolls: bool) -> usize {
+        let mut count = self.count_deletable(now, bound);
+        // If an append is in progress, the active segment is about to get newer records.
+        if count == self.segments.len() && (!rolls || self.has_pending_entries()) {
+            count -= 1;
+        }
+        count.min(self.before_swap())
     }
 
     /// Counts the segments to delete, as Kafka's `UnifiedLog.deleteOldSegments` does.
@@ -187,6 +198,35 @@ impl Log {
         }
         let count = self.segment_of(before.min(bound)).min(self.before_swap());
         self.drop_front(count, before).map(Some)
+    }
+
+    /// Raises the log start offset in memory, because a committed entry of this log says so. That needs no room on the
+    /// disk, and the entry does it again after a restart. Panics beyond the log end offset.
+    pub fn raise_start(&mut self, before: Offset) {
+        assert!(
+            before <= self.log_end_offset(),
+            "only existing records are deleted"
+        );
+        self.log_start = self.log_start.max(before);
+        if self.epochs.truncate_from_start(self.log_start) {
+            self.are_epochs_outdated = true;
+        }
+    }
+
+    /// Removes the segments that lie completely below the log start offset and end at or before `bound` (the last
+    /// committed offset).
+    pub fn drop_deleted_segments(
+        &mut self,
+        bound: Offset,
+    ) -> Result<Option<DeleteTicket>, AppendError> {
+        self.online()?;
+        match self
+            .segment_of(self.log_start.min(bound))
+            .min(self.before_swap())
+        {
+            0 => Ok(None),
+            count => self.drop_front(count, self.log_start).map(Some),
+        }
     }
 
     /// Stops offering the segments that end at or before `bound` as Raft entries, and drops the entries

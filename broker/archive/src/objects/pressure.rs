@@ -11,9 +11,10 @@
 use std::rc::Rc;
 
 use klamm_data_plane::partition::Partition;
+use klamm_data_plane::shard::confirmation::confirm_metadata;
+use klamm_data_plane::shard::log_starts::{self, DeletedOn};
 use klamm_data_plane::tasks;
 
-use super::deleting::delete_from_disk;
 use crate::state::Archiver;
 pub use crate::state::disk_pressure::Pressure;
 
@@ -76,7 +77,12 @@ fn update_pressures(archiver: &Archiver) {
 }
 
 async fn free_space(archiver: &Rc<Archiver>) {
-    if !archiver.pressures.is_any() {
+    let is_pressed = |partition: &Rc<Partition>| on(archiver, partition) != Pressure::None;
+    if !archiver.pressures.is_any() || !archiver.shard.partitions().iter().any(is_pressed) {
+        return;
+    }
+    // An operator may have switched the archive off meanwhile, so that the disks have the only copies.
+    if !confirm_metadata(&archiver.shard).await {
         return;
     }
     for partition in archiver.shard.partitions() {
@@ -127,7 +133,8 @@ async fn drop_oldest(archiver: &Rc<Archiver>, partition: &Rc<Partition>) {
         (start, driver.log().closed_segment_end(start, committed))
     };
     let Some(end) = oldest else { return };
-    if delete_from_disk(archiver, partition, end).await.is_ok() {
+    let deleting = log_starts::delete_before(&archiver.shard, partition, end, DeletedOn::Leaders);
+    if deleting.await.is_ok() {
         let count = u64::try_from(end.since(start)).unwrap_or(0);
         archiver.shard.counters().archive_dropped_records.add(count);
         tracing::error!(partition = %partition.id(), from = %start, to = %end,

@@ -46,7 +46,7 @@ impl Partition {
         }
     }
 
-    /// Waits for `time`, or until the partition is closed or its archive state has changed.
+    /// Waits for `time`, or until the partition is closed or its archive state or log start offset has changed.
     pub async fn linger(&self, time: Duration) {
         let stirred = self.stirred.notified();
         if !self.is_deleted() {

@@ -15,7 +15,7 @@ use klamm_partition::{AppendOrigin, StageError, StagedBatch};
 use klamm_protocol::ErrorCode;
 use tokio::sync::oneshot;
 
-use super::Shard;
+use super::{Shard, log_starts};
 use crate::counters::meter::Marks;
 use crate::counters::traffic::COMPRESSIBLE_BYTES_MIN;
 use crate::partition::acks::AckTarget;
@@ -143,6 +143,9 @@ impl Shard {
         for partition in &touched {
             self.resume_ticking(partition);
             self.report_leadership(partition);
+            if partition.take_start_moved() {
+                log_starts::drop_deleted_segments(self, partition);
+            }
             self.sync_journal_when_due(partition);
             self.sync_when_due(partition, now);
             Self::write_back_when_due(partition);

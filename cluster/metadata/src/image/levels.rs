@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 /// exchange.
 pub const KLAMM_VERSION: &str = "klamm.version";
 /// The highest level of [`KLAMM_VERSION`] that this broker supports.
-pub const KLAMM_VERSION_LEVEL: u16 = 19;
+pub const KLAMM_VERSION_LEVEL: u16 = 20;
 /// The level of [`KLAMM_VERSION`] that introduced unclean elections.
 pub const UNCLEAN_ELECTIONS_LEVEL: u16 = 2;
 /// The level of [`KLAMM_VERSION`] that introduced snapshots in the metadata log, and the claim of an
@@ -68,6 +68,9 @@ pub const RELAY_LEVEL: u16 = 18;
 /// The level of [`KLAMM_VERSION`] from which on topics can validate schema ids, and tables decode the format of Glue's
 /// registry. An older leader would accept any record, and would write such values to the error table.
 pub const SCHEMAS_LEVEL: u16 = 19;
+/// The level of [`KLAMM_VERSION`] from which on log start offsets are entries of the partitions' logs. An older broker
+/// could neither receive such an entry nor open a journal with one.
+pub const LOG_STARTS_LEVEL: u16 = 20;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

@@ -120,6 +120,10 @@ impl PartitionDriver {
                 self.archive = Some(state);
                 outcomes.push(Outcome::ArchiveMoved { state });
             }
+            Effect::LogStart(offset) => {
+                self.log.raise_start(offset);
+                outcomes.push(Outcome::LogStartMoved);
+            }
             Effect::ProposalDropped => self.drop_staged(outcomes),
             Effect::Visible(position) => self.visible_moved(position, outcomes),
             Effect::Commit(position) => {

@@ -3,7 +3,7 @@
 use klamm_model::raft::MetaKind;
 use klamm_model::{LeaderEpoch, LogIndex, Offset, Timestamp};
 use klamm_replication::{
-    Members, Position, Replica, ReplicaId, ReplicaSettings, RestoredState, VisibleWhen,
+    LogStart, Members, Position, Replica, ReplicaId, ReplicaSettings, RestoredState, VisibleWhen,
 };
 use klamm_storage::{AppendError, Log, LogConfig};
 
@@ -92,6 +92,8 @@ impl PartitionDriver {
         sending.members_changed(params.replica, replica.members());
         let watermarks = Watermarks::new(replica.visible(), replica.commit());
         log.committed(watermarks.commit.offset);
+        // A damaged log may end before its entries say.
+        log.raise_start(replica.agreed_log_start().min(log.log_end_offset()));
         Ok(Self {
             staging: StagingArea::new(replica.last()),
             intake: Intake::Own,
@@ -146,11 +148,16 @@ pub(crate) fn restored(log: &mut Log, first: Members) -> Result<RestoredState, O
     let mut terms = Vec::new();
     let mut memberships = Vec::new();
     let mut archives = Vec::new();
+    let mut log_starts = Vec::new();
     for meta in log.metas() {
         match &meta.kind {
             MetaKind::Noop => terms.push((meta.term, meta.index)),
             MetaKind::Membership(bytes) => memberships.push((meta.index, Members::decode(bytes)?)),
             MetaKind::Archive(state) => archives.push((meta.index, *state)),
+            MetaKind::LogStart(offset) => log_starts.push(LogStart {
+                index: meta.index,
+                offset: *offset,
+            }),
         }
     }
     Ok(RestoredState {
@@ -165,5 +172,6 @@ pub(crate) fn restored(log: &mut Log, first: Members) -> Result<RestoredState, O
         members,
         memberships,
         archives,
+        log_starts,
     })
 }

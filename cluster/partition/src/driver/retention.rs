@@ -1,15 +1,90 @@
-//! Deletes the oldest records, but only what is committed and, if the topic is archived, in the
+//! Deletes the oldest records. Retention deletes only what is committed and, if the topic is archived, in the
 //! archive.
+//!
+//! The leader [proposes](PartitionDriver::propose_log_start) each new log start offset to its group.
+//! [`apply_retention`](PartitionDriver::apply_retention) and [`delete_records`](PartitionDriver::delete_records) act
+//! on this replica alone. They are for clusters with older brokers, and for followers with a full disk.
 
-use klamm_model::{Offset, Timestamp};
+use klamm_model::{Instant, Offset, Timestamp};
+use klamm_replication::{Event, Replica, ReplicaId};
 use klamm_storage::{AppendError, DeleteTicket};
 
-use super::PartitionDriver;
+use super::{Outcome, PartitionDriver};
 
-/// The entries without records that are kept for followers, at least. Each archived object has two.
+/// The entries without records that are kept for followers, at least. Each archived object has two, and each
+/// deletion one.
 const METAS_KEPT: usize = 1_024;
 
 impl PartitionDriver {
+    /// The log start offset that the group has agreed on, as far as this replica knows.
+    pub fn agreed_log_start(&self) -> Offset {
+        self.replica
+            .get()
+            .map_or(Offset::ZERO, Replica::agreed_log_start)
+    }
+
+    /// See [`Replica::proposed_log_start`].
+    pub fn proposed_log_start(&self) -> Offset {
+        self.replica
+            .get()
+            .map_or(Offset::ZERO, Replica::proposed_log_start)
+    }
+
+    /// See [`Replica::knows_log_start`].
+    pub fn knows_log_start(&self, follower: ReplicaId) -> bool {
+        self.replica
+            .get()
+            .is_some_and(|replica| replica.knows_log_start(follower))
+    }
+
+    /// See [`Replica::is_elected`].
+    pub fn is_elected(&self) -> bool {
+        self.replica.get().is_some_and(Replica::is_elected)
+    }
+
+    /// The log start offset that this replica's settings ask for.
+    pub fn start_after_retention(&self, wall: Timestamp) -> Offset {
+        self.log
+            .start_after_retention(wall, self.removable_before(), self.is_at_rest())
+    }
+
+    /// Proposes to delete the records before an offset. Has no effect unless this replica leads; the caller repeats
+    /// it. Panics if `before` is beyond the log end.
+    pub fn propose_log_start(
+        &mut self,
+        now: Instant,
+        wall: Timestamp,
+        before: Offset,
+        outcomes: &mut Vec<Outcome>,
+    ) {
+        // Followers end a segment whose records are all deleted. So the next batch must begin one here, too, even if
+        // it comes before the commit. A full disk is no reason to keep the records, and a failed one is noticed below.
+        if self.is_leader() && before == self.log.log_end_offset() {
+            self.end_segment(wall).ok();
+        }
+        self.notice_log(now, outcomes);
+        self.step(now, Event::RaiseLogStart(before), outcomes);
+    }
+
+    /// Drops the segments that have only deleted records.
+    ///
+    /// # Errors
+    /// As for [`apply_retention`](Self::apply_retention).
+    pub fn drop_deleted_segments(
+        &mut self,
+        wall: Timestamp,
+    ) -> Result<Option<DeleteTicket>, AppendError> {
+        if self.log.log_start_offset() == self.log.log_end_offset() {
+            match self.end_segment(wall) {
+                // Dropping the other segments makes room for the next attempt.
+                Ok(_) | Err(AppendError::NoSpace(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        self.log
+            .drop_deleted_segments(self.watermarks.commit.offset)
+    }
+
     /// Drops old entries without records, which would otherwise stay in memory as long as the records
     /// around them stay on the disk.
     ///
@@ -17,12 +92,14 @@ impl PartitionDriver {
     /// As for [`apply_retention`](Self::apply_retention).
     pub fn forget_old_entries(&mut self) -> Result<(), AppendError> {
         let metas = self.log.metas();
-        let (Some(archive), Some(kept)) = (self.archive, metas.len().checked_sub(METAS_KEPT))
-        else {
+        let Some(kept) = metas.len().checked_sub(METAS_KEPT) else {
             return Ok(());
         };
         // Segments that wait for the archive keep their indexes.
-        let bound = metas[kept].at_offset.min(archive.end());
+        let archived = self
+            .archive
+            .map_or(self.log.log_end_offset(), |archive| archive.end());
+        let bound = metas[kept].at_offset.min(archived);
         self.log
             .forget_entries(bound.min(self.watermarks.commit.offset))
     }

@@ -15,6 +15,7 @@ use klamm_storage::{Crash, Disk, Fault, LogDir, MemDisk, OpenLogError};
 use super::*;
 
 mod archive;
+mod deleting;
 mod giving_way;
 mod group;
 mod loading;

@@ -150,6 +150,9 @@ pub enum Outcome {
         /// The last committed entry.
         index: LogIndex,
     },
+    /// The group has deleted records, which can no longer be read.
+    /// [`drop_deleted_segments`](super::PartitionDriver::drop_deleted_segments) frees their space.
+    LogStartMoved,
     /// This replica leads, and batches may be staged.
     BecameLeader {
         /// The leader epoch, which is the term as clients see it.

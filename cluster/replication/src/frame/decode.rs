@@ -185,6 +185,10 @@ impl Reader {
             entry::ARCHIVE => {
                 MetaKind::Archive(ArchiveState::decode(&self.bytes.try_split_u32()?)?)
             }
+            entry::LOG_START => {
+                let offset = Offset::checked(self.bytes.try_get_i64()?);
+                MetaKind::LogStart(offset.ok_or(FrameError::Number("log start offset"))?)
+            }
             unknown => return Err(FrameError::Kind(unknown)),
         };
         Ok(LogEntry::Meta(MetaEntry {

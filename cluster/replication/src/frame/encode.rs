@@ -158,6 +158,7 @@ fn put_entry(out: &mut impl Sink, entry: &LogEntry, format: Format) {
                 MetaKind::Noop => entry::NOOP,
                 MetaKind::Membership(_) => entry::MEMBERSHIP,
                 MetaKind::Archive(_) => entry::ARCHIVE,
+                MetaKind::LogStart(_) => entry::LOG_START,
             };
             out.put_slice(&[kind]);
             put_term(out, meta.term);
@@ -166,6 +167,7 @@ fn put_entry(out: &mut impl Sink, entry: &LogEntry, format: Format) {
                 MetaKind::Noop => {}
                 MetaKind::Membership(members) => put_sized(out, members),
                 MetaKind::Archive(state) => put_sized(out, &state.encode()),
+                MetaKind::LogStart(offset) => out.put_slice(&offset.get().to_be_bytes()),
             }
         }
     }

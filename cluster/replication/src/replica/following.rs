@@ -151,6 +151,7 @@ impl Replica {
             self.change_electorate();
         }
         self.archives.truncate(end.index);
+        self.log_starts.truncate(end.index);
         self.written.truncate(end.index);
         self.persistence.truncate(end.index);
         self.outbox.truncate(end.index);
@@ -207,6 +208,7 @@ fn is_decodable(entry: &LogEntry) -> bool {
     match entry {
         LogEntry::Meta(entry) => match &entry.kind {
             MetaKind::Noop | MetaKind::Archive(_) => true,
+            MetaKind::LogStart(offset) => *offset <= entry.at_offset,
             MetaKind::Membership(bytes) => Members::decode(bytes).is_ok(),
         },
         LogEntry::Records(_) => true,

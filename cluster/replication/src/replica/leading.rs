@@ -68,11 +68,17 @@ impl Replica {
     }
 
     /// Completes the election once the no-op is in the journal. Batches can follow then.
+    ///
+    /// The previous leader may have acknowledged a deletion that is in this log, but not known to be committed. This
+    /// replica then waits for the commit of its no-op, or it would serve the deleted records until then.
     pub(super) fn begin_to_lead(&mut self, effects: &mut Vec<Effect>) {
         let Leadership::Elected { noop } = self.leadership else {
             return;
         };
-        if self.written.reached() >= noop && self.consensus.is_leader() {
+        if self.written.reached() >= noop
+            && self.consensus.is_leader()
+            && !self.may_have_missed_deletion()
+        {
             self.leadership = Leadership::Leading;
             self.last_led = Some(self.consensus.term());
             let Position { offset, .. } = self.positions.at(noop);

@@ -46,6 +46,7 @@ impl Replica {
             | Event::Propose { .. }
             | Event::ChangeMembers(_)
             | Event::Archive(_)
+            | Event::RaiseLogStart(_)
             | Event::TransferLeadership(_)
             | Event::Announce => true,
             // Before falling asleep, everything was written and fsynced, so all entries are visible

@@ -98,6 +98,7 @@ fn append() -> impl Strategy<Value = (PeerMessage, Vec<LogEntry>)> {
                     kind: match kind {
                         0 => MetaKind::Noop,
                         1 => MetaKind::Membership(Bytes::from_static(b"members")),
+                        _ if offset.get() % 2 == 0 => MetaKind::LogStart(offset),
                         _ => MetaKind::Archive(ArchiveState::beginning_at(offset)),
                     },
                 }),

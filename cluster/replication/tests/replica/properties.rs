@@ -156,6 +156,7 @@ impl World {
             members: alone(),
             memberships: Vec::new(),
             archives: Vec::new(),
+            log_starts: Vec::new(),
         }
     }
 
@@ -194,6 +195,7 @@ impl World {
             | Effect::Truncate { .. }
             | Effect::Members { .. }
             | Effect::Archive(_)
+            | Effect::LogStart(_)
             | Effect::Recovered
             | Effect::Flush => unreachable!("a lone voter"),
         }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_data_plane::shard::log_starts;
+use klamm_data_plane::shard::log_starts::{self, DeletedOn};
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 use klamm_tiering::{
     ArchivedObject, BatchFilter, ObjectName, PartitionArchive, RewriteError, StoreError,
@@ -16,7 +16,6 @@ use klamm_tiering::{
 
 use super::error::ErasureError;
 use super::selection::{FilteredBatch, Selection};
-use crate::objects::deleting::delete_from_disk;
 use crate::objects::removing;
 use crate::objects::revising::{Reviser, RevisionError};
 use crate::state::table_progress::has_table;
@@ -231,12 +230,14 @@ impl<'a> RecordSearch<'a> {
         // 3. Delete the segments on all replicas. As long as they exist, the records could be archived again.
         if is_on_disk {
             self.check_archive_covers_log_start()?;
-            delete_from_disk(self.archiver, self.partition, end)
-                .await
-                .map_err(ErasureError::Disks)?;
-            log_starts::await_followers(&self.archiver.shard, self.partition, end)
-                .await
-                .map_err(ErasureError::Disks)?;
+            log_starts::delete_before(
+                &self.archiver.shard,
+                self.partition,
+                end,
+                DeletedOn::AllInSync,
+            )
+            .await
+            .map_err(ErasureError::Disks)?;
         }
 
         // 4. Rewrite the archived objects. They are searched again, because step 2 may have added some.

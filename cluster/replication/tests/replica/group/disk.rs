@@ -151,6 +151,7 @@ impl Disk {
             members: self.first.clone(),
             memberships: self.metas.iter().filter_map(membership).collect(),
             archives: self.metas.iter().filter_map(archive).collect(),
+            log_starts: Vec::new(),
         }
     }
 
@@ -187,7 +188,7 @@ impl Disk {
 pub(super) fn membership(meta: &MetaEntry) -> Option<(LogIndex, Members)> {
     match &meta.kind {
         MetaKind::Membership(bytes) => Some((meta.index, Members::decode(bytes).unwrap())),
-        MetaKind::Noop | MetaKind::Archive(_) => None,
+        MetaKind::Noop | MetaKind::Archive(_) | MetaKind::LogStart(_) => None,
     }
 }
 
@@ -195,6 +196,6 @@ pub(super) fn membership(meta: &MetaEntry) -> Option<(LogIndex, Members)> {
 pub(super) fn archive(meta: &MetaEntry) -> Option<(LogIndex, ArchiveState)> {
     match &meta.kind {
         MetaKind::Archive(state) => Some((meta.index, *state)),
-        MetaKind::Noop | MetaKind::Membership(_) => None,
+        MetaKind::Noop | MetaKind::Membership(_) | MetaKind::LogStart(_) => None,
     }
 }

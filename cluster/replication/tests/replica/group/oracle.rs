@@ -40,7 +40,7 @@ impl From<&LogEntry> for Fact {
                 LogEntry::Meta(MetaEntry { kind, .. }) => match kind {
                     MetaKind::Membership(bytes) => Some(bytes.clone()),
                     MetaKind::Archive(state) => Some(state.encode()),
-                    MetaKind::Noop => None,
+                    MetaKind::Noop | MetaKind::LogStart(_) => None,
                 },
             },
         }

@@ -193,6 +193,7 @@ impl<'a> World<'a> {
                 self.oracles[node.known].commits(node.term(), &node.log[new]);
             }
             Effect::Archive(state) => self.check_archive(at, state),
+            Effect::LogStart(_) => unreachable!("no deletion is proposed"),
             Effect::TakeCopy { .. } => unreachable!("no log is shortened"),
             Effect::LostLeadership { .. } | Effect::ProposalDropped => {}
         }

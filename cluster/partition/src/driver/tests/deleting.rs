@@ -1,0 +1,75 @@
+//! Tests the deletion of records through the log.
+
+use klamm_model::Offset;
+
+use super::group::{Group, id, voters};
+use super::*;
+
+fn propose(group: &mut Group, leader: usize, before: i64) {
+    let driver = group.driver(leader);
+    driver.propose_log_start(NOW, WALL, Offset::new(before), &mut Vec::new());
+}
+
+fn start(group: &mut Group, at: usize) -> i64 {
+    group.driver(at).log_start_offset().get()
+}
+
+#[test]
+fn records_are_deleted_only_when_a_majority_has_the_entry() {
+    let mut group = Group::of_voters(3);
+    group.produce(0, 10);
+    propose(&mut group, 0, 4);
+    turn(group.driver(0));
+    assert_eq!(start(&mut group, 0), 0);
+    group.exchange();
+    group.announce();
+    assert_eq!([0, 1, 2].map(|at| start(&mut group, at)), [4; 3]);
+    assert!(group.driver(0).knows_log_start(id(2)));
+}
+
+#[test]
+fn a_follower_deletes_nothing_by_itself() {
+    let mut group = Group::of_voters(3);
+    group.produce(0, 10);
+    propose(&mut group, 1, 4);
+    group.exchange();
+    group.announce();
+    assert_eq!([0, 1, 2].map(|at| start(&mut group, at)), [0; 3]);
+}
+
+#[test]
+fn a_new_leader_knows_a_deletion_of_which_it_missed_the_commit() {
+    let mut group = Group::of_voters(3);
+    group.produce(0, 10);
+    propose(&mut group, 0, 4);
+    group.exchange();
+    assert_eq!([0, 1].map(|at| start(&mut group, at)), [4, 0]);
+    group.elect(1, 0);
+    assert_eq!(start(&mut group, 1), 4);
+}
+
+#[test]
+fn a_new_replica_that_gets_single_entries_deletes_the_same_records() {
+    let mut group = Group::new(&[LogConfig::default(), LogConfig::default()]);
+    group.produce(0, 10);
+    propose(&mut group, 0, 4);
+    group.exchange();
+    group.change_members(0, voters(&[0]).with_learners([id(1)]));
+    group.announce();
+    assert_eq!(start(&mut group, 1), 4);
+}
+
+#[test]
+fn replicas_have_the_same_segments_after_all_records_were_deleted() {
+    let mut group = Group::of_voters(3);
+    group.produce(0, 10);
+    propose(&mut group, 0, 10);
+    group.produce(0, 2);
+    group.announce();
+    for at in 0..3 {
+        let dropped = group.driver(at).drop_deleted_segments(WALL).unwrap();
+        dropped.unwrap().run().unwrap();
+        assert_eq!(group.segments(at), group.segments(0));
+    }
+    assert_eq!(group.segments(0)[0].0, "00000000000000000010.log");
+}

@@ -14,7 +14,7 @@ use klamm_control_plane::coordinator::transactions::settling;
 use klamm_data_plane::counters::history;
 use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::shard::{
-    Shard, clocks, disks, hosting, in_sync, links, log_starts, withdrawal,
+    Shard, clocks, disks, hosting, in_sync, lease, links, log_starts, withdrawal,
 };
 use klamm_data_plane::tasks;
 use klamm_maintenance::cleaner;
@@ -29,7 +29,7 @@ use crate::broker::Broker;
 use crate::registry;
 use crate::zone_traffic;
 
-/// Starts to tick the replicas. This comes before all other tasks: without the votes of others
+/// Starts to tick the replicas, and to compare topics with other brokers. This comes before all other tasks: without the votes of others
 /// there is no metadata to start with.
 pub(crate) fn start_ticking(shard: &Rc<Shard>) {
     let interval = match shard.peers.is_alone() {
@@ -37,6 +37,9 @@ pub(crate) fn start_ticking(shard: &Rc<Shard>) {
         false => TICK_INTERVAL,
     };
     every(interval, shard, Shard::tick_replicas);
+    if !shard.peers.is_alone() {
+        tasks::spawn(lease::renew(shard.clone()));
+    }
 }
 
 /// Starts the tasks; they end with the runtime.

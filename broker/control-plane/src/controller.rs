@@ -11,6 +11,7 @@
 pub mod catching_up;
 mod completions;
 pub mod confirming;
+mod deletions;
 mod duties;
 pub mod forced;
 pub mod internal_topics;
@@ -43,6 +44,7 @@ use klamm_partition::AppendOrigin;
 use klamm_protocol::ErrorCode;
 use tokio::sync::{Mutex, MutexGuard, Notify};
 
+use self::deletions::Deletions;
 use self::load::{read_changes, read_snapshot};
 use self::producer_ids::ProducerIds;
 use self::snapshots::Snapshots;
@@ -63,6 +65,7 @@ pub struct Controller {
     table_checks: TableChecks,
     changing: Mutex<()>,
     completions: completions::Completions,
+    deletions: Deletions,
     /// The limits of replicas in the brokers' last reports.
     pub reported_replicas_max: RefCell<BTreeMap<BrokerId, usize>>,
     /// When this broker began to serve, as the controller or not.
@@ -112,6 +115,7 @@ impl Controller {
             table_checks,
             changing: Mutex::new(()),
             completions: completions::Completions::default(),
+            deletions: Deletions::default(),
             reported_replicas_max: RefCell::default(),
             leaving: RefCell::default(),
             advanced: Notify::new(),
@@ -141,6 +145,7 @@ impl Controller {
     pub fn note_read(&self, changes: &Changes) {
         self.applied.set(changes.next_offset);
         self.snapshots.note_read(changes);
+        self.deletions.note_read(changes);
     }
 
     /// Wakes the tasks that wait until the image holds these changes.
@@ -254,11 +259,17 @@ fn carry_out<'a>(
                 false => Err(ErrorCode::NotController),
             };
         }
+        if deletions::creates_topic(&records) {
+            controller.deletions.complete(&controller.shard).await?;
+        }
         let last = commit(controller, &records, epoch).await?;
         controller.applied(last.plus(1)).await;
         drop(changing);
         if !controller.shard.peers.is_alone() {
             requests::await_spread(controller, last.plus(1)).await;
+        }
+        if deletions::deletes_topic(&records) {
+            controller.deletions.complete(&controller.shard).await?;
         }
         Ok(())
     })

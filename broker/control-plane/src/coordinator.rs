@@ -125,7 +125,12 @@ impl Coordinators {
 
     /// Hands a request to the group's coordinator. `respond` is called once, now or later.
     pub fn request(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
-        if lost_cluster::is_awaited(&self.shard) {
+        // An offset for a new topic would be stored for the deleted one with its name, and be removed with that.
+        let commits = matches!(
+            request,
+            Request::OffsetCommit(_) | Request::TxnOffsetCommit(_)
+        );
+        if lost_cluster::is_awaited(&self.shard) || commits && !self.shard.has_lease_on_all() {
             return respond(request.refused(GroupError::CoordinatorNotAvailable));
         }
         self.request_always(request, respond);

@@ -197,6 +197,12 @@ impl Peers {
         self.link(broker).is_some_and(|link| link.is_silent())
     }
 
+    /// Whether a broker's process is known not to run, because the last attempt to connect was refused, or its name is
+    /// unknown.
+    pub(crate) fn is_down(&self, broker: BrokerId) -> bool {
+        self.link(broker).is_some_and(|link| link.is_refused())
+    }
+
     /// The state of the links to all other brokers.
     pub fn link_states(&self) -> Vec<(BrokerId, LinkState)> {
         let links = self.links.borrow();
@@ -455,6 +461,11 @@ impl Peers {
     /// Forgets the leaders of a deleted topic.
     pub fn forget_topic(&self, topic_id: TopicId) {
         self.leaders.borrow_mut().forget_topic(topic_id);
+    }
+
+    /// Ends all [waits for a change](Self::wait_for_change), because a broker has reported something else.
+    pub(crate) fn note_change(&self) {
+        self.changed.notify_waiters();
     }
 
     /// Waits until a leader becomes known, a connection is made or lost, or `limit` has passed.

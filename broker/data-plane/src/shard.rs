@@ -19,6 +19,7 @@ pub mod incomplete;
 mod journals;
 pub mod leaders;
 pub mod leadership;
+pub mod lease;
 pub mod links;
 pub mod log_starts;
 pub mod lost_cluster;
@@ -56,6 +57,7 @@ use self::electors::Electors;
 use self::events::{Events, PartitionEvent};
 use self::hosting::HostingState;
 use self::journals::Journals;
+use self::lease::Lease;
 use self::links::Links;
 use self::lost_cluster::LostCluster;
 use self::relay::{Relay, RelayStore};
@@ -142,6 +144,7 @@ pub struct Shard {
     withdrawal_causes: RefCell<Vec<withdrawal::Cause>>,
     relay: Relay,
     links: Links,
+    lease: Lease,
     /// The brokers with which this one takes part in elections.
     pub electors: RefCell<Electors>,
     clocks: Clocks,
@@ -218,6 +221,7 @@ impl Shard {
             withdrawal_causes: RefCell::default(),
             relay: Relay::new(&parts.config.relay, parts.relay_store),
             links: Links::default(),
+            lease: Lease::default(),
             electors: RefCell::default(),
             clocks: Clocks::default(),
             events: Events::default(),
@@ -255,6 +259,7 @@ impl Shard {
     pub fn publish(&self, image: Arc<MetadataImage>, end: Offset) {
         self.image.replace(image);
         self.image_end.set(end);
+        self.review_lease();
     }
 
     /// The partitions of all topics at this moment. The list does not change while the caller

@@ -50,7 +50,7 @@ pub(crate) fn ask(call: Call, request: Request, respond: impl FnOnce(Call, Reply
     }
 }
 
-/// Continues with a request once mirrors have decided about its group. Later requests of the connection wait.
+/// Continues with a request once mirrors, or the lease, admit it. Later requests of the connection wait.
 pub(crate) fn after<T>(
     call: Call,
     admission: impl Future<Output = T> + 'static,

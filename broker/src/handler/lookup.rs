@@ -84,6 +84,8 @@ pub(crate) fn of_topic(
     if let Some(partition) = topic.partition(index) {
         return match partition.driver().offline() {
             Some(reason) => Err(errors::of_offline(reason)),
+            // The client may mean a new topic with the same name.
+            None if !shard.has_lease_on(topic.id) => Err(ErrorCode::NotLeaderOrFollower),
             None => Ok(partition.clone()),
         };
     }

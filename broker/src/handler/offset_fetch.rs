@@ -3,6 +3,8 @@
 //! The response has three forms: up to version 7 for one group, with its topics at the top level;
 //! from version 8 for many groups; from version 10 with topics by id.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use klamm_control_plane::coordinator::topic_ids;
 use klamm_coordinator::reply::{FetchedOffset, FetchedTopic};
@@ -21,6 +23,7 @@ use klamm_protocol::messages::offset_fetch_response::{
 };
 use klamm_protocol::messages::{StrBytes, TopicName, text_of, topic_id_of, uuid_of};
 
+use crate::broker::Broker;
 use crate::handler::call::Call;
 use crate::handler::{groups, own_tools};
 
@@ -34,13 +37,13 @@ const TOPIC_IDS_FROM: i16 = 10;
 const REFRESHED_MAX: usize = 8;
 /// Stands for "no offset is committed".
 const NO_OFFSET: i64 = -1;
+/// How long a request waits for the broker's lease. Less than the 30 s that clients wait for a response.
+const LEASE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often it checks meanwhile.
+const PAUSE: Duration = Duration::from_millis(20);
 
 pub(crate) fn handle(call: Call, request: OffsetFetchRequest) {
-    let ids = request
-        .groups
-        .iter()
-        .map(|group| &group.group_id)
-        .chain((call.version() < BATCH_FROM).then_some(&request.group_id));
+    let ids = group_ids(call.version(), &request);
     // Two clusters that mirror each other would pass the question back and forth.
     let may_ask = call.broker.mirrors.exist() && call.client_id() != klamm_mirror_client::CLIENT_ID;
     let permitted =
@@ -50,11 +53,41 @@ pub(crate) fn handle(call: Call, request: OffsetFetchRequest) {
         .take(REFRESHED_MAX)
         .collect();
     match copies.is_empty() {
-        true => answer(call, &request),
+        true => answer_under_lease(call, request),
         // After a failure, the last copy is returned.
         false => groups::after(call, join_all(copies), move |call, _| {
-            answer(call, &request)
+            answer_under_lease(call, request)
         }),
+    }
+}
+
+fn group_ids(version: i16, request: &OffsetFetchRequest) -> impl Iterator<Item = &str> {
+    let listed = request.groups.iter().map(|group| &group.group_id);
+    let single = (version < BATCH_FROM).then_some(&request.group_id);
+    listed.chain(single).map(|id| id.as_str())
+}
+
+/// Waits while this broker may have missed the deletion of a topic. An error would stop a consumer of librdkafka
+/// for good: it asks again only if the connection has ended.
+fn answer_under_lease(call: Call, request: OffsetFetchRequest) {
+    if call.broker.shard.has_lease_on_all() {
+        return answer(call, &request);
+    }
+    let broker = call.broker.clone();
+    let ids = Vec::from_iter(group_ids(call.version(), &request).map(str::to_owned));
+    let waiting =
+        async move { tokio::time::timeout(LEASE_TIMEOUT, await_lease(&broker, &ids)).await };
+    groups::after(call, waiting, move |call, waited| match waited {
+        Ok(()) => answer(call, &request),
+        Err(_) => call.close(),
+    });
+}
+
+/// Waits until this broker has its lease, or coordinates none of these groups.
+async fn await_lease(broker: &Broker, group_ids: &[String]) {
+    let is_coordinated_here = |id: &String| broker.coordinators.read(id, |_| ()).is_ok();
+    while !broker.shard.has_lease_on_all() && group_ids.iter().any(is_coordinated_here) {
+        tokio::time::sleep(PAUSE).await;
     }
 }
 
@@ -262,6 +295,10 @@ fn fetch(call: &Call, fetch: &OffsetFetch) -> Result<Vec<FetchedTopic>, GroupErr
     let id_of = topic_ids(&call.broker.shard);
     let coordinators = &call.broker.coordinators;
     let mut fetched = coordinators.read(&fetch.group_id, |coordinator| {
+        // The offsets may be those of a deleted topic whose name is in use again.
+        if !call.broker.shard.has_lease_on_all() {
+            return Err(GroupError::CoordinatorNotAvailable);
+        }
         let shared = own_tools::offsets(call, coordinator, fetch);
         let checked = coordinator.check_fetch(fetch);
         checked.map(|()| shared.unwrap_or_else(|| coordinator.fetch_offsets(fetch, id_of)))

@@ -7,7 +7,7 @@ use klamm_control_plane::controller;
 use klamm_data_plane::partition::WHOLE_LOG;
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
-use klamm_data_plane::shard::{clocks, disk_probes, links, log_starts};
+use klamm_data_plane::shard::{clocks, disk_probes, lease, links, log_starts};
 use klamm_maintenance::operations::{commands, reports};
 use klamm_maintenance::repairs::sources;
 use klamm_protocol::ErrorCode;
@@ -45,6 +45,9 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if let Request::ListStarts { broker, from } = request {
         return controller::older_copy::answer(shard, broker, from);
+    }
+    if let Request::CompareTopics(known_end) = request {
+        return lease::answer(shard, known_end);
     }
     if request == Request::ProbeDisks {
         return disk_probes::answer(shard).await;

@@ -165,6 +165,7 @@ pub fn answer(controller: &Rc<Controller>, request: Request) -> LocalBoxFuture<'
             | Request::ReadBatches { .. }
             | Request::CheckLogs
             | Request::ProbeDisks
+            | Request::CompareTopics(_)
             | Request::SuspectLog(_)
             | Request::ListStarts { .. }
             | Request::FindToken(_)

@@ -51,6 +51,8 @@ pub(crate) struct Link {
     /// Whether the last connection, or an attempt to connect since, has timed out. A later refusal does
     /// not reset this, because it may come from a firewall.
     has_timed_out: Cell<bool>,
+    /// Whether the system has ended the last attempt to connect with another error than a timeout.
+    is_refused: Cell<bool>,
     /// Why the connection must be replaced.
     broken: RefCell<Option<LinkError>>,
     pending_requests: PendingRequests,
@@ -119,6 +121,7 @@ impl Link {
             woken: Notify::new(),
             is_closed: Cell::new(false),
             has_timed_out: Cell::new(false),
+            is_refused: Cell::new(false),
             broken: RefCell::default(),
             pending_requests: PendingRequests::default(),
             failures: LogLimit::once_per(REPORT_INTERVAL),
@@ -167,6 +170,11 @@ impl Link {
     /// See [`Peers::is_silent`](super::Peers::is_silent).
     pub(super) fn is_silent(&self) -> bool {
         !self.is_up() && self.has_timed_out.get()
+    }
+
+    /// See [`Peers::is_down`](super::Peers::is_down).
+    pub(super) fn is_refused(&self) -> bool {
+        self.is_refused.get()
     }
 
     fn is_broken(&self) -> bool {
@@ -351,6 +359,8 @@ impl Link {
                 if error.is_silence() {
                     self.has_timed_out.set(true);
                 }
+                self.is_refused
+                    .set(matches!(error, LinkError::Io(_)) && !error.is_silence());
                 self.report(&address, &error, clock.now());
                 return Err(error);
             }
@@ -359,6 +369,7 @@ impl Link {
         let writer = Rc::new(writer);
         self.broken.take();
         self.has_timed_out.set(false);
+        self.is_refused.set(false);
         self.since.set(clock.now());
         self.state.borrow_mut().connections += 1;
         self.up.replace(Some(OpenConnection {

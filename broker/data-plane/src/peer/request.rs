@@ -141,6 +141,8 @@ pub enum Request {
     Schemas(SchemasRequest),
     /// Asks for an answer as soon as each of the other broker's disks has synced a small file.
     ProbeDisks,
+    /// Asks for the end of the other broker's metadata, and for its topics if that is beyond this offset.
+    CompareTopics(Offset),
 }
 
 mod kind {
@@ -181,6 +183,7 @@ mod kind {
     pub(super) const MQTT_SESSIONS: u8 = 35;
     pub(super) const SCHEMAS: u8 = 36;
     pub(super) const PROBE_DISKS: u8 = 37;
+    pub(super) const COMPARE_TOPICS: u8 = 38;
 }
 
 impl Request {
@@ -206,7 +209,7 @@ impl Request {
             Self::CommitTable(..) | Self::RebuildTable(..) => Levels::TABLE_COMMITS,
             Self::MqttSessions(_) => Levels::MQTT_SESSIONS,
             Self::Schemas(_) => Levels::SCHEMAS,
-            Self::ProbeDisks => Levels::SLOWNESS,
+            Self::ProbeDisks | Self::CompareTopics(_) => Levels::SLOWNESS,
             _ => Levels::FIRST,
         }
     }
@@ -328,6 +331,10 @@ impl Request {
             }
             Self::CheckLogs => out.put_u8(kind::CHECK_LOGS),
             Self::ProbeDisks => out.put_u8(kind::PROBE_DISKS),
+            Self::CompareTopics(end) => {
+                out.put_u8(kind::COMPARE_TOPICS);
+                out.put_i64(end.get());
+            }
             Self::SuspectLog(group) => {
                 out.put_u8(kind::SUSPECT_LOG);
                 put_group(&mut out, *group);
@@ -420,6 +427,7 @@ impl Request {
             },
             kind::CHECK_LOGS => Self::CheckLogs,
             kind::PROBE_DISKS => Self::ProbeDisks,
+            kind::COMPARE_TOPICS => Self::CompareTopics(take_offset(bytes)?),
             kind::SUSPECT_LOG => Self::SuspectLog(take_group(bytes)?),
             kind::LIST_STARTS => Self::ListStarts {
                 broker: BrokerId(bytes.try_get_i32()?),
@@ -519,6 +527,7 @@ mod tests {
             },
             Request::CheckLogs,
             Request::ProbeDisks,
+            Request::CompareTopics(Offset::new(7)),
             Request::SuspectLog(group),
             Request::ListStarts {
                 broker: BrokerId(2),

@@ -97,11 +97,15 @@ impl Shard {
                     // have.
                     self.peers.link_is_up(&link);
                     self.note_restarted(link.broker());
+                    self.compare_topics_with(link.broker());
                     link.serve(connected, &self, self.clock).await;
                     self.handle_relay_event(Event::Disconnected(link.broker()));
                     self.link_is_down(link.broker());
                 }
-                Err(error) => self.peers.note_refusal(&error),
+                Err(error) => {
+                    self.peers.note_refusal(&error);
+                    self.review_lease();
+                }
             }
             link.pause(backoff.next_pause()).await;
         }

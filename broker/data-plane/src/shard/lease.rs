@@ -1,0 +1,268 @@
+//! Keeps a broker that has missed the deletion of a topic from serving that topic, whose name may be in use again.
+//!
+//! Every second, each broker asks the others how far their metadata goes. One that is further lists its topics.
+//!
+//! - A broker serves a topic only while it holds a *lease*: half of all brokers, including itself, have answered a
+//!   question of the last three seconds, and none has shown that the topic is gone.
+//! - A deletion is [complete](await_known) when all brokers have applied it, or three seconds after more than half have.
+//!
+//! The two sets have a broker in common, so a complete deletion has ended every lease on the topic. A broker that
+//! refuses connections is down, and counts in both. No controller is needed, so clients are served without one.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::{Buf, BufMut};
+use futures_util::future::LocalBoxFuture;
+use klamm_model::{BrokerId, Instant, Offset, TopicId};
+
+use super::Shard;
+use crate::peer::{Answer, Request};
+use crate::tasks;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long an answer counts, from the time of its question. Twice the silence after which others take over a broker's
+/// partitions, so that a short pause does not end the lease.
+const LEASE_TIME: Duration = Duration::from_secs(3);
+/// For clocks that run at different speeds.
+const MARGIN: Duration = Duration::from_millis(100);
+/// How long a deletion waits for more than half of the brokers.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often it asks meanwhile.
+const PAUSE: Duration = Duration::from_millis(100);
+/// A link is slow if this many answers in a row have each taken [`SLOW_ROUND_TRIP`].
+const SLOW_ANSWERS_MIN: u32 = 5;
+const SLOW_ROUND_TRIP: Duration = Duration::from_millis(500);
+
+/// What the other brokers have said about their metadata.
+#[derive(Default)]
+pub(super) struct Lease {
+    answers: RefCell<BTreeMap<BrokerId, LastAnswer>>,
+    /// `None` if this broker alone is half of the cluster.
+    expires: Cell<Option<Instant>>,
+    /// The newest list of topics, while it is ahead of this broker's image.
+    newer: RefCell<Option<TopicList>>,
+    /// The topics of this broker's image that are missing from that list.
+    deleted: RefCell<BTreeSet<TopicId>>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct LastAnswer {
+    asked_at: Instant,
+    /// `None` for an older version, which cannot tell, and so must not hold up anything.
+    image_end: Option<Offset>,
+    round_trip: Duration,
+    slow_in_a_row: u32,
+}
+
+/// The topics in another broker's image.
+struct TopicList {
+    image_end: Offset,
+    /// Empty unless the image is ahead of the one that was named in the question.
+    topics: BTreeSet<TopicId>,
+}
+
+impl Shard {
+    /// Whether clients may use a topic of this broker's image. If not, they should ask another broker.
+    #[inline]
+    pub fn has_lease_on(&self, topic: TopicId) -> bool {
+        self.is_lease_valid() && !self.lease.deleted.borrow().contains(&topic)
+    }
+
+    /// Whether that is true of all topics.
+    pub fn has_lease_on_all(&self) -> bool {
+        self.is_lease_valid() && self.lease.deleted.borrow().is_empty()
+    }
+
+    fn is_lease_valid(&self) -> bool {
+        // Not a flag that a timer sets: after a pause of the process, requests could be handled before the timer.
+        self.lease
+            .expires
+            .get()
+            .is_none_or(|expires| self.clock.now() < expires)
+    }
+
+    /// The reachable brokers whose answers keep taking long, with the time of the last one.
+    pub fn slow_round_trips(&self) -> BTreeMap<BrokerId, Duration> {
+        let answers = self.lease.answers.borrow();
+        let slow = answers.iter().filter(|(broker, answer)| {
+            answer.slow_in_a_row >= SLOW_ANSWERS_MIN && self.peers.is_alive(**broker)
+        });
+        slow.map(|(broker, answer)| (*broker, answer.round_trip))
+            .collect()
+    }
+
+    /// Call when the image has changed, a broker has answered, or one has turned out to be down.
+    pub(super) fn review_lease(&self) {
+        let lease = &self.lease;
+        let image = self.image();
+        let now = self.clock.now();
+        let answers = lease.answers.borrow();
+        let confirmed_at =
+            |broker: BrokerId| match broker == self.node_id || self.peers.is_down(broker) {
+                true => Some(now),
+                false => answers.get(&broker).map(|answer| answer.asked_at),
+            };
+        let mut times: Vec<_> = image
+            .brokers()
+            .filter_map(|broker| confirmed_at(broker.id))
+            .collect();
+        times.sort_unstable_by(|earlier, later| later.cmp(earlier));
+        let half = image.broker_count().div_ceil(2);
+        let expires = || {
+            times
+                .get(half - 1)
+                .map_or(Instant::START, |time| *time + LEASE_TIME)
+        };
+        lease.expires.set((half > 1).then(expires));
+
+        let mut newer = lease.newer.borrow_mut();
+        newer.take_if(|list| list.image_end <= self.image_end.get());
+        let mut deleted = lease.deleted.borrow_mut();
+        deleted.clear();
+        if let Some(list) = &*newer {
+            deleted.extend(
+                image
+                    .topics()
+                    .map(|topic| topic.id)
+                    .filter(|id| !list.topics.contains(id)),
+            );
+        }
+    }
+
+    /// Asks a broker for the end of its metadata, in the background.
+    pub(super) fn compare_topics_with(self: &Rc<Self>, broker: BrokerId) {
+        let shard = self.clone();
+        tasks::spawn(async move { compare(&shard, broker).await });
+    }
+}
+
+/// Renews the lease until the runtime ends.
+pub fn renew(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut was_valid = true;
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            compare_with_all(&shard);
+            shard.review_lease();
+            match (
+                std::mem::replace(&mut was_valid, shard.is_lease_valid()),
+                was_valid,
+            ) {
+                (true, false) => tracing::warn!(
+                    "clients are sent to other brokers: most of them do not answer, so topics may have been deleted"
+                ),
+                (false, true) => tracing::info!("enough brokers answer again to serve clients"),
+                _ => {}
+            }
+        }
+    })
+}
+
+fn compare_with_all(shard: &Rc<Shard>) {
+    for broker in shard
+        .peers
+        .alive()
+        .into_iter()
+        .filter(|broker| *broker != shard.node_id)
+    {
+        shard.compare_topics_with(broker);
+    }
+}
+
+async fn compare(shard: &Shard, broker: BrokerId) {
+    let asked_at = shard.clock.now();
+    let request = Request::CompareTopics(shard.image_end.get());
+    let list = match shard.peers.ask(broker, &request, LEASE_TIME).await {
+        Ok(Answer::Document(bytes)) => match decode(&bytes) {
+            Some(list) => Some(list),
+            None => return,
+        },
+        Ok(answer) if answer.is_unsupported() => None,
+        Ok(_) | Err(_) => return,
+    };
+    {
+        let mut answers = shard.lease.answers.borrow_mut();
+        let last = answers.entry(broker).or_default();
+        last.asked_at = last.asked_at.max(asked_at);
+        last.image_end = list.as_ref().map(|list| list.image_end);
+        last.round_trip = shard.clock.now().since(asked_at);
+        last.slow_in_a_row = match last.round_trip >= SLOW_ROUND_TRIP {
+            true => last.slow_in_a_row.saturating_add(1),
+            false => 0,
+        };
+    }
+    // The review drops a list that is not ahead, and only such a list is empty without reason.
+    let known = shard
+        .lease
+        .newer
+        .borrow()
+        .as_ref()
+        .map(|known| known.image_end);
+    if let Some(list) = list.filter(|list| Some(list.image_end) > known) {
+        shard.lease.newer.replace(Some(list));
+    }
+    shard.review_lease();
+    shard.peers.note_change();
+}
+
+/// The answer to [`Request::CompareTopics`]: the end of the image in 8 bytes. If that is beyond `known_end`, the ids of
+/// its topics follow.
+pub fn answer(shard: &Shard, known_end: Offset) -> Answer {
+    let image_end = shard.image_end.get();
+    let mut bytes = Vec::new();
+    bytes.put_i64(image_end.get());
+    if image_end > known_end {
+        shard
+            .image()
+            .topics()
+            .for_each(|topic| bytes.put_slice(topic.id.as_bytes()));
+    }
+    Answer::Document(bytes.into())
+}
+
+fn decode(mut bytes: &[u8]) -> Option<TopicList> {
+    let image_end = Offset::checked(bytes.try_get_i64().ok()?)?;
+    let (ids, rest) = bytes.as_chunks();
+    rest.is_empty().then(|| TopicList {
+        image_end,
+        topics: ids.iter().copied().map(TopicId::from_bytes).collect(),
+    })
+}
+
+/// Waits until no broker serves a topic that was deleted below this offset of the metadata. Returns `false` if half of
+/// the brokers do not apply it in time: they may be serving each other's clients.
+pub fn await_known(shard: &Rc<Shard>, end: Offset) -> LocalBoxFuture<'_, bool> {
+    Box::pin(async move {
+        let knows = |broker: BrokerId| {
+            let answer = shard.lease.answers.borrow().get(&broker).copied();
+            let has_applied =
+                answer.is_some_and(|answer| answer.image_end.is_none_or(|known| known >= end));
+            broker == shard.node_id || has_applied || shard.peers.is_down(broker)
+        };
+        let mut deadline = shard.clock.now() + MAJORITY_TIMEOUT;
+        let mut has_majority = false;
+        let mut next_round = Instant::START;
+        loop {
+            let image = shard.image();
+            let knowing = image.brokers().filter(|broker| knows(broker.id)).count();
+            let now = shard.clock.now();
+            if knowing == image.broker_count() {
+                return true;
+            }
+            if 2 * knowing > image.broker_count() && !std::mem::replace(&mut has_majority, true) {
+                deadline = now + LEASE_TIME + MARGIN;
+            }
+            if now >= deadline {
+                return has_majority;
+            }
+            if now >= next_round {
+                next_round = now + PAUSE;
+                compare_with_all(shard);
+            }
+            shard.peers.wait_for_change(PAUSE).await;
+        }
+    })
+}

@@ -214,7 +214,7 @@ async fn read_link(
             }
             Err(error) => break error,
         }
-        let handle = || handle_frame(broker, from, &mut frames, &replies, &lane);
+        let handle = || handle_frame(broker, from, &incoming, &mut frames, &replies, &lane);
         let handled = repeat_for(TURN_TIME, shard.clock, handle);
         // Sends the resulting messages together.
         shard.peers.flush();
@@ -234,6 +234,7 @@ async fn read_link(
 fn handle_frame(
     broker: &Rc<Broker>,
     from: BrokerId,
+    incoming: &IncomingConnection,
     frames: &mut Frames,
     replies: &Rc<Replies>,
     lane: &Rc<IncomingLane>,
@@ -255,7 +256,8 @@ fn handle_frame(
         Frame::Relay(body) => lane.take_frame(RelayFrame::decode(body)?)?,
         Frame::Unfit(replicas) => shard.update_unfit(from, replicas),
         Frame::Request { number, body } => answer(broker, replies, number, body),
-        Frame::Reply { .. } => {
+        Frame::CreditQuestion { sent_bytes } => shard.take_credit_question(incoming, sent_bytes),
+        Frame::Reply { .. } | Frame::Credit(_) => {
             return Err(LinkError::ClosedHere("it sent a reply without a request"));
         }
     }

@@ -72,6 +72,8 @@ pub struct Partition {
     config: RefCell<Rc<TopicConfig>>,
     link: RefCell<Option<Arc<MirrorLink>>>,
     writer: Rc<Writer>,
+    /// This partition's part of the writer's unwritten bytes.
+    unwritten_bytes: Cell<u64>,
     traffic: Arc<TopicTraffic>,
     load: Load,
     acks: Acks,
@@ -142,6 +144,7 @@ impl Partition {
             config: RefCell::new(config),
             link: RefCell::default(),
             writer,
+            unwritten_bytes: Cell::new(0),
             traffic,
             load,
             acks: Acks::default(),
@@ -406,7 +409,21 @@ impl Partition {
         let result = work(&mut self.driver.borrow_mut(), &mut outcomes);
         self.take_in(&mut outcomes);
         self.outcomes.replace(outcomes);
+        if self.unwritten_bytes.get() > 0 {
+            self.count_unwritten();
+        }
         result
+    }
+
+    /// Call when entries have arrived from a leader. They are counted again with each step, until all are written.
+    pub(crate) fn count_unwritten(&self) {
+        let bytes = if self.is_deleted() {
+            0
+        } else {
+            self.driver().unwritten_bytes()
+        };
+        self.writer
+            .recount_unwritten(self.unwritten_bytes.replace(bytes), bytes);
     }
 
     /// Handles outcomes that the driver reports.
@@ -505,6 +522,7 @@ impl Partition {
 
     fn go(&self) {
         self.is_deleted.store(true, Ordering::Relaxed);
+        self.count_unwritten();
         self.stirred.notify_waiters();
     }
 

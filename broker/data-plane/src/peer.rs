@@ -8,6 +8,7 @@
 //! This module does not interpret the messages: `shard::exchange` handles those between replicas,
 //! and `peer_port` in the broker crate answers requests.
 
+pub(crate) mod credit;
 pub mod encryption;
 mod fitness;
 mod greetings;
@@ -290,6 +291,23 @@ impl Peers {
         {
             Some(replies) if is_reply => link.send_reply(replies, group, message),
             _ => link.send_message(group, message),
+        }
+    }
+
+    /// Queues the credit that other brokers have asked for. `limit_bytes` is for all of them together.
+    pub(crate) fn return_credit(&self, limit_bytes: u64) {
+        let incoming = self.incoming.borrow();
+        for connection in incoming.values() {
+            connection.return_credit(limit_bytes / incoming.len() as u64);
+        }
+    }
+
+    /// Call about once a second.
+    pub(crate) fn review_credit(&self, now: Instant) {
+        for link in self.links.borrow().values() {
+            if let Some(mut credit) = link.credit() {
+                credit.review(now);
+            }
         }
     }
 

@@ -13,6 +13,7 @@ pub mod disks;
 pub mod electors;
 pub mod events;
 mod exchange;
+mod flow;
 pub mod hosting;
 pub mod in_sync;
 pub mod incomplete;
@@ -55,6 +56,7 @@ use self::disk_probes::DiskProbes;
 use self::disks::Disks;
 use self::electors::Electors;
 use self::events::{Events, PartitionEvent};
+use self::flow::Flow;
 use self::hosting::HostingState;
 use self::journals::Journals;
 use self::lease::Lease;
@@ -145,6 +147,7 @@ pub struct Shard {
     relay: Relay,
     links: Links,
     lease: Lease,
+    flow: Flow,
     /// The brokers with which this one takes part in elections.
     pub electors: RefCell<Electors>,
     clocks: Clocks,
@@ -222,6 +225,7 @@ impl Shard {
             relay: Relay::new(&parts.config.relay, parts.relay_store),
             links: Links::default(),
             lease: Lease::default(),
+            flow: Flow::new(parts.config.memory.unwritten_entry_bytes()),
             electors: RefCell::default(),
             clocks: Clocks::default(),
             events: Events::default(),

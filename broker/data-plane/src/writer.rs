@@ -44,6 +44,7 @@ pub struct Writer {
     clock: Clock,
     threads: DiskThreads,
     stalls: RefCell<StallDetector>,
+    unwritten_bytes: Cell<u64>,
     counters: Arc<Counters>,
 }
 
@@ -60,8 +61,19 @@ impl Writer {
             clock,
             threads,
             stalls: RefCell::default(),
+            unwritten_bytes: Cell::new(0),
             counters,
         }
+    }
+
+    /// The size of the entries that the directory's followers have received and not written.
+    pub(crate) fn unwritten_bytes(&self) -> u64 {
+        self.unwritten_bytes.get()
+    }
+
+    /// Replaces one partition's part of [`unwritten_bytes`](Self::unwritten_bytes).
+    pub(crate) fn recount_unwritten(&self, before: u64, now: u64) {
+        self.unwritten_bytes.update(|bytes| bytes - before + now);
     }
 
     /// The threads for other work on this directory's disk.

@@ -80,6 +80,11 @@ impl MemoryBudget {
         self.share(REQUESTS).min(request_bytes_max.max(1024 * MIB))
     }
 
+    /// Entries that followers have received and not written. They count as requests.
+    pub fn unwritten_entry_bytes(self) -> usize {
+        (self.share(REQUESTS) / 4).min(128 * MIB)
+    }
+
     /// The buffers into which large requests are read, and which are kept for the next ones.
     pub fn receive_buffer_bytes(self) -> usize {
         self.share(RECEIVE_BUFFERS).min(16 * MIB)

@@ -54,6 +54,8 @@ codes! {
     DiskHangs = "disk_hangs",
     /// A broker is isolated, or cannot reach another that is running.
     Network = "network",
+    /// The link between two brokers is saturated, or takes long.
+    SlowLink = "slow_link",
     /// Partitions have no leader.
     NoLeader = "no_leader",
     /// Partitions have replicas that are not in sync.

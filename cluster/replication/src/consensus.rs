@@ -252,8 +252,43 @@ impl Consensus {
         }
     }
 
+    /// Called when the entries from `first` on were not sent for lack of credit. Unlike after
+    /// [`pause_at`](Self::pause_at), the follower is not probed, which would cost it an fsync for each turn.
+    pub(crate) fn close_window(&mut self, peer: ReplicaId, first: LogIndex) {
+        let Some(progress) = self.progress(peer) else {
+            return;
+        };
+        if progress.state == ProgressState::Replicate {
+            progress.next_idx = progress.next_idx.min(first.0).max(progress.matched + 1);
+        }
+        // The credit limits the messages that are still in flight. A window of no places is always full, even after a
+        // heartbeat.
+        progress.ins.reset();
+        progress.ins.set_cap(0);
+    }
+
+    /// Continues after [`close_window`](Self::close_window).
+    pub(crate) fn send_again(&mut self, peer: ReplicaId) {
+        self.open_window(peer);
+        let last_index = self.last_index().0;
+        if let Some(progress) = self.progress(peer)
+            && (progress.state == ProgressState::Probe || progress.next_idx <= last_index)
+        {
+            progress.resume();
+            self.node.raft.send_append(peer.get());
+        }
+    }
+
+    /// Also if this replica no longer leads: raft-rs keeps the size of a window for later terms.
+    fn open_window(&mut self, peer: ReplicaId) {
+        self.node
+            .raft
+            .adjust_max_inflight_msgs(peer.get(), INFLIGHT_MESSAGES_MAX);
+    }
+
     /// Called when a follower may have lost entries. Finds out again how far its log agrees.
     pub(crate) fn peer_restarted(&mut self, peer: ReplicaId) {
+        self.open_window(peer);
         let next = self.last_index().next().0;
         if let Some(progress) = self.progress(peer) {
             progress.become_probe();

@@ -68,6 +68,16 @@ pub enum Event {
     },
     /// The entries for this follower are in memory.
     EntriesLoaded(ReplicaId),
+    /// The entries from `first` on were not sent, because the connection has no credit. The replica sends no appends to
+    /// this follower until [`Event::SendAgain`] or [`Event::PeerRestarted`].
+    HeldBack {
+        /// The recipient.
+        to: ReplicaId,
+        /// The first entry that was not sent.
+        first: LogIndex,
+    },
+    /// The connection to this follower has credit again.
+    SendAgain(ReplicaId),
     /// Retention or compaction has removed the entries before `first` from the log. They were
     /// committed, and can no longer be sent to followers.
     LogBegins {

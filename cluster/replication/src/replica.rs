@@ -226,6 +226,8 @@ impl Replica {
             Event::Relayed { to, through } => self.consensus.free_window(to, through),
             Event::NotSent { to, first } => self.consensus.pause_at(to, first),
             Event::EntriesLoaded(peer) => self.consensus.resume(peer),
+            Event::HeldBack { to, first } => self.consensus.close_window(to, first),
+            Event::SendAgain(peer) => self.consensus.send_again(peer),
             Event::LogBegins { first } => self.consensus.log_begins(first),
             Event::PeerRestarted(peer) => self.peer_restarted(peer),
             Event::LeaderUnreachable { leader, newcomers } => {
@@ -301,6 +303,11 @@ impl Replica {
     /// The memory of this replica grows with both until [`Event::Synced`].
     pub fn uncommitted(&self) -> (usize, usize) {
         (self.positions.len(), self.persistence.len())
+    }
+
+    /// The size of the batches that wait for the fsync of an earlier entry before they can be appended.
+    pub fn queued_bytes(&self) -> u64 {
+        self.write_queue.bytes()
     }
 
     /// Whether this log has to be replaced by a copy, and one that ends with the committed entry

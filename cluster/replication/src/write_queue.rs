@@ -16,6 +16,8 @@ pub(crate) struct WriteQueue {
     in_journal: Option<(JournalTicket, LogIndex)>,
     /// The last entry released to the driver.
     released: LogIndex,
+    /// The size of the waiting batches.
+    bytes: u64,
 }
 
 /// Consecutive entries of the same kind.
@@ -31,11 +33,13 @@ impl WriteQueue {
             waiting: VecDeque::new(),
             in_journal: None,
             released: last,
+            bytes: 0,
         }
     }
 
     /// Appends entries with records.
     pub(crate) fn push_batches(&mut self, entries: Vec<DataEntry>) {
+        self.bytes += DataEntry::size_bytes_of(&entries);
         match self.waiting.back_mut() {
             Some(Run::Batches(batches)) => batches.extend(entries),
             _ if entries.is_empty() => {}
@@ -45,6 +49,7 @@ impl WriteQueue {
 
     /// Appends an entry.
     pub(crate) fn push(&mut self, entry: LogEntry) {
+        self.bytes += entry.size_bytes() as u64;
         match (entry, self.waiting.back_mut()) {
             (LogEntry::Records(entry), Some(Run::Batches(batches))) => batches.push(entry),
             (LogEntry::Records(entry), _) => {
@@ -92,9 +97,15 @@ impl WriteQueue {
             .waiting
             .pop_front_if(|run| matches!(run, Run::Batches(_)));
         if let Some(Run::Batches(entries)) = batches {
+            self.bytes -= DataEntry::size_bytes_of(&entries);
             self.released = entries.last().map_or(self.released, |entry| entry.index);
             effects.extend(Effect::append(entries));
         }
+    }
+
+    /// The size of the batches that are not released yet.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// The last entry released to the driver.
@@ -104,9 +115,13 @@ impl WriteQueue {
 
     /// Removes the entries after `last`. Returns whether some of them had been released.
     pub(crate) fn truncate(&mut self, last: LogIndex) -> bool {
+        self.bytes = 0;
         for run in &mut self.waiting {
             match run {
-                Run::Batches(entries) => entries.retain(|entry| entry.index <= last),
+                Run::Batches(entries) => {
+                    entries.retain(|entry| entry.index <= last);
+                    self.bytes += DataEntry::size_bytes_of(entries);
+                }
                 Run::Metas(entries) => entries.retain(|entry| entry.index <= last),
             }
         }

@@ -24,6 +24,17 @@ pub struct DataEntry {
     pub placement: Placement,
 }
 
+impl DataEntry {
+    /// The size of the batches of these entries.
+    #[inline]
+    pub fn size_bytes_of(entries: &[Self]) -> u64 {
+        entries
+            .iter()
+            .map(|entry| entry.batch.size_bytes() as u64)
+            .sum()
+    }
+}
+
 /// Whether an entry begins a segment. The leader decides once, so that the segments of all replicas
 /// are byte for byte the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]

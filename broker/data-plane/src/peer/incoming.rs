@@ -9,7 +9,7 @@ use klamm_model::TopicId;
 
 use super::replies::Replies;
 use super::socket::LinkError;
-use super::wire::{Greeting, Levels};
+use super::wire::{self, Greeting, Levels, ReturnedCredit};
 use crate::wakeup::Wakeup;
 
 /// A connection that another broker has made.
@@ -23,6 +23,8 @@ pub struct IncomingConnection {
     superseded: Wakeup,
     /// Whether the connection has ended or was replaced.
     is_over: Cell<bool>,
+    /// The number of the last question for credit, until it is answered.
+    owed_credit: Cell<Option<u64>>,
 }
 
 impl IncomingConnection {
@@ -33,6 +35,7 @@ impl IncomingConnection {
             replies: (greeting.level() >= Levels::RETURNED_REPLIES).then(|| replies.clone()),
             superseded: Wakeup::default(),
             is_over: Cell::new(false),
+            owed_credit: Cell::new(None),
         }
     }
 
@@ -52,6 +55,22 @@ impl IncomingConnection {
     /// Whether the connection has ended or was replaced. For other tasks than the one that reads it.
     pub(crate) fn is_over(&self) -> bool {
         self.is_over.get()
+    }
+
+    /// Notes a question for credit. Its answer covers all earlier ones.
+    pub(crate) fn owe_credit(&self, sent_bytes: u64) {
+        self.owed_credit.set(Some(sent_bytes));
+    }
+
+    /// Queues the answer to the last question for credit, unless it was sent.
+    pub(super) fn return_credit(&self, limit_bytes_max: u64) {
+        if let (Some(sent_bytes), Some(replies)) = (self.owed_credit.take(), &self.replies) {
+            let returned = ReturnedCredit {
+                sent_bytes,
+                limit_bytes_max,
+            };
+            replies.queue_with(|out| wire::put_credit(out, returned));
+        }
     }
 
     pub(super) fn end(&self) {

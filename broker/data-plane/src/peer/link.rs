@@ -5,7 +5,7 @@
 //! [replies](super::replies) come back over this connection. Everything else that the other broker sends comes over
 //! the connection that it makes.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -20,6 +20,7 @@ use klamm_replication::frame::Format;
 use tokio::sync::Notify;
 use tokio::time::MissedTickBehavior;
 
+use super::credit::Credit;
 use super::encryption::Encryption;
 use super::fitness::UnfitReplicas;
 use super::pending::{NoAnswer, PendingRequests};
@@ -29,7 +30,7 @@ use super::send_buffer::SendBuffer;
 use super::socket::{self, Frames, KEEPALIVE_INTERVAL, LinkError};
 use super::wire::{
     self, Address, FRAME_BYTES_MAX, Frame, Greeting, GreetingAcceptance, Group, LeaderAnnouncement,
-    Levels, RelayFrame,
+    Levels, RelayFrame, ReturnedCredit,
 };
 use crate::channel::{Channel, Writer};
 use crate::clock::Clock;
@@ -86,6 +87,9 @@ pub(crate) trait MessageHandler {
     /// Handles the answer to a pointer of the relay.
     fn take_receipt(&self, from: BrokerId, section: SectionNumber, result: Result<(), String>);
 
+    /// Handles credit for further appends.
+    fn take_credit(&self, from: BrokerId, returned: ReturnedCredit);
+
     /// Called after all messages that have arrived together.
     fn messages_taken(&self);
 }
@@ -95,6 +99,8 @@ pub(crate) trait MessageHandler {
 struct OpenConnection {
     writer: Rc<Writer>,
     unsent: SendBuffer,
+    /// `None` if the other broker's version gives no credit, so that appends have no limit.
+    credit: Option<Credit>,
     incarnation: TopicId,
     /// How long the process at the other end had been up when the connection was made.
     uptime_at_connect: Duration,
@@ -225,8 +231,18 @@ impl Link {
 
     // ---- Sending ----
 
+    /// The credit of the current connection, if it has any. Nothing can be sent while it is borrowed.
+    pub(crate) fn credit(&self) -> Option<RefMut<'_, Credit>> {
+        RefMut::filter_map(self.up.borrow_mut(), |up| up.as_mut()?.credit.as_mut()).ok()
+    }
+
+    /// Queues a question for the credit of all appends so far.
+    pub(crate) fn ask_for_credit(&self, sent_bytes: u64) {
+        self.send(|unsent| unsent.push_with(|out| wire::put_credit_question(out, sent_bytes)));
+    }
+
     /// Queues a message of a replica for the next [`flush`](Self::flush).
-    pub(super) fn send_message(&self, group: Group, message: &OutgoingMessage) {
+    pub(crate) fn send_message(&self, group: Group, message: &OutgoingMessage) {
         let Some(format) = self.format() else {
             return;
         };
@@ -375,6 +391,7 @@ impl Link {
         self.up.replace(Some(OpenConnection {
             writer: writer.clone(),
             unsent: SendBuffer::default(),
+            credit: (welcome.level >= Levels::SLOWNESS).then(|| Credit::new(clock.now())),
             incarnation: welcome.incarnation,
             uptime_at_connect: welcome.up_for,
             level: welcome.level,
@@ -480,7 +497,11 @@ impl Link {
                     }
                     _ => return Err(NOT_A_REPLY),
                 },
-                Frame::Leaders(_) | Frame::Request { .. } | Frame::Unfit(_) => {
+                Frame::Credit(returned) => handler.take_credit(self.broker, returned),
+                Frame::Leaders(_)
+                | Frame::Request { .. }
+                | Frame::Unfit(_)
+                | Frame::CreditQuestion { .. } => {
                     return Err(NOT_A_REPLY);
                 }
             }

@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use klamm_partition::OutgoingMessage;
 use klamm_replication::frame::Format;
 
@@ -49,6 +49,11 @@ impl Replies {
     pub(crate) fn send_frame(self: &Rc<Self>, frame: &Bytes) {
         self.unsent.borrow_mut().push(frame);
         self.flush();
+    }
+
+    /// Lets `write` add a small frame for the next [`flush`](Self::flush).
+    pub(super) fn queue_with(&self, write: impl FnOnce(&mut BytesMut)) {
+        self.unsent.borrow_mut().push_with(write);
     }
 
     /// Queues a message of a replica for the next [`flush`](Self::flush). Returns the size of its frame.

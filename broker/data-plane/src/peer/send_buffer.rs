@@ -63,7 +63,7 @@ impl SendBuffer {
     }
 
     /// Lets `write` add a few bytes.
-    fn push_with(&mut self, write: impl FnOnce(&mut BytesMut)) {
+    pub(super) fn push_with(&mut self, write: impl FnOnce(&mut BytesMut)) {
         let tail = self.room(64);
         let before = tail.len();
         write(tail);

@@ -19,6 +19,8 @@
 //! unfit      1 B (5), count 4 B, each replica of the sender that should not lead: topic id 16 B,
 //!            partition 4 B, 1 B (1: others are better leaders, 2: it is offline, 3: its disk hangs)
 //! relay      1 B (6), a frame as in `relay`
+//! question   1 B (7), the bytes of all appends on this connection so far 8 B; asks for their credit
+//! credit     1 B (8), the number of the last question 8 B, the most bytes that may be in transit 8 B
 //! client     length 4 B, principal, 1 B (1: logged in with a delegation token),
 //!            1 B (4 or 6: version of the address), address, port 2 B
 //! ```
@@ -61,6 +63,8 @@ const REQUEST: u8 = 3;
 const REPLY: u8 = 4;
 const UNFIT: u8 = 5;
 const RELAY: u8 = 6;
+const CREDIT_QUESTION: u8 = 7;
+const CREDIT: u8 = 8;
 
 const STEPS_DOWN: u8 = 1;
 const OFFLINE: u8 = 2;
@@ -102,6 +106,22 @@ pub enum Frame {
     Unfit(UnfitReplicas),
     /// A frame about the connection's lane. Decoded by [`RelayFrame::decode`].
     Relay(Bytes),
+    /// Asks for the credit of the appends before this frame.
+    CreditQuestion {
+        /// The sender's count of their bytes, which the answer repeats.
+        sent_bytes: u64,
+    },
+    /// The answer to such a question, and to all earlier ones.
+    Credit(ReturnedCredit),
+}
+
+/// The credit that a follower's broker returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReturnedCredit {
+    /// The number in the question.
+    pub sent_bytes: u64,
+    /// The most bytes for which the sender may be waiting for credit.
+    pub limit_bytes_max: u64,
 }
 
 /// Why bytes from another broker cannot be decoded.
@@ -165,6 +185,17 @@ impl Frame {
                 end(&bytes).map(|()| Self::Unfit(replicas))
             }
             RELAY => Ok(Self::Relay(bytes)),
+            CREDIT_QUESTION => {
+                let sent_bytes = bytes.try_get_u64()?;
+                end(&bytes).map(|()| Self::CreditQuestion { sent_bytes })
+            }
+            CREDIT => {
+                let returned = ReturnedCredit {
+                    sent_bytes: bytes.try_get_u64()?,
+                    limit_bytes_max: bytes.try_get_u64()?,
+                };
+                end(&bytes).map(|()| Self::Credit(returned))
+            }
             REQUEST | REPLY => {
                 let number = bytes.try_get_u64()?;
                 Ok(match kind {
@@ -189,6 +220,19 @@ pub(crate) fn put_message_head(out: &mut BytesMut, group: Group, envelope_bytes:
     put_length(out, HEAD + envelope_bytes);
     out.put_u8(MESSAGE);
     put_group(out, group);
+}
+
+pub(crate) fn put_credit_question(out: &mut BytesMut, sent_bytes: u64) {
+    put_length(out, 1 + 8);
+    out.put_u8(CREDIT_QUESTION);
+    out.put_u64(sent_bytes);
+}
+
+pub(crate) fn put_credit(out: &mut BytesMut, returned: ReturnedCredit) {
+    put_length(out, 1 + 8 + 8);
+    out.put_u8(CREDIT);
+    out.put_u64(returned.sent_bytes);
+    out.put_u64(returned.limit_bytes_max);
 }
 
 pub(crate) fn leaders(leaders: &[LeaderAnnouncement]) -> Bytes {

@@ -96,6 +96,16 @@ impl Disks {
         rooms.any(|room| room != Room::Enough)
     }
 
+    /// Whether a log directory's disk is full or hangs, so that writes may wait for long.
+    pub(super) fn is_stuck(&self, directory: usize) -> bool {
+        self.states[directory].is_stuck()
+    }
+
+    /// Whether that is true of any disk.
+    pub(super) fn is_any_stuck(&self) -> bool {
+        self.states.iter().any(DiskState::is_stuck)
+    }
+
     /// The log directories whose disks hang, or did a moment ago.
     pub fn hanging(&self) -> impl Iterator<Item = &Path> {
         let hanging = self.states.iter().filter(|state| state.hangs());
@@ -150,6 +160,10 @@ impl Disks {
 impl DiskState {
     fn hangs(&self) -> bool {
         self.hangs_for.get() > 0
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.hangs() || self.gauge.borrow().room() == Room::None
     }
 
     /// Called with each tick. Returns whether the disk has begun or ceased to hang.

@@ -18,7 +18,7 @@ use crate::partition::holders::METADATA_GROUP;
 use crate::partition::{Partition, Work};
 use crate::peer::incoming::IncomingConnection;
 use crate::peer::link::{Link, MessageHandler};
-use crate::peer::wire::{Address, GreetingAcceptance, Levels, Purpose};
+use crate::peer::wire::{Address, GreetingAcceptance, Levels, Purpose, ReturnedCredit};
 use crate::peer::{SUCCESSION_TIME, UnfitReplicas, Unfitness};
 use crate::tasks;
 
@@ -190,10 +190,14 @@ impl Shard {
     // ---- Messages ----
 
     /// Handles a message from another broker's replica.
-    pub fn take_message(self: &Rc<Self>, from: BrokerId, group: Group, bytes: Bytes) {
+    pub fn take_message(self: &Rc<Self>, from: BrokerId, group: Group, mut bytes: Bytes) {
         let Some(partition) = self.hosted(group) else {
             return;
         };
+        // Entries may wait for long, and each slice would keep a whole receive buffer alive.
+        if self.disks.is_any_stuck() {
+            bytes = Bytes::copy_from_slice(&bytes);
+        }
         let (envelope, entries) = match frame::decode(bytes) {
             Ok(message) => message,
             Err(error) => {
@@ -210,8 +214,15 @@ impl Shard {
         if !is_known || self.is_excluded_vote(from, group, &envelope.message) {
             return;
         }
+        let has_entries = !entries.is_empty();
+        if has_entries && !self.has_room_for_entries(&partition) {
+            return;
+        }
         let now = self.clock.now();
         partition.drive(|driver, outcomes| driver.received(now, envelope, entries, outcomes));
+        if has_entries {
+            partition.count_unwritten();
+        }
         self.handle_pending(&partition);
     }
 
@@ -265,9 +276,9 @@ impl Shard {
     pub(crate) fn send_outgoing(self: &Rc<Self>, partition: &Rc<Partition>) {
         if partition.relay_mode() == RelayMode::None {
             let outgoing = partition.driver_mut().take_outgoing();
-            for message in outgoing {
+            for mut message in outgoing {
                 if let Some(broker) = partition.broker_of(message.envelope.to) {
-                    self.peers.send(broker, partition.group(), &message);
+                    self.send_directly(partition, broker, &mut message);
                 }
             }
         } else {
@@ -305,6 +316,10 @@ impl MessageHandler for Rc<Shard> {
             section,
             result,
         });
+    }
+
+    fn take_credit(&self, from: BrokerId, returned: ReturnedCredit) {
+        self.spend_credit(from, returned);
     }
 
     fn messages_taken(&self) {

@@ -78,12 +78,13 @@ impl Shard {
     }
 }
 
-/// Compares the links until the runtime ends.
+/// Reviews and compares the links until the runtime ends.
 pub fn watch(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
     Box::pin(async move {
         let mut confirmations = 0;
         loop {
             tokio::time::sleep(INTERVAL).await;
+            shard.peers.review_credit(shard.clock.now());
             let found = compare(&shard).await;
             confirmations = match found {
                 Some(_) => CONFIRMATIONS.min(confirmations + 1),

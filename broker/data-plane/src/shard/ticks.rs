@@ -50,6 +50,9 @@ impl Shard {
             runs
         });
         self.ticks.running.borrow_mut().append(&mut running);
+        self.charge_unwritten_entries();
+        // The disk that held credit back may count as stuck by now.
+        self.return_credit();
         self.peers.flush();
     }
 

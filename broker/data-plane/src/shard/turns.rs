@@ -125,6 +125,9 @@ impl Shard {
     fn turn_touched(self: &Rc<Self>) {
         let mut touched = self.touched.take();
         if touched.is_empty() {
+            if self.return_credit() {
+                self.peers.flush();
+            }
             return self.net.meter.end_idle();
         }
         let staged = self.clock.now();
@@ -137,6 +140,7 @@ impl Shard {
         self.peers.flush();
         let written = self.write_all(&touched, staged, wall);
         self.settle(&touched);
+        self.return_credit();
         self.peers.flush();
         let now = self.clock.now();
         self.net.meter.end(Marks { staged, written }, now);

@@ -1,6 +1,6 @@
 //! The faults that only this broker can notice, for `klamm cluster status`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_archive::status;
@@ -32,7 +32,11 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
         .map(|certificate| certificate.alarm(shard.clock.wall()));
     let alarms = alarms.into_iter().chain(certificates).flatten();
     let causes = shard.withdrawal_causes().into_iter();
-    causes.filter_map(withdrawal).chain(alarms).collect()
+    causes
+        .filter_map(withdrawal)
+        .chain(slow_links(shard))
+        .chain(alarms)
+        .collect()
 }
 
 fn withdrawal(cause: Cause) -> Option<Alarm> {
@@ -60,6 +64,31 @@ fn withdrawal(cause: Cause) -> Option<Alarm> {
         // `clock` reports this, with or without a withdrawal.
         Cause::Clock => return None,
     })
+}
+
+/// One alarm for each broker to which the link is saturated or slow.
+fn slow_links(shard: &Shard) -> impl Iterator<Item = Alarm> {
+    let mut texts = BTreeMap::new();
+    for (broker, round_trip) in shard.slow_round_trips() {
+        let text = format!(
+            "the link to broker {} is slow: an answer takes {} ms; check the network, and that broker's processor",
+            broker.0,
+            round_trip.as_millis(),
+        );
+        texts.insert(broker, text);
+    }
+    // A saturated link is often slow, too.
+    for (broker, bytes_per_second) in shard.saturated_links() {
+        let text = format!(
+            "the link to broker {} is saturated, so records wait: only {} kB/s get there and onto its disks; check both, or produce less",
+            broker.0,
+            bytes_per_second / 1_000,
+        );
+        texts.insert(broker, text);
+    }
+    texts
+        .into_values()
+        .map(|text| problem(Code::SlowLink, text))
 }
 
 fn problem(code: Code, text: String) -> Alarm {

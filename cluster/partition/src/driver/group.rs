@@ -74,6 +74,38 @@ impl PartitionDriver {
         self.step(now, Event::Relayed { to, through }, outcomes);
     }
 
+    /// Reports that entries were not sent for lack of credit: see [`Event::HeldBack`].
+    pub fn hold_back(
+        &mut self,
+        now: Instant,
+        to: ReplicaId,
+        first: LogIndex,
+        outcomes: &mut Vec<Outcome>,
+    ) {
+        self.sending.note_sent(to, LogIndex(first.0 - 1));
+        self.step(now, Event::HeldBack { to, first }, outcomes);
+    }
+
+    /// Sends the next of the entries that were [held back](Self::hold_back).
+    pub fn send_again(&mut self, now: Instant, to: ReplicaId, outcomes: &mut Vec<Outcome>) {
+        self.step(now, Event::SendAgain(to), outcomes);
+    }
+
+    /// The size of the batches that the replica has accepted, and that are not in the log yet.
+    pub fn unwritten_bytes(&self) -> u64 {
+        let replica = self.replica.get();
+        replica.map_or(0, |replica| {
+            replica.queued_bytes() + self.steps.bytes() + self.writes.bytes()
+        })
+    }
+
+    /// Whether a follower should be given more entries. They would only use memory while its disk is full, or while
+    /// very many wait for an fsync.
+    pub fn keeps_up(&self) -> bool {
+        let (_, unsynced_turns) = self.replica.get().map_or((0, 0), Replica::uncommitted);
+        !self.awaits_room() && unsynced_turns < Replica::UNCOMMITTED_ENTRIES_MAX
+    }
+
     /// Proposes new voters and learners for the group. Has no effect unless
     /// [`can_change_members`](Self::can_change_members); the caller repeats it.
     pub fn change_members(&mut self, now: Instant, wanted: Members, outcomes: &mut Vec<Outcome>) {

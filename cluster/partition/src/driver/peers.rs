@@ -202,7 +202,8 @@ impl SendQueue {
         }
     }
 
-    fn note_sent(&mut self, follower: ReplicaId, through: LogIndex) {
+    /// Records the last entry that a follower was sent, so that later ones stay in memory for it.
+    pub(super) fn note_sent(&mut self, follower: ReplicaId, through: LogIndex) {
         let next = through.next();
         let mut positions = self.next_to_send.iter_mut();
         match positions.find(|position| position.follower == follower) {

@@ -22,6 +22,8 @@ use super::writes::Writes;
 #[derive(Debug, Default)]
 pub(super) struct Steps {
     waiting: VecDeque<Step>,
+    /// The size of the batches in these steps.
+    waiting_bytes: u64,
     /// The term and vote to write next.
     vote: Option<(JournalTicket, HardState)>,
     unsynced: Option<JournalTicket>,
@@ -57,7 +59,12 @@ impl Steps {
     pub(super) fn push(&mut self, step: Step, writes: &mut Writes) {
         match step {
             Step::Append(entries) if self.waiting.is_empty() => writes.push(entries),
-            step => self.waiting.push_back(step),
+            step => {
+                if let Step::Append(entries) = &step {
+                    self.waiting_bytes += DataEntry::size_bytes_of(entries);
+                }
+                self.waiting.push_back(step);
+            }
         }
     }
 
@@ -103,7 +110,10 @@ impl Steps {
     fn take_all(&mut self, log: &mut Log, writes: &mut Writes) -> Result<(), AppendError> {
         while let Some(next) = self.waiting.front_mut() {
             match next {
-                Step::Append(entries) => writes.push(std::mem::take(entries)),
+                Step::Append(entries) => {
+                    self.waiting_bytes -= DataEntry::size_bytes_of(entries);
+                    writes.push(std::mem::take(entries));
+                }
                 // The journal and truncations depend on the end of the log, so all writes must be
                 // done first.
                 _ if !writes.are_done() => break,
@@ -143,6 +153,11 @@ impl Steps {
 
     fn journaled(&mut self, ticket: JournalTicket) {
         self.unsynced = Some(self.unsynced.map_or(ticket, |before| before.and(ticket)));
+    }
+
+    /// The size of the batches that wait for earlier steps.
+    pub(super) fn bytes(&self) -> u64 {
+        self.waiting_bytes
     }
 
     /// Whether no step is waiting.

@@ -24,8 +24,7 @@ pub(super) struct Writes {
 
 impl Writes {
     pub(super) fn push(&mut self, mut entries: Vec<DataEntry>) {
-        let sizes = entries.iter().map(|entry| entry.batch.size_bytes() as u64);
-        self.waiting_bytes += sizes.sum::<u64>();
+        self.waiting_bytes += DataEntry::size_bytes_of(&entries);
         if self.waiting.is_empty() {
             self.waiting = entries;
         } else {

@@ -58,6 +58,8 @@ impl Replica {
             | Event::Relayed { .. }
             | Event::NotSent { .. }
             | Event::EntriesLoaded(_)
+            | Event::HeldBack { .. }
+            | Event::SendAgain(_)
             | Event::LogBegins { .. }
             | Event::VisibleWhen(_)
             | Event::Tick => false,

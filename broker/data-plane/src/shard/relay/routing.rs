@@ -36,9 +36,9 @@ impl Shard {
         // backlog, which is small: only followers that keep up are relayed.
         loop {
             self.review_routes(partition, now);
-            let outgoing = partition.driver_mut().take_outgoing();
+            let mut outgoing = partition.driver_mut().take_outgoing();
             let mut has_relayed = false;
-            for message in &outgoing {
+            for message in &mut outgoing {
                 has_relayed |= self.route_message(partition, message, now) == Path::Lane;
             }
             if !has_relayed {
@@ -51,7 +51,7 @@ impl Shard {
     fn route_message(
         self: &Rc<Self>,
         partition: &Partition,
-        message: &OutgoingMessage,
+        message: &mut OutgoingMessage,
         now: Instant,
     ) -> Path {
         let follower = message.envelope.to;
@@ -69,7 +69,7 @@ impl Shard {
             false => Path::Connection,
         };
         if path == Path::Connection {
-            self.peers.send(broker, partition.group(), message);
+            self.send_directly(partition, broker, message);
             return path;
         }
         partition

@@ -1,0 +1,200 @@
+//! Flow control between replicas.
+//!
+//! A leader sends appends only as far as its [credit](crate::peer::credit) goes. A follower returns credit while its
+//! disks keep up, which slows the leaders down to their speed. A disk that is full or hangs must not stop the
+//! replicas on other disks, so it holds no credit back. Its replicas drop further appends instead, as a network may, and
+//! catch up later.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use klamm_model::BrokerId;
+use klamm_model::raft::LogEntry;
+use klamm_partition::OutgoingMessage;
+use klamm_replication::PeerMessage;
+
+use super::Shard;
+use crate::partition::Partition;
+use crate::partition::holders::METADATA_GROUP;
+use crate::peer::incoming::IncomingConnection;
+use crate::peer::wire::ReturnedCredit;
+
+/// The receiving side. Of its memory, a half is for the credit of all leaders, and a quarter for entries that wait for a
+/// disk when credit is returned. The rest is for batches that exceed their leader's credit.
+pub(super) struct Flow {
+    /// The limit for entries that followers have received and not written.
+    unwritten_bytes_max: u64,
+    /// Whether a leader waits for its credit.
+    owes_credit: Cell<bool>,
+    /// The unwritten bytes, as they are charged to the budget for requests.
+    charged_bytes: Cell<usize>,
+}
+
+impl Flow {
+    pub(super) fn new(unwritten_bytes_max: usize) -> Self {
+        Self {
+            unwritten_bytes_max: unwritten_bytes_max as u64,
+            owes_credit: Cell::new(false),
+            charged_bytes: Cell::new(0),
+        }
+    }
+}
+
+// ---- Leaders ----
+
+impl Shard {
+    /// Queues a message for the connection to a broker. An append is cut to the credit, and the replica sends the rest
+    /// when it has its turn.
+    pub(super) fn send_directly(
+        &self,
+        partition: &Partition,
+        to: BrokerId,
+        message: &mut OutgoingMessage,
+    ) {
+        let group = partition.group();
+        // Every broker waits for the metadata, and it is small.
+        let (
+            PeerMessage::Append {
+                previous, count, ..
+            },
+            false,
+        ) = (&mut message.envelope.message, group == METADATA_GROUP)
+        else {
+            return self.peers.send(to, group, message);
+        };
+        let Some(link) = self.peers.link(to) else {
+            return;
+        };
+        let Some(mut credit) = link.credit() else {
+            return link.send_message(group, message);
+        };
+        // Even an empty append must not overtake the entries that wait: the follower would reject it.
+        let may_send = !credit.is_waiting(group);
+        let allowance = if may_send && *count > 0 {
+            credit.allowance(group)
+        } else {
+            0
+        };
+        let mut bytes = 0;
+        let fitting = message.entries.iter().take_while(|entry| {
+            let fits = bytes < allowance;
+            bytes += if fits { cost_bytes(entry) } else { 0 };
+            fits
+        });
+        let fitting = fitting.count();
+        let question = credit.note_sent(group, bytes, || self.clock.now());
+        let is_complete = may_send && fitting == message.entries.len();
+        if !is_complete {
+            credit.wait(group, self.clock.now());
+        }
+        drop(credit);
+        if !is_complete {
+            let first_held = message
+                .entries
+                .get(fitting)
+                .map_or(previous.index.next(), LogEntry::index);
+            let follower = message.envelope.to;
+            let now = self.clock.now();
+            partition
+                .drive(|driver, outcomes| driver.hold_back(now, follower, first_held, outcomes));
+            *count = u32::try_from(fitting).expect("not more than before");
+            message.entries.truncate(fitting);
+        }
+        if is_complete || fitting > 0 {
+            link.send_message(group, message);
+        }
+        if let Some(sent_bytes) = question {
+            link.ask_for_credit(sent_bytes);
+        }
+    }
+
+    /// Takes credit that a broker has returned, and lets the partitions that wait for it send.
+    pub(super) fn spend_credit(self: &Rc<Self>, from: BrokerId, returned: ReturnedCredit) {
+        let Some(link) = self.peers.link(from) else {
+            return;
+        };
+        let now = self.clock.now();
+        if let Some(mut credit) = link.credit() {
+            credit.returned(returned.sent_bytes, returned.limit_bytes_max, now);
+        }
+        let next_turn = || link.credit()?.next_turn(now);
+        while let Some(group) = next_turn() {
+            if let Some(partition) = self.hosted(group)
+                && let Some(follower) = partition.replica_on(from)
+            {
+                partition.drive(|driver, outcomes| driver.send_again(now, follower, outcomes));
+                self.handle_pending(&partition);
+            }
+        }
+    }
+
+    /// The brokers for which appends have been waiting for seconds, with the bytes per second that get there.
+    pub fn saturated_links(&self) -> BTreeMap<BrokerId, u64> {
+        let saturation = |broker| Some((broker, self.peers.link(broker)?.credit()?.saturation()?));
+        self.peers
+            .alive()
+            .into_iter()
+            .filter_map(saturation)
+            .collect()
+    }
+}
+
+/// An entry's size, and about that of its share of a message.
+fn cost_bytes(entry: &LogEntry) -> u64 {
+    entry.size_bytes() as u64 + 64
+}
+
+// ---- Followers ----
+
+impl Shard {
+    /// Whether a follower may keep more entries in memory.
+    pub(super) fn has_room_for_entries(&self, partition: &Partition) -> bool {
+        let share = self.flow.unwritten_bytes_max / self.log_dirs.iter().count() as u64;
+        let has_room =
+            partition.writer().unwritten_bytes() < share || partition.group() == METADATA_GROUP;
+        has_room && partition.driver().keeps_up()
+    }
+
+    /// Call when a leader asks for its credit. It is returned after the next turn's writes, together with their replies.
+    pub fn take_credit_question(&self, connection: &IncomingConnection, sent_bytes: u64) {
+        connection.owe_credit(sent_bytes);
+        self.flow.owes_credit.set(true);
+        self.net.meter.want_turn();
+    }
+
+    /// Queues the credit that leaders wait for, unless working disks are behind. Returns whether it has.
+    #[inline]
+    pub(super) fn return_credit(&self) -> bool {
+        self.flow.owes_credit.get() && self.return_owed_credit()
+    }
+
+    fn return_owed_credit(&self) -> bool {
+        let working = self
+            .log_dirs
+            .writers()
+            .enumerate()
+            .filter(|(dir, _)| !self.disks.is_stuck(*dir));
+        let behind_bytes: u64 = working.map(|(_, writer)| writer.unwritten_bytes()).sum();
+        if behind_bytes > self.flow.unwritten_bytes_max / 4 {
+            return false;
+        }
+        self.flow.owes_credit.set(false);
+        self.peers.return_credit(self.flow.unwritten_bytes_max / 2);
+        true
+    }
+
+    /// Counts unwritten entries against the budget for requests. Entries that wait for less than a tick do not matter.
+    pub(super) fn charge_unwritten_entries(&self) {
+        let bytes = self
+            .log_dirs
+            .writers()
+            .map(|writer| writer.unwritten_bytes())
+            .sum::<u64>() as usize;
+        let before = self.flow.charged_bytes.replace(bytes);
+        if bytes != before {
+            self.net.budget.charge(bytes.saturating_sub(before));
+            self.net.budget.release(before.saturating_sub(bytes));
+        }
+    }
+}

@@ -21,6 +21,7 @@ mod rounds;
 mod run;
 mod scaling;
 mod separate_machines;
+mod slowness;
 mod storms;
 mod upgrade;
 mod waits;

@@ -431,6 +431,7 @@ const LONG_SIMULATIONS: &[&str] = &[
 const CLUSTER_PARTS: &[&str] = &[
     "cluster::storms",
     "cluster::half_failures cluster::full_disk cluster::faults cluster::isolation",
+    "cluster::slowness",
     "cluster::rolling cluster::scaling cluster::separate_machines",
     "cluster::drains cluster::rounds cluster::zombies",
 ];

@@ -2,7 +2,7 @@
 //! and one with the bridge between them. Nothing in the machine's own namespace is changed.
 //!
 //! Each namespace acts as a host with one address. nftables rules cut the connections between
-//! hosts.
+//! hosts, and `tc` limits their bandwidth.
 
 use std::fs::File;
 use std::net::Ipv4Addr;
@@ -19,7 +19,7 @@ use crate::needs;
 const NAMES: &str = "/run/netns";
 const PREFIX: &str = "klamm-faults";
 /// Programs that are necessary to create the network.
-const PROGRAMS: [&str; 3] = ["ip", "nft", "nsenter"];
+const PROGRAMS: [&str; 4] = ["ip", "tc", "nft", "nsenter"];
 
 /// The hosts of a test. The thread that creates the network joins the clients' namespace until it
 /// drops the network.
@@ -115,10 +115,39 @@ impl Network {
         self.rule(broker, "add rule inet faults output oifname != lo drop");
     }
 
-    /// Removes all rules, so that all hosts reach each other.
+    /// Limits what a broker sends to all other brokers together. Its clients are not affected.
+    pub(crate) fn narrow(&self, broker: usize, megabits_per_second: u32) {
+        /// The bytes that 1 Mbit/s carries in 50 ms, which is how long packets may be queued.
+        const QUEUE_BYTES_PER_MEGABIT: u32 = 6_250;
+        let name = self.namespace(broker);
+        let queue_bytes = megabits_per_second * QUEUE_BYTES_PER_MEGABIT;
+        // Larger packets would not fit into the queue.
+        let small_packets = ["link", "set", "eth0", "gso_max_size", "8000"];
+        run("ip", &[&["-n", &name], &small_packets[..]].concat());
+        for change in [
+            "qdisc add dev eth0 root handle 1: htb".to_owned(),
+            format!(
+                "class add dev eth0 parent 1: classid 1:1 htb rate {megabits_per_second}mbit quantum 1500"
+            ),
+            format!("qdisc add dev eth0 parent 1:1 bfifo limit {queue_bytes}"),
+        ] {
+            let words: Vec<_> = ["-n", &name].into_iter().chain(change.split(' ')).collect();
+            run("tc", &words);
+        }
+        let clients = address(self.brokers);
+        self.rule(
+            broker,
+            &format!("add rule inet faults output ip daddr != {clients} meta priority set 1:1"),
+        );
+    }
+
+    /// Removes all rules, so that all hosts reach each other at full speed.
     pub(crate) fn heal(&self) {
         for broker in 0..self.brokers {
             self.rule(broker, "flush table inet faults");
+            // Fails unless the link is narrow.
+            let name = self.namespace(broker);
+            let _ = try_run("tc", &["-n", &name, "qdisc", "del", "dev", "eth0", "root"]);
         }
     }
 

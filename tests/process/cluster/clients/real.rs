@@ -106,6 +106,40 @@ impl Programs {
     }
 }
 
+/// Producers of librdkafka that send as fast as the brokers let them.
+pub(crate) struct Flood {
+    dir: TempDir,
+    process: Process,
+}
+
+impl Flood {
+    pub(crate) fn start(bed: &Bed, programs: &Programs, topic: &str) -> Self {
+        let dir = TempDir::new();
+        let mut python = command(programs.python());
+        python.arg(sources().join("python/flood.py"));
+        python
+            .arg(bootstrap_list(bed))
+            .arg(topic)
+            .arg(stop_path(&dir));
+        let process = Process::start(python);
+        process.says("a record is acknowledged");
+        Self { dir, process }
+    }
+
+    /// Waits for the last acknowledgements. Panics if a record has failed.
+    pub(crate) fn stop(mut self) {
+        std::fs::write(stop_path(&self.dir), []).expect("a file can be made");
+        let status = self.process.wait(END_LIMIT);
+        assert!(status.success(), "{:#?}", self.process.lines());
+        println!("{}", self.process.lines().join("\n"));
+    }
+}
+
+fn bootstrap_list(bed: &Bed) -> String {
+    let addresses: Vec<_> = bed.bootstrap().iter().map(SocketAddr::to_string).collect();
+    addresses.join(",")
+}
+
 /// Running clients.
 pub(crate) struct RealClients {
     dir: TempDir,
@@ -118,7 +152,6 @@ impl RealClients {
     /// says nothing about brokers.
     pub(crate) fn start(bed: &Bed, programs: &Programs, first: u32) -> Self {
         let dir = TempDir::new();
-        let bootstrap: Vec<_> = bed.bootstrap().iter().map(SocketAddr::to_string).collect();
         let timeouts = match programs.has_default_timeouts {
             true => "default",
             false => "short",
@@ -126,7 +159,7 @@ impl RealClients {
         let numbered = (first..).zip(programs.commands());
         let running = numbered.map(|(number, (name, mut command))| {
             command
-                .arg(bootstrap.join(","))
+                .arg(bootstrap_list(bed))
                 .arg(TOPIC)
                 .arg(PARTITIONS.to_string())
                 .arg(number.to_string())

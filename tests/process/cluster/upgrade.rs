@@ -19,8 +19,8 @@ use crate::process::binary;
 use crate::support::{LIMIT, TempDir, eventually, root};
 use crate::topology::metadata;
 
-/// The commits to upgrade from, unless another one is given: the first release and the latest.
-const RELEASED: [&str; 2] = ["1ce8539", "3625c78e"];
+/// The commits to upgrade from, unless another one is given: the first release, the last one without the relay, and the latest.
+const RELEASED: [&str; 3] = ["1ce8539", "3625c78e", "e9dd85ba"];
 /// The environment variable with a binary to use instead of building a commit.
 const OLD_BINARY_NAME: &str = "KLAMM_OLD_BINARY";
 /// The alias `upgrade-test` passes this name, followed by its own arguments.

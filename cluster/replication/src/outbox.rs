@@ -18,6 +18,7 @@ use std::collections::VecDeque;
 
 use klamm_model::{LogIndex, Term};
 
+use crate::election::ELECTION_TICKS;
 use crate::envelope::{Envelope, PeerMessage};
 use crate::persistence::Persistence;
 use crate::{Effect, JournalTicket, ReplicaId};
@@ -32,6 +33,8 @@ pub(crate) struct Outbox {
     appends: VecDeque<HeldMessage>,
     others: VecDeque<HeldMessage>,
     acknowledgement: Option<Acknowledgement>,
+    /// The ticks since the last moment in which no append was held.
+    blocked_ticks: usize,
 }
 
 #[derive(Debug)]
@@ -128,6 +131,19 @@ impl Outbox {
         let own = self.acknowledgement.as_ref();
         own.filter(|own| own.envelope.term == term)
             .map_or(LogIndex::ZERO, |own| own.through)
+    }
+
+    /// Counts the time for which appends have been held.
+    pub(crate) fn tick(&mut self) {
+        self.blocked_ticks = match self.appends.is_empty() {
+            true => 0,
+            false => self.blocked_ticks.saturating_add(1),
+        };
+    }
+
+    /// Whether appends have been waiting for the journal for an election timeout.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.blocked_ticks >= ELECTION_TICKS && !self.appends.is_empty()
     }
 
     /// Whether a message waits for an fsync of the log.

@@ -238,6 +238,7 @@ impl Replica {
             Event::Archive(state) => self.change_archive(state, effects),
             Event::RaiseLogStart(offset) => self.raise_log_start(offset, effects),
             Event::TransferLeadership(to) => self.transfer_leadership(to),
+            Event::Resign => self.resign(),
             Event::Announce => self.consensus.announce(),
             Event::VisibleWhen(rule) => self.visible_when = rule,
         }
@@ -376,6 +377,7 @@ impl Replica {
         // A late tick counts once: after a pause, messages from the others are processed before an
         // election begins.
         self.next_tick = Some(now + TICK);
+        self.outbox.tick();
         match !self.awaits_election() && self.may_stand() {
             true => {
                 self.stand_early();

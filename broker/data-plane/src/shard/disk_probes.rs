@@ -39,7 +39,7 @@ pub(super) async fn probe_others(shard: &Shard) {
         shard
             .all_partitions()
             .iter()
-            .any(|partition| partition.driver().is_leader())
+            .any(|partition| partition.driver().is_elected())
     };
     let mut quick = BTreeSet::new();
     if shard.disks.hanging().next().is_some() && leads() {

@@ -78,19 +78,20 @@ impl Unsuitability {
 }
 
 /// Hands a partition over if this broker should not lead it, and a more suitable replica can lead
-/// and has caught up.
+/// and has caught up. If the journal here keeps it from catching up, leaves the partition to an election.
 pub(crate) fn step_down(
     shard: &Rc<Shard>,
     newcomers: &[BrokerId],
     partition: &Rc<Partition>,
 ) -> bool {
     let group = partition.group();
+    let is_blocked = partition.driver().is_blocked();
     let leads = {
         let driver = partition.driver();
         driver.is_leader() && !driver.is_transferring_leadership()
     };
     let own = Unsuitability::of(shard, shard.node_id, group);
-    if !leads || own == Unsuitability::default() {
+    if !(leads || is_blocked) || own == Unsuitability::default() {
         return false;
     }
     // A vote has to be fsynced. If the election needs this replica's, it would leave the partition
@@ -99,16 +100,23 @@ pub(crate) fn step_down(
     if hangs && !can_elect_without_own_vote(shard, partition) {
         return false;
     }
-    let successor = best_successor(shard, newcomers, partition);
-    let is_better = |successor: &BrokerId| {
-        let replica = partition.replica_on(*successor);
-        let has_caught_up = replica.is_some_and(|successor| partition.has_caught_up(successor));
-        let is_quick = !hangs || shard.disk_probes.is_quick(*successor);
-        has_caught_up && is_quick && Unsuitability::of(shard, *successor, group).is_better_than(own)
+    let Some(successor) = best_successor(shard, newcomers, partition) else {
+        return false;
     };
-    successor
-        .filter(is_better)
-        .is_some_and(|successor| shard.hand_over(group, successor))
+    let is_quick = !hangs || shard.disk_probes.is_quick(successor);
+    if !is_quick || !Unsuitability::of(shard, successor, group).is_better_than(own) {
+        return false;
+    }
+    // A duty alone is not worth the pause of an election.
+    if is_blocked && own.unfitness.is_some() {
+        let now = shard.clock.now();
+        partition.drive(|driver, outcomes| driver.resign(now, outcomes));
+        shard.handle_pending(partition);
+        return true;
+    }
+    let replica = partition.replica_on(successor);
+    let has_caught_up = replica.is_some_and(|replica| partition.has_caught_up(replica));
+    has_caught_up && shard.hand_over(group, successor)
 }
 
 /// Whether the voters on other reachable brokers with responsive disks are a majority.

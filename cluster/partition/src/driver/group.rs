@@ -127,6 +127,16 @@ impl PartitionDriver {
         self.step(now, Event::TransferLeadership(to), outcomes);
     }
 
+    /// See [`Replica::is_blocked`].
+    pub fn is_blocked(&self) -> bool {
+        self.replica.get().is_some_and(Replica::is_blocked)
+    }
+
+    /// See [`Event::Resign`].
+    pub fn resign(&mut self, now: Instant, outcomes: &mut Vec<Outcome>) {
+        self.step(now, Event::Resign, outcomes);
+    }
+
     /// Whether this log has to be replaced by a copy of another replica's
     /// ([`Outcome::CopyWanted`]), and a copy that ends with this entry would do: see
     /// [`Replica::wants_copy`].

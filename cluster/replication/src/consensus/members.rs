@@ -67,7 +67,8 @@ impl Consensus {
         }
     }
 
-    fn step_down(&mut self) {
+    /// Becomes a follower without a leader, in the same term.
+    pub(crate) fn step_down(&mut self) {
         let term = self.node.raft.term;
         self.node.raft.become_follower(term, INVALID_ID);
     }

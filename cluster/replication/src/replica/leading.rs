@@ -110,6 +110,18 @@ impl Replica {
         }
     }
 
+    /// Whether this replica is elected, but has sent nothing except heartbeats for an election timeout, because an entry
+    /// waits for its journal. No follower can catch up then.
+    pub fn is_blocked(&self) -> bool {
+        self.consensus.is_leader() && self.outbox.is_blocked()
+    }
+
+    pub(super) fn resign(&mut self) {
+        if self.is_blocked() {
+            self.consensus.step_down();
+        }
+    }
+
     /// Whether this replica leads and is transferring its leadership. It accepts no proposals until
     /// the other replica leads or an election timeout has passed.
     pub fn is_transferring_leadership(&self) -> bool {

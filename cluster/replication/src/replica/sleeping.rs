@@ -47,7 +47,7 @@ impl Replica {
             | Event::ChangeMembers(_)
             | Event::Archive(_)
             | Event::RaiseLogStart(_)
- | Event::Resign
+            | Event::Resign
             | Event::TransferLeadership(_)
             | Event::Announce => true,
             // Before falling asleep, everything was written and fsynced, so all entries are visible

@@ -75,6 +75,7 @@ fn histories_of(name: &str, faults: Faults) -> Option<(u64, Counts)> {
     assert!(counts.elections > seeds, "few elections");
     assert!(counts.sleeps > 5 * seeds, "little sleep");
     assert!(counts.archives > 5 * seeds, "little is archived");
+    assert!(counts.deletions > 2 * seeds, "little is deleted");
     Some((seeds, counts))
 }
 

@@ -37,7 +37,7 @@ scripts! {
     "recovery.txt": a_replica_that_may_have_lost_something_does_not_vote,
     "guarantor.txt": a_replica_that_may_have_lost_something_votes_for_its_former_leader,
     "replaced_log.txt": a_leader_probes_a_follower_whose_log_was_replaced,
-    "hanging_journal.txt": an_elected_replica_whose_journal_hangs_is_silent,
+    "hanging_journal.txt": an_elected_replica_whose_journal_hangs_can_resign,
     "learner.txt": a_learner_is_added_and_becomes_a_voter,
     "joint.txt": a_joint_configuration_takes_both_majorities,
     "joint_inherited.txt": a_new_leader_leaves_the_joint_configuration_that_another_has_begun,
@@ -55,25 +55,26 @@ scripts! {
     "unclean.txt": after_an_unclean_election_abandoned_replicas_are_not_waited_for,
     "behind_the_beginning.txt": a_follower_that_needs_deleted_entries_is_told_to_take_a_copy,
     "take_copy.txt": a_follower_wants_a_copy_until_its_log_agrees,
+    "no_credit.txt": a_leader_without_credit_sends_only_heartbeats,
+    "deletion.txt": records_are_deleted_only_by_a_committed_entry,
     "impossible.txt": an_inconsistent_state_is_refused,
 }
 
-/// A leader of three voters, whose first entry replica 2 has.
+/// Creates a leader of three voters, whose first entry replica 2 has.
+const ELECTED_LEADER: [&str; 8] = [
+    "replica voters=3",
+    "start",
+    "ticks 40",
+    "hear 2 1 pre-vote",
+    "journal-synced 1",
+    "hear 2 1 vote",
+    "journal-synced 2",
+    "hear 2 1 accepted through=1",
+];
+
 fn elected() -> World {
     let mut world = World::default();
-    let lines = [
-        "replica voters=3",
-        "start",
-        "ticks 40",
-        "hear 2 1 pre-vote",
-        "journal-synced 1",
-        "hear 2 1 vote",
-        "journal-synced 2",
-        "hear 2 1 accepted through=1",
-    ];
-    for line in lines {
-        world.run(line);
-    }
+    world.silently(&ELECTED_LEADER);
     world
 }
 
@@ -245,6 +246,7 @@ impl World {
                 format!("  {}\n", replica.may_be_replaced(self.now))
             }
             "asleep?" => self.sleep(),
+            "elected-leader" => self.silently(&ELECTED_LEADER),
             "quiet-leader" => self.silently(&QUIET_LEADER),
             "sleeping-leader" => self.silently(&QUIET_LEADER) + &self.silently(&TO_SLEEP),
             "sleeping-follower" => self.silently(&SLEEPING_FOLLOWER),
@@ -400,6 +402,7 @@ fn event(command: &str, arguments: &[&str], term: Term) -> Event {
             through: entry_id(arguments[0]),
         },
         "transfer" => Event::TransferLeadership(ReplicaId::new(number(arguments[0])).unwrap()),
+        "resign" => Event::Resign,
         "announce" => Event::Announce,
         "change" => Event::ChangeMembers(members(arguments[0])),
         "unreachable" => {
@@ -423,6 +426,12 @@ fn event(command: &str, arguments: &[&str], term: Term) -> Event {
             to: ReplicaId::new(number(arguments[0])).unwrap(),
             through: LogIndex(number(arguments[1])),
         },
+        "held-back" => Event::HeldBack {
+            to: ReplicaId::new(number(arguments[0])).unwrap(),
+            first: LogIndex(number(arguments[1])),
+        },
+        "send-again" => Event::SendAgain(ReplicaId::new(number(arguments[0])).unwrap()),
+        "delete-before" => Event::RaiseLogStart(Offset::new(number(arguments[0]) as i64)),
         "written" => Event::Written { through: entry() },
         "synced" => Event::Synced { through: entry() },
         "journal-synced" => Event::JournalSynced(JournalTicket::through(number(arguments[0]))),

@@ -3,7 +3,9 @@
 use klamm_model::archive::ArchiveState;
 use klamm_model::raft::{HardState, LogEntry, MetaEntry, MetaKind};
 use klamm_model::{LogIndex, Offset, Term};
-use klamm_replication::{EntryId, ForcedRecords, JournalTicket, Members, Position, RestoredState};
+use klamm_replication::{
+    EntryId, ForcedRecords, JournalTicket, LogStart, Members, Position, RestoredState,
+};
 use klamm_simulation::Random;
 
 /// The written data, and how much of it would survive a power loss.
@@ -151,7 +153,7 @@ impl Disk {
             members: self.first.clone(),
             memberships: self.metas.iter().filter_map(membership).collect(),
             archives: self.metas.iter().filter_map(archive).collect(),
-            log_starts: Vec::new(),
+            log_starts: self.metas.iter().filter_map(log_start).collect(),
         }
     }
 
@@ -197,5 +199,14 @@ pub(super) fn archive(meta: &MetaEntry) -> Option<(LogIndex, ArchiveState)> {
     match &meta.kind {
         MetaKind::Archive(state) => Some((meta.index, *state)),
         MetaKind::Noop | MetaKind::Membership(_) | MetaKind::LogStart(_) => None,
+    }
+}
+
+/// The log start offset in an entry, if it has one.
+pub(super) fn log_start(meta: &MetaEntry) -> Option<LogStart> {
+    let index = meta.index;
+    match meta.kind {
+        MetaKind::LogStart(offset) => Some(LogStart { index, offset }),
+        MetaKind::Noop | MetaKind::Membership(_) | MetaKind::Archive(_) => None,
     }
 }

@@ -61,6 +61,8 @@ pub(super) struct Counts {
     pub(super) given_up: u64,
     /// Archive states that replicas reported as agreed.
     pub(super) archives: u64,
+    /// Log start offsets that replicas reported as agreed.
+    pub(super) deletions: u64,
 }
 
 /// Number of faults that [`World::disturb`] can choose from. Some are more likely than others.
@@ -85,6 +87,7 @@ impl Counts {
         self.sleeps += other.sleeps;
         self.given_up += other.given_up;
         self.archives += other.archives;
+        self.deletions += other.deletions;
     }
 }
 
@@ -128,6 +131,7 @@ impl World<'_> {
             self.trace
                 .note(format!("{}: transfers to {}", leader + 1, to + 1));
             let to = self.id_as_known_by(to, leader);
+            self.handle(leader, Event::Resign);
             self.handle(leader, Event::TransferLeadership(to));
         }
     }

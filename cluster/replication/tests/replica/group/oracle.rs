@@ -40,7 +40,8 @@ impl From<&LogEntry> for Fact {
                 LogEntry::Meta(MetaEntry { kind, .. }) => match kind {
                     MetaKind::Membership(bytes) => Some(bytes.clone()),
                     MetaKind::Archive(state) => Some(state.encode()),
-                    MetaKind::Noop | MetaKind::LogStart(_) => None,
+                    MetaKind::LogStart(offset) => Some(Bytes::from(offset.to_string())),
+                    MetaKind::Noop => None,
                 },
             },
         }

@@ -38,6 +38,7 @@ impl World<'_> {
     pub(super) fn heal(&mut self) {
         self.trace.note("healed".to_owned());
         self.network.heal();
+        self.is_credit_short = false;
         for node in 0..self.nodes.len() {
             self.learn(node);
             while self.nodes[node].replica.is_none() {

@@ -1,12 +1,13 @@
 //! The simulated world of one history: time, random numbers, nodes and network.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_model::archive::{ArchivePlan, ArchiveState};
 use klamm_model::raft::LogEntry;
-use klamm_model::{Instant, LogIndex, Offset};
+use klamm_model::{Instant, LogIndex, Offset, Term};
 use klamm_replication::{
     Effect, EntryId, Envelope, Event, Members, PeerMessage, Position, Replica, ReplicaId,
     UncleanElection, frame,
@@ -34,6 +35,12 @@ pub(super) struct World<'a> {
     /// The last membership entry that is known to be in force.
     changed: LogIndex,
     pub(super) network: Network<Bytes>,
+    /// Whether connections run out of credit now and then.
+    pub(super) is_credit_short: bool,
+    /// The nodes that have no credit for a follower until the next tick.
+    without_credit: BTreeSet<(usize, ReplicaId)>,
+    /// The highest log start offset that a replica has applied in each term.
+    deleted: BTreeMap<Term, Offset>,
     /// One oracle for each number of unclean elections.
     pub(super) oracles: Vec<Oracle>,
     pub(super) elections: Vec<UncleanElection>,
@@ -54,12 +61,15 @@ impl<'a> World<'a> {
             pace: Pace::draw(&mut random, KINDS, faults.changes),
             targeted: TargetedFaults::draw(&mut random),
             preferred: random.one_in(2),
+            is_credit_short: random.one_in(2),
             random,
             trace,
             now: Instant::START,
             nodes: ids.iter().map(node).collect(),
             changed: LogIndex::ZERO,
             network: Network::new(ids.len()),
+            without_credit: BTreeSet::new(),
+            deleted: BTreeMap::new(),
             oracles: vec![Oracle::default()],
             elections: Vec::new(),
             counts: Counts::default(),
@@ -92,6 +102,7 @@ impl<'a> World<'a> {
         }
         match self.pace.next(&mut self.random) {
             Step::Produce if self.random.one_in(8) => self.change_archive(node),
+            Step::Produce if self.random.one_in(8) => self.delete_records(node),
             Step::Produce => self.propose(node),
             Step::Deliver => self.deliver(),
             Step::Write => self.work(node),
@@ -168,6 +179,7 @@ impl<'a> World<'a> {
             Effect::BecameLeader { term, .. } => {
                 self.counts.elections += 1;
                 self.oracles[node.known].leads(at, term, &node.log);
+                self.check_deletions_are_known(at, term);
                 self.target_new_leader(at);
             }
             Effect::Recovered => {
@@ -193,7 +205,7 @@ impl<'a> World<'a> {
                 self.oracles[node.known].commits(node.term(), &node.log[new]);
             }
             Effect::Archive(state) => self.check_archive(at, state),
-            Effect::LogStart(_) => unreachable!("no deletion is proposed"),
+            Effect::LogStart(offset) => self.check_log_start(at, offset),
             Effect::TakeCopy { .. } => unreachable!("no log is shortened"),
             Effect::LostLeadership { .. } | Effect::ProposalDropped => {}
         }
@@ -209,6 +221,35 @@ impl<'a> World<'a> {
         });
         assert_eq!(last.map(|(_, state)| state), Some(agreed));
         self.counts.archives += 1;
+    }
+
+    /// Checks that the reported log start offset is the last committed one.
+    fn check_log_start(&mut self, at: usize, agreed: Offset) {
+        let node = &self.nodes[at];
+        let committed = &node.log[..node.committed.0 as usize];
+        let last = committed.iter().rev().find_map(|entry| match entry {
+            LogEntry::Meta(meta) => disk::log_start(meta),
+            LogEntry::Records(_) => None,
+        });
+        assert_eq!(last.map(|start| start.offset), Some(agreed));
+        let highest = self.deleted.entry(node.term()).or_insert(agreed);
+        *highest = agreed.max(*highest);
+        self.counts.deletions += 1;
+    }
+
+    /// Checks that a new leader serves no record that was deleted in an earlier term.
+    fn check_deletions_are_known(&self, at: usize, term: Term) {
+        let replica = self.nodes[at].replica.as_ref().unwrap();
+        let mut earlier = self.deleted.range(..term);
+        let knows_all = earlier.all(|(_, deleted)| replica.agreed_log_start() >= *deleted);
+        assert!(knows_all || self.faults.unclean, "deleted records return");
+    }
+
+    /// Asks a replica to delete all that it shows. If it does not lead, it must refuse by itself.
+    fn delete_records(&mut self, at: usize) {
+        if let Some(replica) = &self.nodes[at].replica {
+            self.handle(at, Event::RaiseLogStart(replica.commit().offset));
+        }
     }
 
     /// Makes the leader plan an object for the archive, or report that the last one is stored.
@@ -287,6 +328,19 @@ impl<'a> World<'a> {
             previous, count, ..
         } = &mut envelope.message
         {
+            let follower = envelope.to;
+            let runs_out = *count > 0 && self.is_credit_short && self.random.one_in(16);
+            if runs_out || self.without_credit.contains(&(at, follower)) {
+                self.without_credit.insert((at, follower));
+                let first = previous.index.next();
+                return self.handle(
+                    at,
+                    Event::HeldBack {
+                        to: follower,
+                        first,
+                    },
+                );
+            }
             if *count > 1 && self.random.one_in(4) {
                 *count = 1 + self.random.below(u64::from(*count) - 1) as u32;
                 cut = Some(LogIndex(previous.index.0 + u64::from(*count)));
@@ -384,6 +438,9 @@ impl<'a> World<'a> {
 
     pub(super) fn tick(&mut self) {
         self.now = self.now + Duration::from_millis(50);
+        for (node, follower) in std::mem::take(&mut self.without_credit) {
+            self.handle(node, Event::SendAgain(follower));
+        }
         for node in 0..self.nodes.len() {
             self.handle(node, Event::Tick);
             if std::mem::take(&mut self.nodes[node].flush_wanted) {

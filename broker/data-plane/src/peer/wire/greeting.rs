@@ -448,7 +448,7 @@ mod tests {
         let mut newer = payload(&greeting().encode()).to_vec();
         newer[MAGIC.len() + 1..][..2].copy_from_slice(&[19, 20]);
         let error = Greeting::decode(newer.into()).unwrap_err();
-        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 17";
+        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 18";
         assert!(error.to_string().starts_with(said), "{error}");
     }
 }

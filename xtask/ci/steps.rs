@@ -371,7 +371,7 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(470, 300).alone().reads(RELAY_FILES).watches(&["cluster/relay"]).after(&["versitygw"])
         .needs(&[PYTHON, UTIL_LINUX]).uses(&[IP, NFT]),
     step("upgrade", Full, Tests(Optimised, "process cluster::upgrade"))
-        .what("clusters of the first and the latest release are upgraded and downgraded under load")
+        .what("clusters of three releases are upgraded and downgraded under load")
         .takes(80, 150).alone().reads(PROCESS_FILES).watches(CORE).after(&["clients"])
         .needs(&[GIT]).uses(&[IP, NFT, GO]),
     // One test at a time: the brokers' timers also run during a measurement, so a message costs more if it takes longer.

@@ -121,6 +121,7 @@ def write(world, name):
     eventually("there are three brokers", lambda: three.try_klamm(*create).returncode == 0)
     three.klamm("config", "set", "topic", "three", "klamm.relay=all")
     records.produce(three, "three", range(3000), 3)
+    fill_shortened(three)
     # A producer that is deleted could abort its transaction.
     _producers = [transactions.leave_one_open(cluster) for cluster in [one, three]]
     three.klamm("cluster", "drain", 3, "--new", "--reason", "old disk")
@@ -195,6 +196,15 @@ def fill(cluster):
     # The client must not be deleted before it has received the response.
     admin = client(cluster)
     admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions("readers", offsets)])["readers"].result()
+
+
+def fill_shortened(cluster):
+    """Deletes the first records of a topic, in the middle of a segment."""
+    cluster.klamm("topic", "create", "shortened", "--partitions", 1, "--replication", 3)
+    records.produce(cluster, "shortened", range(100))
+    admin = client(cluster)
+    for deletion in admin.delete_records([TopicPartition("shortened", 0, 40)]).values():
+        deletion.result()
 
 
 def fill_groups(cluster):

@@ -322,6 +322,7 @@ fn a_new_leader_of_a_mirror_that_has_refused_a_batch_lets_the_producer_retry_the
 fn a_follower_behind_the_start_of_the_log_gets_a_copy() {
     run_twice(0, |seed, trace| {
         let (mut rules, mut pace, random) = draw(seed, None);
+        rules.set("log.dirs", copying::LOG_DIRS.join(","));
         rules.set("log.initial.task.delay.ms", 0);
         rules.set("log.retention.check.interval.ms", 300);
         pace.lost_one_in = u64::MAX;

@@ -45,7 +45,7 @@ pub struct SimulatedBroker {
 }
 
 impl SimulatedBroker {
-    /// Runs a broker of a cluster, with one listener and one log directory. `started` is called once
+    /// Runs a broker of a cluster, with one listener. `started` is called once
     /// it has opened the metadata.
     ///
     /// # Errors
@@ -68,15 +68,9 @@ impl SimulatedBroker {
         };
         let (data_plane, questions) = DataPlaneHandle::new();
         let admin = start_admin_port(&config, clock, &shared, data_plane.clone());
+        let threads = threads(&config, disk, open_bucket);
         let (bound, peers) = ports(&config, clients, peers);
-        let starting = start::start(
-            clock,
-            config,
-            threads(disk, open_bucket),
-            shared,
-            vec![bound],
-            Some(peers),
-        );
+        let starting = start::start(clock, config, threads, shared, vec![bound], Some(peers));
         let starting = starting.await?;
         let broker = starting.broker.clone();
         started(Self {
@@ -198,7 +192,7 @@ fn start_admin_port(
 }
 
 /// None of these threads is ever started: the simulated machine runs their work.
-fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
+fn threads(config: &BrokerConfig, disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
     let outside = BinaryHooks {
         open_bucket,
         get: |_| Box::pin(std::future::pending()),
@@ -209,12 +203,13 @@ fn threads(disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
     };
     let runtime = Handle::current();
     let pool = |name, threads_max| Background::on(runtime.clone(), name, threads_max);
+    let writer = |_| DiskThreads {
+        writing: pool("klamm-writer", 1),
+        background: pool("klamm-background", BACKGROUND_THREADS_MAX),
+    };
     Threads {
         background: pool("klamm-background", BACKGROUND_THREADS_MAX),
-        writers: vec![DiskThreads {
-            writing: pool("klamm-writer", 1),
-            background: pool("klamm-background", BACKGROUND_THREADS_MAX),
-        }],
+        writers: config.identity.log_dirs.iter().map(writer).collect(),
         cleaner: pool("klamm-cleaner", 1),
         disk,
         archive: (runtime.clone(), outside),

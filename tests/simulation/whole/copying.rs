@@ -1,10 +1,14 @@
 //! A simulation in which a follower is down while retention removes the entries that it lacks. It gets
-//! a copy of the log.
+//! a copy of the log, which then moves to its other log directory.
 
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kafka_protocol::messages::alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic,
+};
+use kafka_protocol::messages::{AlterReplicaLogDirsRequest, TopicName};
 use klamm_broker::server::SimulatedBroker;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_data_plane::peer::{AdminRequest, Group};
@@ -12,10 +16,11 @@ use klamm_model::{PartitionIndex, Principal};
 use klamm_storage::Crash;
 use tokio::time::sleep;
 
-use super::clients::admin;
+use super::clients::{Client, admin};
 use super::rules::{DATA, place_of};
 use super::world::World;
 
+pub(super) const LOG_DIRS: [&str; 2] = ["/data", "/other"];
 /// Time until all topics and leaders exist.
 const BEGINNING: Duration = Duration::from_secs(3);
 /// Time in which the clients fill several segments.
@@ -55,13 +60,31 @@ impl World {
         assert!(has_all.await, "the follower does not catch up");
         let shard = shard(follower).expect("it runs");
         assert!(shard.counters().moved_bytes.load(Ordering::Relaxed) > 0);
+
+        let id = replica(follower).expect("it is open").id().clone();
+        let to = 1 - shard.log_dirs.number_of(&id);
+        let mut client = Client::new(&self, "mover");
+        client.call(follower, 2, &moving_to(LOG_DIRS[to])).await;
+        let has_moved =
+            |_: &Self| shard.log_dirs.number_of(&id) == to && end_of(follower) == end_of(leader);
+        assert!(self.wait_for(PATIENCE, has_moved).await, "it does not move");
+
         let asked = self.at_broker(follower, async |broker: SimulatedBroker| {
-            sleep(PATIENCE).await;
             broker.ask_admin(get("/cluster/brokers")).await
         });
         let response = asked.await.flatten().expect("it runs");
         assert_eq!(response.status, 200, "{response:?}");
     }
+}
+
+fn moving_to(path: &'static str) -> AlterReplicaLogDirsRequest {
+    let topic = AlterReplicaLogDirTopic::default()
+        .with_name(TopicName(DATA.into()))
+        .with_partitions(vec![0]);
+    let dir = AlterReplicaLogDir::default()
+        .with_path(path.into())
+        .with_topics(vec![topic]);
+    AlterReplicaLogDirsRequest::default().with_dirs(vec![dir])
 }
 
 fn get(target: &str) -> AdminRequest {

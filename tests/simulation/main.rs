@@ -11,6 +11,7 @@ mod broker;
 mod checker;
 mod cluster;
 mod disk;
+mod heap;
 mod oracle;
 mod whole;
 mod workload;

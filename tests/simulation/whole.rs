@@ -3,8 +3,8 @@
 //!
 //! The brokers are the product ([`SimulatedBroker`](klamm_broker::server::SimulatedBroker)): they found
 //! their cluster, and run their own connections, handlers, coordinators, controller and planner. Only the
-//! machine is replaced, by [`host`] and [`network`]. There is no TLS or copy of a log. Only [`wrong_archive`] and
-//! [`relaying`] have an archive, and only the latter has compaction and a table.
+//! machine is replaced, by [`host`] and [`network`]. There is no TLS. Only [`wrong_archive`] and [`relaying`] have an
+//! archive, and only the latter has a table.
 //!
 //! [`clients`] record what they do and which answers they get. Producers have several batches in flight.
 //! Transactional ones use the current protocol or the older one, and some replace each other.
@@ -18,8 +18,8 @@
 //! In some simulations, an [`operator`] also adds, drains and removes brokers, and machines are lost for
 //! good. Half of the runs with random faults replicate through a relay.
 //!
-//! `KLAMM_WHOLE_SEEDS=1000 cargo test --workspace --test simulation whole` runs that many seeds, and
-//! `KLAMM_WHOLE_SEED` a single one. The other scenarios have variables of their own.
+//! The [`swarm`] combines features, commands and faults at random. [`scenarios`] lists it and all others.
+//! `cargo simulate` runs them with new seeds.
 
 mod beginning;
 mod broker_log;
@@ -30,6 +30,7 @@ mod forwarding;
 mod full_disk;
 mod half_failures;
 mod host;
+mod links;
 mod lost_voters;
 mod mirroring;
 mod mounts;
@@ -44,34 +45,40 @@ mod relay_store;
 mod relaying;
 mod reopening;
 mod rules;
-mod schemas;
+mod scenarios;
 mod settle;
 mod standing;
+mod swarm;
 mod targeted;
+mod uncounted_disk;
 mod vote_bar;
+mod worker;
 mod world;
 mod wrong_archive;
 mod wrong_clock;
 
 use std::rc::Rc;
-use std::time::Duration;
 
-use faults::Pace;
-use half_failures::HalfFailure;
-use klamm_simulation::{Random, Seeds, Tally, Trace, any_fails, run_twice};
+use klamm_simulation::{Tally, Trace, any_fails, run_twice};
 use operator::transitions::{Transition, Transitions};
-use rules::{Rules, Sabotage};
+use rules::Sabotage;
+use scenarios::{SWARM, Scenario, draw, faults};
 use settle::RunResult;
 use world::World;
 
 #[test]
+fn the_swarm_finds_no_fault() {
+    let results = Scenario::named(SWARM).run_seeds();
+    println!(
+        "swarm: {}",
+        Tally::sum(results.iter().map(|result| &result.tally))
+    );
+}
+
+#[test]
 fn clients_see_no_anomaly_in_clusters_with_faults() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_WHOLE_SEED",
-        many: "KLAMM_WHOLE_SEEDS",
-        ordinary: 20,
-    };
-    let results = SEEDS.run(|seed, trace| run(seed, None, trace));
+    let scenario = Scenario::named("faults");
+    let results = scenario.run_seeds();
     let sum = |count_of: fn(&RunResult) -> u64| results.iter().map(count_of).sum::<u64>();
     let acknowledged = sum(|result| result.acknowledged);
     let corrections = sum(|result| result.corrections);
@@ -86,7 +93,7 @@ fn clients_see_no_anomaly_in_clusters_with_faults() {
         sum(|result| result.changes),
     );
     let runs = tally.runs();
-    if runs >= SEEDS.ordinary {
+    if runs >= scenario.ordinary {
         assert!(acknowledged > 20 * runs, "little was acknowledged");
         assert!(transactions > 2 * runs, "few transactions are committed");
         assert!(4 * corrections > runs, "few logs are cut");
@@ -101,65 +108,33 @@ fn clients_see_no_anomaly_in_clusters_with_faults() {
 /// With this seed, a consumer asks a restarted replica while the partition has no leader.
 #[test]
 fn a_replica_between_leaders_shows_no_outdated_high_watermark() {
-    run(194, None, &Trace::default());
+    faults(194, None, &Trace::default());
 }
 
 #[test]
 fn a_broker_with_a_full_disk_lets_others_lead_and_votes() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_FULL_DISK_SEED",
-        many: "KLAMM_FULL_DISK_SEEDS",
-        ordinary: 3,
-    };
-    let results =
-        SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_a_full_disk));
+    let results = Scenario::named("full-disk").run_seeds();
     assert!(results.iter().all(|result| result.acknowledged > 20));
 }
 
 #[test]
 fn a_half_broken_broker_withdraws_and_the_cluster_is_not_healthy() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_HALF_FAILURE_SEED",
-        many: "KLAMM_HALF_FAILURE_SEEDS",
-        ordinary: HalfFailure::ALL.len() as u64,
-    };
-    SEEDS.run(|seed, trace| {
-        let failure = HalfFailure::ALL[seed as usize % HalfFailure::ALL.len()];
-        let run = async |world: Rc<World>| world.run_with_a_half_failure(failure).await;
-        World::run(draw(seed, None), trace, run)
-    });
+    Scenario::named("half-failure").run_seeds();
 }
 
 #[test]
 fn transactions_keep_their_results_when_a_majority_loses_power() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_POWER_SEED",
-        many: "KLAMM_POWER_SEEDS",
-        ordinary: 10,
-    };
-    let results = SEEDS.run(|seed, trace| {
-        let (mut rules, pace, random) = draw_with_relay(seed, None);
-        rules.loses_majority = true;
-        World::run(
-            (rules, pace, random),
-            trace,
-            World::run_with_a_power_failure,
-        )
-    });
+    let results = Scenario::named("power-failure").run_seeds();
     let transactions: u64 = results.iter().map(|result| result.transactions).sum();
-    assert!(SEEDS.is_one() || transactions > 2 * results.len() as u64);
+    assert!(results.len() == 1 || transactions > 2 * results.len() as u64);
 }
 
 #[test]
 fn brokers_join_drain_and_leave_without_an_anomaly() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_OPERATED_SEED",
-        many: "KLAMM_OPERATED_SEEDS",
-        ordinary: 3,
-    };
     /// With this many seeds, even the rare transitions have to occur.
     const THOROUGH: u64 = 60;
-    let results = SEEDS.run(operator::run);
+    let scenario = Scenario::named("operated");
+    let results = scenario.run_seeds();
     let tally = Tally::sum(results.iter().map(|result| &result.tally));
     let transitions = Transitions::sum(results.iter().map(|result| &result.transitions));
     let acknowledged: u64 = results.iter().map(|result| result.acknowledged).sum();
@@ -168,7 +143,7 @@ fn brokers_join_drain_and_leave_without_an_anomaly() {
         .into_iter()
         .filter(|transition| transitions.of(*transition) == 0);
     let never: Vec<_> = never.collect();
-    if tally.runs() >= SEEDS.ordinary {
+    if tally.runs() >= scenario.ordinary {
         assert!(acknowledged > 20 * tally.runs(), "little was acknowledged");
         let allowed = if tally.runs() < THOROUGH {
             Transition::EXPECTED.len() * 2 / 3
@@ -181,81 +156,33 @@ fn brokers_join_drain_and_leave_without_an_anomaly() {
 
 #[test]
 fn no_record_is_archived_in_a_wrong_location() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_ARCHIVE_SEED",
-        many: "KLAMM_ARCHIVE_SEEDS",
-        ordinary: 3,
-    };
-    let results = SEEDS.run(|seed, trace| {
-        let (rules, mut pace, random) = draw(seed, None);
-        // A follower that lags would need a copy of the log.
-        pace.lost_one_in = u64::MAX;
-        let rules = rules.archived(wrong_archive::LOCAL_RETENTION);
-        World::run((rules, pace, random), trace, World::run_with_wrong_archives)
-    });
+    let results = Scenario::named("wrong-archive").run_seeds();
     assert!(results.iter().all(|result| result.acknowledged > 20));
 }
 
 #[test]
 fn appends_keep_their_order_while_the_relay_changes_and_its_store_fails() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_RELAY_SEED",
-        many: "KLAMM_RELAY_SEEDS",
-        ordinary: 3,
-    };
-    let results = SEEDS.run(|seed, trace| {
-        let (rules, pace, mut random) = draw(seed, None);
-        let local_retention = Duration::from_secs(3_600);
-        let mut rules = rules.archived(local_retention).relayed(&mut random);
-        rules.set("log.cleaner.enable", true);
-        rules.set("log.cleaner.backoff.ms", 1_000);
-        // A new leader probes its followers, which may reject that.
-        rules.set("auto.leader.rebalance.enable", false);
-        World::run((rules, pace, random), trace, World::run_with_a_faulty_store)
-    });
+    let results = Scenario::named("faulty-store").run_seeds();
     let relayed_bytes: u64 = results.iter().map(|result| result.relayed_bytes).sum();
     println!("faulty stores: {relayed_bytes} bytes relayed");
-    assert!(SEEDS.is_one() || relayed_bytes > 20_000 * results.len() as u64);
+    assert!(results.len() == 1 || relayed_bytes > 20_000 * results.len() as u64);
 }
 
 #[test]
 fn a_forced_election_survives_crashes_and_shuts_the_old_voters_out() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_FORCED_SEED",
-        many: "KLAMM_FORCED_SEEDS",
-        ordinary: 6,
-    };
-    SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_lost_voters));
+    Scenario::named("lost-voters").run_seeds();
 }
-
-#[test]
-fn an_acknowledged_schema_id_keeps_its_meaning_on_every_broker() {
-    const SEEDS: Seeds = Seeds {
-        one: "KLAMM_SCHEMAS_SEED",
-        many: "KLAMM_SCHEMAS_SEEDS",
-        ordinary: 4,
-    };
-    let counts =
-        SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_schemas));
-    println!("schemas: {} ids acknowledged", counts.iter().sum::<usize>());
-}
-
-const MIRROR_SEEDS: Seeds = Seeds {
-    one: "KLAMM_MIRROR_SEED",
-    many: "KLAMM_MIRROR_SEEDS",
-    ordinary: 6,
-};
 
 #[test]
 fn a_mirror_keeps_each_acknowledged_record_through_promotions_and_reverts() {
-    let results =
-        MIRROR_SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_moves));
-    let written: usize = results.iter().map(|(written, _)| written).sum();
-    println!(
-        "mirrors: {}; {written} records acknowledged",
-        Tally::sum(results.iter().map(|(_, tally)| tally))
+    let results = Scenario::named("mirror-moves").run_seeds();
+    let written: u64 = results.iter().map(|result| result.acknowledged).sum();
+    let tally = Tally::sum(results.iter().map(|result| &result.tally));
+    println!("mirrors: {tally}; {written} records acknowledged");
+    assert!(
+        written > 20 * results.len() as u64,
+        "little was acknowledged"
     );
-    assert!(written > 20 * results.len(), "little was acknowledged");
 }
 
 /// With this seed, the source's producer never pauses after a revert has lifted the fence.
@@ -266,17 +193,14 @@ fn a_revert_is_given_up_if_a_producer_keeps_writing_at_the_source() {
 
 #[test]
 fn a_mirror_that_is_promoted_survives_a_blackout() {
-    MIRROR_SEEDS.run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_a_blackout));
+    Scenario::named("mirror-blackout").run_seeds();
 }
 
 #[test]
 fn a_mirror_has_what_its_source_has_or_stops() {
-    let stopped = MIRROR_SEEDS
-        .run(|seed, trace| World::run(draw(seed, None), trace, World::run_with_a_changing_source));
-    assert!(
-        MIRROR_SEEDS.is_one() || stopped.iter().any(|stopped| *stopped > 0),
-        "no log has diverged"
-    );
+    let results = Scenario::named("mirror-source").run_seeds();
+    let has_stopped = results.iter().any(|result| result.stopped_partitions > 0);
+    assert!(results.len() == 1 || has_stopped, "no log has diverged");
 }
 
 #[test]
@@ -334,7 +258,7 @@ fn a_follower_behind_the_start_of_the_log_gets_a_copy() {
 #[test]
 fn a_seed_gives_the_same_whole_run_twice() {
     for seed in 0..2 {
-        run_twice(seed, |seed, trace| run(seed, None, trace));
+        run_twice(seed, |seed, trace| faults(seed, None, trace));
     }
 }
 
@@ -375,32 +299,6 @@ fn journals_of_brokers_that_were_never_synced_are_noticed() {
 
 fn check_noticed(sabotage: Sabotage) {
     const SEEDS: u64 = 200;
-    let noticed = any_fails(SEEDS, |seed, trace| run(seed, Some(sabotage), trace));
+    let noticed = any_fails(SEEDS, |seed, trace| faults(seed, Some(sabotage), trace));
     assert!(noticed, "{sabotage:?} went unnoticed in {SEEDS} seeds");
-}
-
-fn draw(seed: u64, sabotage: Option<Sabotage>) -> (Rules, Pace, Random) {
-    let mut random = Random::new(seed);
-    (
-        Rules::draw(sabotage, &mut random),
-        Pace::draw(&mut random),
-        random,
-    )
-}
-
-/// Like [`draw`]. Odd seeds have a relay.
-fn draw_with_relay(seed: u64, sabotage: Option<Sabotage>) -> (Rules, Pace, Random) {
-    let (mut rules, pace, mut random) = draw(seed, sabotage);
-    if seed % 2 == 1 {
-        rules = rules.relayed(&mut random);
-    }
-    (rules, pace, random)
-}
-
-fn run(seed: u64, sabotage: Option<Sabotage>, trace: &Trace) -> RunResult {
-    World::run(
-        draw_with_relay(seed, sabotage),
-        trace,
-        World::run_with_faults,
-    )
 }

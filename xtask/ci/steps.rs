@@ -95,6 +95,9 @@ pub(crate) const STEPS: &[Step] = &[
     step("release", Needed, Check("cargo build --release"))
         .what("compiles the release binary")
         .compiles(),
+    step("simulate-build", Needed, Check("cargo test --profile simulate --package klamm-tests --test simulation --no-run"))
+        .what("compiles the optimised simulations")
+        .compiles(),
     // Alone, because it replaces the release binary for a moment.
     step("static", Needed, Function(binaries::relink))
         .what("links the release binary statically, for the image")
@@ -221,10 +224,9 @@ pub(crate) const STEPS: &[Step] = &[
     step("simulation", Full, Tests(Development, "simulation"))
         .what("brokers and clusters in virtual time, with faults")
         .takes(130, 235).reads(SIMULATION_FILES).watches(CORE),
-    step("simulation-long", Full, Tests(Development, "simulation"))
-        .what("whole clusters with more seeds")
-        .parts(LONG_SIMULATIONS)
-        .takes(1970, 1820).reads(SIMULATION_FILES).watches(CORE),
+    step("simulate", Full, Check("cargo simulate --for 10m"))
+        .what("whole clusters with new seeds, optimised")
+        .takes(610, 1200).after(&["simulate-build"]).reads(SIMULATION_FILES).watches(CORE).alone(),
 
     // One broker, or a few.
     step("accidents", Full, Tests(Optimised, "process binary::cluster::accidents::no_accident"))
@@ -412,21 +414,7 @@ const ONE_TABLE: &str =
 
 /// The tests that are left out check the simulations themselves: that they notice a planted fault, and are repeatable.
 const SHORT_SIMULATION: &str = "simulation --skip _noticed --skip _twice \
-    KLAMM_SEEDS=50 KLAMM_CLUSTER_SEEDS=50 KLAMM_POWER_SEEDS=5 KLAMM_SCHEMAS_SEEDS=2";
-
-/// The other tests of whole clusters have fixed seeds, and run in `simulation`.
-const LONG_SIMULATIONS: &[&str] = &[
-    "whole::clients_see KLAMM_WHOLE_SEEDS=100",
-    "whole::clients_see KLAMM_WHOLE_SEEDS=100 KLAMM_FIRST_SEED=100",
-    "whole::transactions_keep KLAMM_POWER_SEEDS=100",
-    "whole::a_broker_with KLAMM_FULL_DISK_SEEDS=50",
-    "whole::a_half_broken KLAMM_HALF_FAILURE_SEEDS=50",
-    "whole::brokers_join KLAMM_OPERATED_SEEDS=60",
-    "whole::no_record_is KLAMM_ARCHIVE_SEEDS=30",
-    "whole::appends_keep KLAMM_RELAY_SEEDS=30",
-    "whole::a_forced KLAMM_FORCED_SEEDS=60",
-    "whole::an_acknowledged_schema KLAMM_SCHEMAS_SEEDS=50",
-];
+    KLAMM_SEEDS=50 KLAMM_CLUSTER_SEEDS=50";
 
 const CLUSTER_PARTS: &[&str] = &[
     "cluster::storms",

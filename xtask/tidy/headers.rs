@@ -6,8 +6,12 @@ use crate::workspace::members;
 
 /// The folder that may contain unsafe code: it maps files and calls the operating system.
 const UNSAFE_FOLDER: &str = "storage/src/";
-/// The other modules with unsafe code: they call librdkafka and the allocator.
-const UNSAFE_MODULES: [&str; 2] = ["cli/src/native", "broker/src/allocator.rs"];
+/// The other modules with unsafe code: they call librdkafka and the allocator, or count a simulated broker's heap.
+const UNSAFE_MODULES: [&str; 3] = [
+    "cli/src/native",
+    "broker/src/allocator.rs",
+    "tests/simulation/heap.rs",
+];
 /// The roots of their crates cannot forbid unsafe code; the workspace's lints deny it there.
 const UNSAFE_MODULE_ROOTS: [&str; 2] = ["cli/src/lib.rs", "broker/src/main.rs"];
 

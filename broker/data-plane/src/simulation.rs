@@ -34,6 +34,9 @@ pub trait SimulatedMachine {
     /// How long the next work takes that is given to the background threads with this name.
     fn background_time(&self, threads: &str) -> Duration;
 
+    /// A value that each task holds for as long as it exists, so that the simulation can count them.
+    fn task_token(&self) -> Rc<()>;
+
     /// Called instead of ending the process.
     fn task_panicked(&self);
 }

@@ -21,6 +21,16 @@ pub fn spawn(future: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
 
 #[inline(never)]
 fn spawn_boxed(future: Pin<Box<dyn Future<Output = ()>>>) -> JoinHandle<()> {
+    let future = match simulation::machine() {
+        None => future,
+        Some(machine) => {
+            let token = machine.task_token();
+            Box::pin(async move {
+                future.await;
+                drop(token);
+            })
+        }
+    };
     tokio::task::spawn_local(abort_on_panic(future))
 }
 

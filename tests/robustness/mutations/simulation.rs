@@ -62,9 +62,7 @@ impl Simulation {
             Self::Replicas => Some("KLAMM_GROUP_SEEDS"),
             Self::Brokers => Some("KLAMM_CLUSTER_SEEDS"),
             Self::OneBroker => Some("KLAMM_SEEDS"),
-            Self::Whole => Some("KLAMM_WHOLE_SEEDS"),
-            Self::Operated => Some("KLAMM_OPERATED_SEEDS"),
-            Self::Mirrors => Some("KLAMM_MIRROR_SEEDS"),
+            Self::Whole | Self::Operated | Self::Mirrors => Some("KLAMM_WHOLE_SEEDS"),
             Self::Cuts | Self::Scripts | Self::Markers | Self::Coordinator | Self::MirrorRules => {
                 None
             }

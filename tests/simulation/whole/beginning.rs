@@ -24,17 +24,9 @@ impl World {
         self.start_client("admin", admin::run);
         self.start_client("permissions", permissions::run);
         self.start_producers();
-        for isolation in [Isolation::Uncommitted, Isolation::Committed] {
-            let read = async move |client| reader::run(client, isolation).await;
-            self.start_client(&format!("reader {isolation:?}"), read);
-        }
-        for nth in 1..=2 + self.below(2) {
-            self.start_client(&format!("member {nth}"), member::run);
-        }
-        for nth in 1..=2 {
-            self.start_client(&format!("consumer {nth}"), consumer::run);
-            self.start_client(&format!("sharer {nth}"), sharer::run);
-        }
+        self.start_transactions();
+        self.start_readers();
+        self.start_groups();
         self.spawn(self.clone().cause_faults());
         self.spawn(self.clone().watch_disks());
         if self.rules.has_relay {
@@ -56,12 +48,32 @@ impl World {
         );
     }
 
-    fn start_producers(self: &Rc<Self>) {
+    pub(super) fn start_readers(self: &Rc<Self>) {
+        for isolation in [Isolation::Uncommitted, Isolation::Committed] {
+            let read = async move |client| reader::run(client, isolation).await;
+            self.start_client(&format!("reader {isolation:?}"), read);
+        }
+    }
+
+    pub(super) fn start_groups(self: &Rc<Self>) {
+        for nth in 1..=2 + self.below(2) {
+            self.start_client(&format!("member {nth}"), member::run);
+        }
+        for nth in 1..=2 {
+            self.start_client(&format!("consumer {nth}"), consumer::run);
+            self.start_client(&format!("sharer {nth}"), sharer::run);
+        }
+    }
+
+    pub(super) fn start_producers(self: &Rc<Self>) {
         for nth in 1..=1 + self.below(2) as u32 {
             let partition = self.any_of(&data());
             let produce = async move |client| producer::run(client, nth, partition).await;
             self.start_client(&format!("producer {nth}"), produce);
         }
+    }
+
+    pub(super) fn start_transactions(self: &Rc<Self>) {
         let [shared, own] = [(); 2].map(|()| {
             // In the older protocol, transactions share an epoch, so their results cannot always be
             // restored after a majority has lost power.

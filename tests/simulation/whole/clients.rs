@@ -6,7 +6,7 @@ pub(super) mod connection;
 pub(super) mod consumer;
 pub(super) mod keyed;
 pub(super) mod member;
-mod offsets;
+pub(super) mod offsets;
 pub(super) mod outdated;
 pub(super) mod permissions;
 pub(super) mod producer;
@@ -116,16 +116,16 @@ impl Client {
         }
     }
 
-    fn is_ending(&self) -> bool {
+    pub(super) fn is_ending(&self) -> bool {
         self.world.clients.are_ending.get()
     }
 
-    fn note(&self, line: impl std::fmt::Display) {
+    pub(super) fn note(&self, line: impl std::fmt::Display) {
         self.world.note(format!("{}: {line}", self.name));
     }
 
     /// Sends a request without waiting for earlier responses.
-    fn send<R: Request>(&mut self, place: usize, version: i16, request: &R) {
+    pub(super) fn send<R: Request>(&mut self, place: usize, version: i16, request: &R) {
         let connection = self.connections.entry(place);
         let connection = connection.or_insert_with(|| Connection::open(&self.world, place));
         connection.send(version, request);
@@ -133,7 +133,7 @@ impl Client {
 
     /// The next response of a broker; `None` if it takes too long or the connection has ended. The
     /// responses to all later requests are then lost, too.
-    async fn receive<R: Request>(
+    pub(super) async fn receive<R: Request>(
         &mut self,
         place: usize,
         version: i16,
@@ -160,7 +160,11 @@ impl Client {
         self.receive::<R>(place, version, CALL_TIMEOUT).await
     }
 
-    async fn call_any<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
+    pub(super) async fn call_any<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Option<R::Response> {
         self.call(self.world.any_broker(), version, request).await
     }
 
@@ -193,12 +197,12 @@ impl Client {
     }
 
     /// The leader of the only partition of a coordinators' topic.
-    async fn coordinator(&mut self, topic: &str) -> Option<usize> {
+    pub(super) async fn coordinator(&mut self, topic: &str) -> Option<usize> {
         Some(self.leader(&Partition::new(topic, 0)).await?.place)
     }
 
     /// Pauses before a retry, which begins with a search for the leaders.
-    async fn back_off(&mut self) {
+    pub(super) async fn back_off(&mut self) {
         self.has_doubts = true;
         sleep(PAUSE).await;
     }
@@ -208,10 +212,10 @@ pub(super) fn error(code: i16) -> ErrorCode {
     ErrorCode::from_code(code).expect("brokers send only known codes")
 }
 
-fn text(text: &str) -> StrBytes {
+pub(super) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn topic_name(name: &str) -> TopicName {
+pub(super) fn topic_name(name: &str) -> TopicName {
     TopicName(text(name))
 }

@@ -22,7 +22,7 @@ pub(super) struct Pace {
     /// Whether there are [targeted faults](super::targeted).
     pub(super) targets_leaders: bool,
     /// The relative frequency of each kind of fault.
-    weights: [(Kind, u64); 11],
+    weights: Vec<(Kind, u64)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,9 +41,22 @@ enum Kind {
 }
 
 impl Pace {
+    /// A fast machine, for simulations that cause their own faults.
+    pub(super) fn plain() -> Self {
+        Self {
+            message_ms: 2,
+            write_ms: 1,
+            sync_ms: 4,
+            lost_one_in: 1_000,
+            faults_ms: 0,
+            targets_leaders: false,
+            weights: Vec::new(),
+        }
+    }
+
     pub(super) fn draw(random: &mut Random) -> Self {
         let mut of = |kind, most| (kind, random.below(most));
-        let weights = [
+        let weights = vec![
             (Kind::Kill, 3),
             of(Kind::LosePower, 5),
             of(Kind::CrashInWrite, 5),
@@ -79,7 +92,7 @@ impl World {
         sleep(Duration::from_secs(2)).await;
         while !self.is_healed.get() {
             let place = self.any_broker();
-            let weights = self.pace.weights.map(|(_, weight)| weight);
+            let weights = Vec::from_iter(self.pace.weights.iter().map(|(_, weight)| *weight));
             let (kind, _) = self.pace.weights[self.random().weighted(&weights)];
             match kind {
                 Kind::Kill => self.kill(place),
@@ -159,10 +172,12 @@ impl World {
     /// Whether a broker may lose unsynced data. Always, if all acknowledged records are synced.
     /// Otherwise only one broker at a time, which is a minority of every group. A broker that is gone
     /// with its replicas is such a minority already.
-    fn may_lose(&self, place: usize) -> bool {
+    pub(super) fn may_lose(&self, place: usize) -> bool {
         let mut others = self.hosts.iter().enumerate();
         let is_alone = others.all(|(other, host)| other == place || !host.is_lossy.get());
-        self.rules.strict || is_alone && !self.lacks_replicas()
+        let needs_all =
+            self.rules.has_single_replicas || self.has_broken_broker.get() || self.lacks_replicas();
+        self.rules.strict || is_alone && !needs_all
     }
 
     /// Ends the process during one of its next disk operations.
@@ -176,7 +191,7 @@ impl World {
     }
 
     /// Makes the disk fail. The partitions stay offline until the broker is restarted.
-    fn fail_sync(self: &Rc<Self>, place: usize) {
+    pub(super) fn fail_sync(self: &Rc<Self>, place: usize) {
         let host = &self.hosts[place];
         if !host.runs() || !self.may_lose(place) {
             return;
@@ -214,7 +229,7 @@ impl World {
         self.note(format!("isolated: {isolated:?}, not heard: {one_way:?}"));
     }
 
-    fn reset(&self, place: usize) {
+    pub(super) fn reset(&self, place: usize) {
         self.count("resets of connections");
         self.note(format!("{}: some connections are reset", place + 1));
         self.reset_some_connections(place);
@@ -254,7 +269,7 @@ impl World {
         });
     }
 
-    fn hand_over(&self, to: usize) {
+    pub(super) fn hand_over(&self, to: usize) {
         let led = self.led_by(self.any_broker());
         if !led.is_empty() {
             self.have_lead(self.any_of(&led), to);

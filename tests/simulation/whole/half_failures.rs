@@ -56,7 +56,7 @@ impl World {
     pub(super) async fn run_with_a_half_failure(self: Rc<Self>, failure: HalfFailure) -> RunResult {
         self.set_clocks_right();
         self.begin_quietly(BEGINNING).await;
-        self.await_health().await;
+        self.await_health(RETURN).await;
         let victim = self.leads_most();
         self.note(format!("{}: {failure:?}", victim + 1));
         self.begin_half_failure(failure, victim);
@@ -75,7 +75,7 @@ impl World {
         }
         self.set_clocks_right();
         self.heal().await;
-        self.await_health().await;
+        self.await_health(RETURN).await;
         self.settle().await
     }
 
@@ -145,16 +145,5 @@ impl World {
             }
         }
         healthy
-    }
-
-    async fn await_health(&self) {
-        let deadline = Instant::now() + RETURN;
-        while self.healthy_brokers().await != self.in_use() {
-            assert!(
-                Instant::now() < deadline,
-                "the cluster does not become healthy"
-            );
-            sleep(Duration::from_millis(500)).await;
-        }
     }
 }

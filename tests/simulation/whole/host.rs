@@ -18,12 +18,15 @@ use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep_until};
 
+use super::links::Lasting;
 use super::network::{CLIENT_PORT, PEER_PORT};
 use super::observer::Observer;
 use super::rules::{Sabotage, broker_id, place_at};
+use super::uncounted_disk::UncountedDisk;
 use super::world::World;
 use super::{broker_log, mounts};
 use crate::disk::{Lie, LyingDisk};
+use crate::heap::Account;
 
 /// The true time at which a simulation begins.
 pub(super) const WALL: Timestamp = Timestamp(1_700_000_000_000);
@@ -39,6 +42,10 @@ pub(super) struct Host {
     pub(super) halted_until: Cell<Instant>,
     /// The disk does not respond to background threads until this time.
     pub(super) disk_stalls_until: Cell<Instant>,
+    /// The time that an fsync takes while the disk is slow.
+    pub(super) slow_sync: Cell<Option<Lasting<Duration>>>,
+    /// No process starts before this time.
+    pub(super) down_until: Cell<Instant>,
     /// Whether the disk was full or has failed during the current process.
     pub(super) has_disk_fault: Cell<bool>,
     /// Whether its replicas may lack acknowledged records.
@@ -60,6 +67,7 @@ type Main = Pin<Box<dyn Future<Output = Result<(), ServeError>>>>;
 
 struct Process {
     machine: Rc<Machine>,
+    heap: &'static Account,
     /// The broker's tasks. Dropping them kills it.
     tasks: RefCell<Option<(Rc<LocalSet>, Main)>>,
     /// `None` until the broker has opened the metadata.
@@ -77,6 +85,8 @@ impl Host {
             wall_error_ms: Cell::new(random.below(4_000_000) as i64 - 2_000_000),
             halted_until: Cell::new(Instant::now()),
             disk_stalls_until: Cell::new(Instant::now()),
+            slow_sync: Cell::new(None),
+            down_until: Cell::new(Instant::now()),
             has_disk_fault: Cell::new(false),
             is_lossy: Cell::new(false),
             service: Cell::new(if is_founder {
@@ -95,6 +105,20 @@ impl Host {
         self.halted_until.get() > Instant::now()
     }
 
+    /// The heap of the process, without the contents of its disk and its sockets.
+    pub(super) fn heap_bytes(&self) -> usize {
+        let process = self.process.borrow();
+        process.as_ref().map_or(0, |process| process.heap.bytes())
+    }
+
+    /// The number of tasks that the process has started, and that have not ended.
+    pub(super) fn tasks(&self) -> usize {
+        let process = self.process.borrow();
+        process.as_ref().map_or(0, |process| {
+            Rc::strong_count(&process.machine.task_token) - 1
+        })
+    }
+
     /// The broker, if it runs and has opened the metadata.
     pub(super) fn broker(&self) -> Option<SimulatedBroker> {
         self.process.borrow().as_ref()?.broker.borrow().clone()
@@ -111,7 +135,7 @@ impl World {
     /// Starts a process with the data of the previous one, unless one runs.
     pub(super) fn start(self: &Rc<Self>, place: usize) {
         let host = &self.hosts[place];
-        if host.runs() || !self.is_in_use(place) {
+        if host.runs() || !self.is_in_use(place) || host.down_until.get() > Instant::now() {
             return;
         }
         self.note(format!("{}: starts", place + 1));
@@ -128,7 +152,7 @@ impl World {
             slot.replace(Some(started));
         };
         let config = self.rules.config(place);
-        let disk = self.disk_of(place);
+        let disk = Arc::new(UncountedDisk(self.disk_of(place)));
         let main = SimulatedBroker::run(config, disk, mounts::open, listeners.into(), started);
         let tasks = Rc::new(LocalSet::new());
         let own = tasks.clone();
@@ -137,7 +161,9 @@ impl World {
             machine: Rc::new(Machine {
                 world: self.clone(),
                 place,
+                task_token: Rc::default(),
             }),
+            heap: Account::new(),
             tasks: RefCell::new(Some((tasks, main))),
             broker,
             scheduler: Cell::new(None),
@@ -253,24 +279,38 @@ impl Process {
     fn poll(&self, context: &mut Context<'_>) -> Poll<Result<(), ServeError>> {
         let mut tasks = self.tasks.borrow_mut();
         let (_, main) = tasks.as_mut().expect("its scheduler ends with it");
-        simulation::enter(self.machine.clone(), || main.as_mut().poll(context))
+        let poll = || simulation::enter(self.machine.clone(), || main.as_mut().poll(context));
+        POLLED.set(Some(self.machine.place));
+        let polled = self.heap.charge(poll);
+        POLLED.set(None);
+        polled
     }
+}
+
+thread_local! {
+    static POLLED: Cell<Option<usize>> = const { Cell::new(None) };
+}
+
+/// The place of the broker whose code is running.
+pub(super) fn caller() -> Option<usize> {
+    POLLED.get()
 }
 
 /// A machine as its broker sees it.
 struct Machine {
     world: Rc<World>,
     place: usize,
+    task_token: Rc<()>,
 }
 
 impl SimulatedMachine for Machine {
     fn wall(&self) -> Timestamp {
-        let millis = (self.world.now_us() / 1_000) as i64;
-        WALL.plus_millis(millis + self.world.hosts[self.place].wall_error_ms.get())
+        let error_ms = self.world.hosts[self.place].wall_error_ms.get();
+        self.world.wall().plus_millis(error_ms)
     }
 
     fn fill_random(&self, bytes: &mut [u8]) {
-        bytes.fill_with(|| self.world.below(256) as u8);
+        bytes.fill_with(|| self.world.streams.brokers.below(256) as u8);
     }
 
     fn connect(&self, host: &str, port: u16) -> ConnectFuture {
@@ -279,12 +319,18 @@ impl SimulatedMachine for Machine {
 
     fn background_time(&self, threads: &str) -> Duration {
         let world = &self.world;
-        let stalls_until = world.hosts[self.place].disk_stalls_until.get();
-        let usual_ms = match threads {
-            "klamm-writer" => world.pace.write_ms,
-            _ => world.pace.sync_ms,
+        let host = &world.hosts[self.place];
+        let usual_ms = match (threads, Lasting::current(host.slow_sync.get())) {
+            ("klamm-writer", _) => world.pace.write_ms,
+            (_, Some(slow)) => slow.as_millis() as u64,
+            (_, None) => world.pace.sync_ms,
         };
-        stalls_until.saturating_duration_since(Instant::now()) + world.about(usual_ms)
+        let stall = host.disk_stalls_until.get() - Instant::now();
+        stall + world.streams.disks.about(usual_ms)
+    }
+
+    fn task_token(&self) -> Rc<()> {
+        self.task_token.clone()
     }
 
     fn task_panicked(&self) {

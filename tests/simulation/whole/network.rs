@@ -20,9 +20,11 @@ use tokio::io::ReadBuf;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::links::{Lasting, Links};
 use super::relaying::count_rejections;
 use super::rules::address_of;
 use super::world::World;
+use crate::heap::uncounted;
 
 pub(super) const CLIENT_PORT: u16 = 9092;
 pub(super) const PEER_PORT: u16 = 9192;
@@ -47,6 +49,7 @@ pub(super) struct Network {
     pub(super) isolated: Cell<Option<usize>>,
     /// No data gets from the first to the second machine.
     pub(super) one_way: Cell<Option<(usize, usize)>>,
+    pub(super) links: Links,
     /// How many appends followers have rejected, in simulations with a relay.
     pub(super) rejected_appends: Cell<u64>,
 }
@@ -111,7 +114,19 @@ impl Network {
             return false;
         };
         let is_isolated = |place| self.isolated.get() == Some(place);
-        is_isolated(from) || is_isolated(to) || self.one_way.get() == Some((from, to))
+        is_isolated(from)
+            || is_isolated(to)
+            || self.one_way.get() == Some((from, to))
+            || Lasting::current(self.links.get(from, to).cut).is_some()
+    }
+
+    /// The two machines of each connection whose socket a broker has not closed.
+    pub(super) fn open_sockets(&self, place: usize) -> Vec<[Option<usize>; 2]> {
+        let is_open = |end: &End| end.machine == Some(place) && !end.is_closed.get();
+        let all = self.of(place).into_iter();
+        let open = all.filter(|ends| ends.iter().any(is_open));
+        open.map(|ends| ends.each_ref().map(|end| end.machine))
+            .collect()
     }
 
     /// The connections of a machine that are not reset.
@@ -132,12 +147,16 @@ impl World {
         to: usize,
         port: u16,
     ) -> io::Result<Rc<dyn SimulatedSocket>> {
-        sleep(2 * self.about(self.pace.message_ms)).await;
+        sleep(2 * self.message_time()).await;
         let network = &self.network;
         while network.is_cut(Some(from), Some(to)) || network.is_cut(Some(to), Some(from)) {
             sleep(RETRANSMISSION).await;
         }
-        Ok(self.open(Some(from), to, port)?)
+        Ok(uncounted(|| self.open(Some(from), to, port))?)
+    }
+
+    fn message_time(&self) -> Duration {
+        self.streams.network.about(self.pace.message_ms)
     }
 
     /// Opens a connection at once. `from` is `None` for a client.
@@ -191,8 +210,14 @@ impl World {
                     .update(|count| count + count_rejections(bytes));
             }
             let sent_at = next.as_ref().map_or_else(Instant::now, |(at, _)| *at);
-            let is_lost = !self.is_healed.get() && self.one_in(self.pace.lost_one_in);
-            let time = self.about(self.pace.message_ms) + RETRANSMISSION * u32::from(is_lost);
+            let is_lost =
+                !self.is_healed.get() && self.streams.network.below(self.pace.lost_one_in) == 0;
+            let links = &self.network.links;
+            let link = from.machine.zip(to.machine);
+            let delay = link.and_then(|(from, to)| Lasting::current(links.get(from, to).delay));
+            let time = self.message_time()
+                + delay.unwrap_or_default()
+                + RETRANSMISSION * u32::from(is_lost);
             sleep_until(sent_at + time).await;
             while self.network.is_cut(from.machine, to.machine)
                 || from.has_vanished.get()
@@ -207,7 +232,18 @@ impl World {
                 _ if to.is_reset.get() => return,
                 // The sender learns of it, but what it was sent before can still be read.
                 Some(_) if to.is_closed.get() => from.is_closed.set(true),
-                Some((_, bytes)) => to.arrived.borrow_mut().extend_from_slice(&bytes),
+                Some((_, bytes)) => {
+                    let mut rest = &bytes[..];
+                    while !rest.is_empty() && !to.is_reset.get() {
+                        let length = match link {
+                            Some((from, to)) => links.carry(from, to, rest.len()).await,
+                            None => rest.len(),
+                        };
+                        to.arrived.borrow_mut().extend_from_slice(&rest[..length]);
+                        rest = &rest[length..];
+                        to.wake();
+                    }
+                }
                 None => to.has_ended.set(true),
             }
             to.wake();
@@ -225,7 +261,7 @@ impl World {
             }
             // The other end is told by the rebooted machine, or by its own timeout.
             let time = match crash {
-                Crash::Kill => self.about(self.pace.message_ms) + RETRANSMISSION,
+                Crash::Kill => self.message_time() + RETRANSMISSION,
                 Crash::PowerLoss => self.millis(500, 5_000),
             };
             self.after(time, move |_| reset(&ends));
@@ -274,16 +310,16 @@ impl SimulatedSocket for Socket {
 
     fn write(&self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         let end = &self.ends[self.side];
-        let mut bytes = Vec::new();
+        let length = pieces.iter().map(|piece| piece.len()).sum();
+        let mut bytes = uncounted(|| Vec::with_capacity(length));
         pieces
             .iter()
             .for_each(|piece| bytes.extend_from_slice(piece));
-        let length = bytes.len();
         let sent = self.sent.borrow();
         let sent = sent
             .as_ref()
             .filter(|_| !end.is_closed.get() && !end.is_reset.get());
-        match sent.map(|sent| sent.send((Instant::now(), bytes))) {
+        match sent.map(|sent| uncounted(|| sent.send((Instant::now(), bytes)))) {
             Some(Ok(())) => Ok(length),
             _ => Err(io::ErrorKind::BrokenPipe.into()),
         }

@@ -15,6 +15,7 @@ use klamm_storage::{Log, ReadError};
 use super::operator::transitions::Transition;
 use super::rules::Sabotage;
 use super::standing::METADATA;
+use super::swarm::NAMES;
 use super::world::World;
 
 /// What was last seen of one process.
@@ -28,6 +29,7 @@ struct SeenReplica {
     /// A partition that leaves the broker and returns is another replica.
     partition: Weak<Partition>,
     leads: Option<LeaderEpoch>,
+    start: Offset,
     shown: Offset,
     end: Offset,
     is_joint: bool,
@@ -63,6 +65,10 @@ impl Observer {
             }
             drop(oracle);
             world.notice_transitions(self.place, applied, image);
+            world
+                .model
+                .borrow_mut()
+                .follow(&world.operator.image(), world.wall());
         }
     }
 
@@ -73,6 +79,7 @@ impl Observer {
         let new = || SeenReplica {
             partition: Rc::downgrade(partition),
             leads: None,
+            start: Offset::ZERO,
             shown: Offset::ZERO,
             end: Offset::ZERO,
             is_joint: false,
@@ -85,6 +92,7 @@ impl Observer {
             METADATA => shard.metadata_end(),
             _ => partition.driver().high_watermark(),
         };
+        let is_compacted = world.may_compact(partition);
         let mut driver = partition.driver_mut();
         if driver.offline().is_some() {
             return;
@@ -100,8 +108,24 @@ impl Observer {
         if shown > from
             && let Ok(batches) = batches(driver.log_mut(), from, shown)
         {
-            world.oracle.borrow_mut().shows(group, &batches);
+            let mut oracle = world.oracle.borrow_mut();
+            match is_compacted {
+                true => oracle.shows_compacted(group, shown),
+                false => oracle.shows(group, &batches),
+            }
+            world
+                .model
+                .borrow_mut()
+                .shows(group, &batches, world.wall());
             seen.shown = shown;
+        }
+        let start = driver.log_start_offset();
+        if std::mem::replace(&mut seen.start, start) != start {
+            world.note(format!("{}: {id} starts at {start}", place + 1));
+            world
+                .model
+                .borrow_mut()
+                .check_start(group, start.get(), world.wall());
         }
         if std::mem::replace(&mut seen.end, end) > end {
             world.note(format!("{}: truncates {id} to {end}", place + 1));
@@ -132,6 +156,15 @@ impl Observer {
     }
 }
 
+impl World {
+    /// Whether each replica of a partition may have removed other records.
+    pub(super) fn may_compact(&self, partition: &Partition) -> bool {
+        let topic = &partition.id().topic;
+        let has_policy = topic.is_internal() || NAMES.contains(&topic.as_str());
+        self.rules.compacts && partition.group() != METADATA && has_policy
+    }
+}
+
 /// The batches of a log between two offsets.
 pub(super) fn batches(
     log: &mut Log,
@@ -143,7 +176,10 @@ pub(super) fn batches(
     while next < end {
         let read = log.read(next, end, 64 << 10, true)?;
         let mut bytes = read.records;
-        assert!(!bytes.is_empty(), "nothing to read at {next} below {end}");
+        assert!(
+            read.next_offset > next,
+            "nothing to read at {next} below {end}"
+        );
         while !bytes.is_empty() {
             batches.push(RecordBatch::parse(&mut bytes).expect("a whole batch"));
         }

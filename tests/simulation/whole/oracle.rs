@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use klamm_data_plane::peer::Group;
 use klamm_metadata::MetadataImage;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch};
@@ -23,7 +22,8 @@ pub(super) struct Oracle {
 
 /// The batches that replicas of a group have shown.
 struct ShownBatches {
-    batches: BTreeMap<Offset, Bytes>,
+    /// The checksum of each batch, including its offset and leader epoch.
+    batches: BTreeMap<Offset, u32>,
     end: Offset,
 }
 
@@ -46,15 +46,29 @@ impl Oracle {
         });
         for batch in batches {
             let offset = batch.base_offset();
-            let bytes = batch.to_bytes();
+            let checksum = crc32c::crc32c(&batch.to_bytes());
             if offset == log.end {
                 log.end = batch.next_offset();
-                log.batches.insert(offset, bytes.clone());
+                log.batches.insert(offset, checksum);
             }
             let first = log.batches.get(&offset);
             let first = first.expect("visible offsets have no gaps");
-            assert_eq!(*first, bytes, "two batches are shown at {offset}");
+            assert_eq!(*first, checksum, "two batches are shown at {offset}");
         }
+    }
+
+    /// Records that a replica shows all offsets before `end`, of which compaction may have removed some.
+    pub(super) fn shows_compacted(&mut self, group: Group, end: Offset) {
+        self.shows(group, &[]);
+        self.shown
+            .entry(group)
+            .and_modify(|log| log.end = log.end.max(end));
+    }
+
+    /// The latest epoch in which a group has had a leader.
+    pub(super) fn latest_epoch(&self, group: Group) -> i32 {
+        let epochs = self.leaders.keys().filter(|(led, _)| *led == group);
+        epochs.map(|(_, epoch)| epoch.0).max().unwrap_or(0)
     }
 
     /// Records that a broker's image contains all metadata before `offset`.

@@ -11,10 +11,16 @@ use klamm_simulation::Random;
 use klamm_tiering::{
     Completion, ListedObject, ObjectBody, ObjectHead, ObjectKey, ObjectStore, ObjectTag, StoreError,
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
+
+use super::host;
+use crate::heap::uncounted;
 
 /// The bucket in `klamm.relay.url`.
 pub(super) const BUCKET: &str = "relay";
+
+/// The lowest `klamm.relay.timeout.ms` of any simulation.
+pub(super) const TIMEOUT_MIN_MS: u64 = 400;
 
 const USUAL_DELAY_MS: u64 = 30;
 const SLOW_DELAY_MS: u64 = 2_000;
@@ -34,7 +40,14 @@ struct State {
     random: Random,
     condition: Condition,
     objects: BTreeMap<ObjectKey, Bytes>,
+    origins: BTreeMap<ObjectKey, Origin>,
     read_bytes: u64,
+}
+
+/// The broker that has written an object, and the time of its request.
+struct Origin {
+    writer: Option<usize>,
+    at: Instant,
 }
 
 thread_local! {
@@ -48,6 +61,7 @@ impl State {
             random: Random::new(seed),
             condition: Condition::Good,
             objects: BTreeMap::new(),
+            origins: BTreeMap::new(),
             read_bytes: 0,
         }
     }
@@ -103,7 +117,7 @@ fn request<'a, T: Send + 'a>(
 ) -> Completion<'a, T> {
     Box::pin(async move {
         travel().await?;
-        let result = STATE.with_borrow_mut(work);
+        let result = uncounted(|| STATE.with_borrow_mut(work));
         travel().await?;
         result
     })
@@ -115,7 +129,12 @@ impl ObjectStore for RelayStore {
         key: &'a ObjectKey,
         body: Arc<dyn ObjectBody>,
     ) -> Completion<'a, ObjectTag> {
+        let origin = Origin {
+            writer: host::caller(),
+            at: Instant::now(),
+        };
         request(move |state| {
+            state.origins.insert(key.clone(), origin);
             let mut bytes = body
                 .read(0..body.size_bytes())
                 .expect("it is in memory")
@@ -168,8 +187,17 @@ impl ObjectStore for RelayStore {
     }
 
     fn delete<'a>(&'a self, key: &'a ObjectKey) -> Completion<'a, ()> {
+        let deleter = host::caller();
         request(move |state| {
             state.objects.remove(key);
+            // Only the writer knows whether receivers still need an object. Others have to wait for the timeout.
+            if let Some(origin) = state.origins.remove(key) {
+                let is_useless = origin.at.elapsed() >= Duration::from_millis(TIMEOUT_MIN_MS);
+                assert!(
+                    origin.writer == deleter || is_useless,
+                    "an object is deleted while it may be needed: {key}"
+                );
+            }
             Ok(())
         })
     }

@@ -46,13 +46,17 @@ pub(super) struct Rules {
     pub(super) is_operated: bool,
     /// Whether the brokers are in three racks.
     has_racks: bool,
+    /// Whether topics may have one replica. Any lost write may then be a lost record.
+    pub(super) has_single_replicas: bool,
+    /// Whether replicas of compacted topics may differ.
+    pub(super) compacts: bool,
     /// Whether a majority loses power, so that visible records may be missing at the end.
     pub(super) loses_majority: bool,
     /// Whether [`DATA`] is archived.
     pub(super) is_archived: bool,
     /// Whether the brokers have a store for the relay.
     pub(super) has_relay: bool,
-    settings: Vec<(&'static str, String)>,
+    settings: Vec<(String, String)>,
 }
 
 /// The settings of every simulation.
@@ -91,7 +95,21 @@ impl Rules {
     pub(super) fn draw(sabotage: Option<Sabotage>, random: &mut Random) -> Self {
         let brokers = 3 + random.below(3) as usize;
         let strict = random.one_in(4);
-        let mut settings = vec![
+        let mut rules = Self::plain(brokers);
+        rules.strict = strict;
+        rules.sabotage = sabotage;
+        rules.draw_logs(random);
+        rules.set("klamm.balance", "off");
+        // The observer compares the bytes of all replicas.
+        rules.set("log.cleaner.enable", false);
+        if strict {
+            rules.set("log.flush.interval.messages", 1);
+        }
+        rules
+    }
+
+    pub(super) fn draw_logs(&mut self, random: &mut Random) {
+        self.set_all([
             // A full index ends a segment, here after 2 to 10 KB.
             (
                 "log.index.size.max.bytes",
@@ -105,38 +123,43 @@ impl Rules {
                 "klamm.log.writer",
                 ["inline", "offload"][random.below(2) as usize].to_owned(),
             ),
-            ("klamm.balance", "off".to_owned()),
-            // Followers of a compacted log may need a copy of it, which threads of their own make.
-            ("log.cleaner.enable", "false".to_owned()),
-        ];
-        settings.extend(strict.then(|| ("log.flush.interval.messages", "1".to_owned())));
+        ]);
+    }
+
+    /// Only the settings that every simulation has.
+    pub(super) fn plain(brokers: usize) -> Self {
         Self {
             brokers,
             founders: brokers,
-            strict,
-            sabotage,
+            strict: false,
+            sabotage: None,
+            has_single_replicas: false,
+            compacts: false,
             is_operated: false,
             has_racks: false,
             loses_majority: false,
             is_archived: false,
             has_relay: false,
-            settings,
+            settings: Vec::new(),
         }
     }
 
-    /// Adds spare machines and a planner. Its times are seconds instead of minutes, so that ordinary
-    /// faults exceed them, too.
-    pub(super) fn operated(mut self, spares: usize, random: &mut Random) -> Self {
+    /// The planner's times are seconds instead of minutes, so that ordinary faults exceed them, too.
+    pub(super) fn draw_planner(&mut self, random: &mut Random) {
         let mode = ["on", "repair", "off"][random.weighted(&[4, 1, 1])];
         let mut millis = |least: u64, more| (least + random.below(more)).to_string();
-        self.settings.retain(|(name, _)| *name != "klamm.balance");
-        self.settings.extend([
+        self.set_all([
             ("klamm.balance", mode.to_owned()),
             ("klamm.balance.delay.ms", millis(0, BALANCE_AFTER_MS)),
             ("klamm.broker.dead.ms", millis(1_000, 5_000)),
             ("klamm.metadata.voter.replacement.ms", millis(1_000, 5_000)),
             ("klamm.leader.restore.delay.ms", "0".to_owned()),
         ]);
+    }
+
+    /// Adds spare machines and a planner.
+    pub(super) fn operated(mut self, spares: usize, random: &mut Random) -> Self {
+        self.draw_planner(random);
         Self {
             brokers: self.founders + spares,
             is_operated: true,
@@ -155,23 +178,34 @@ impl Rules {
             ("log.retention.check.interval.ms", "300"),
             ("log.segment.delete.delay.ms", "0"),
         ];
-        self.settings
-            .extend(settings.map(|(name, value)| (name, value.to_owned())));
-        self.settings.push((
-            "log.local.retention.ms",
-            local_retention.as_millis().to_string(),
-        ));
+        self.set_all(settings);
+        self.set("log.local.retention.ms", local_retention.as_millis());
         Self {
             is_archived: true,
             ..self
         }
     }
 
-    /// Adds racks, and a store for the relay. Its limits are so low that a few small records reach them.
-    pub(super) fn relayed(mut self, random: &mut Random) -> Self {
+    /// Adds racks, and a store for the relay.
+    pub(super) fn add_relay(&mut self) {
         self.set("klamm.relay.url", format!("s3://{}", relay_store::BUCKET));
+        self.has_racks = true;
+        self.has_relay = true;
+    }
+
+    pub(super) fn relayed(mut self, random: &mut Random) -> Self {
+        self.add_relay();
+        self.draw_relay(random);
+        self
+    }
+
+    /// The relay's limits are so low that a few small records reach them.
+    pub(super) fn draw_relay(&mut self, random: &mut Random) {
         self.set("klamm.relay.window.ms", 10 + random.below(240));
-        self.set("klamm.relay.timeout.ms", 400 + random.below(600));
+        self.set(
+            "klamm.relay.timeout.ms",
+            relay_store::TIMEOUT_MIN_MS + random.below(600),
+        );
         self.set(
             "klamm.relay.min.bytes",
             if random.one_in(3) { 400 } else { 0 },
@@ -185,17 +219,23 @@ impl Rules {
             "klamm.relay",
             if random.one_in(2) { "all" } else { "spare" },
         );
-        Self {
-            has_racks: true,
-            has_relay: true,
-            ..self
-        }
     }
 
     /// Adds or replaces a setting of all brokers.
-    pub(super) fn set(&mut self, name: &'static str, value: impl ToString) {
+    pub(super) fn set(&mut self, name: &str, value: impl ToString) {
         self.settings.retain(|(other, _)| *other != name);
-        self.settings.push((name, value.to_string()));
+        self.settings.push((name.to_owned(), value.to_string()));
+    }
+
+    fn set_all(&mut self, settings: impl IntoIterator<Item = (&'static str, impl ToString)>) {
+        for (name, value) in settings {
+            self.set(name, value);
+        }
+    }
+
+    /// The settings that not every simulation has.
+    pub(super) fn settings(&self) -> &[(String, String)] {
+        &self.settings
     }
 
     pub(super) fn rack(&self, place: usize) -> Option<&'static str> {
@@ -226,11 +266,11 @@ impl Rules {
                 .iter()
                 .map(|(name, value)| (*name, (*value).to_owned())),
         );
-        let all = settings.iter().chain(&self.settings);
+        let own = settings
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value));
         let sources = Sources {
-            set: all
-                .map(|(name, value)| ((*name).to_owned(), value.clone()))
-                .collect(),
+            set: own.chain(self.settings.iter().cloned()).collect(),
             ..Sources::default()
         };
         BrokerConfig::load(&sources).unwrap_or_else(|error| panic!("{error}"))

@@ -43,7 +43,7 @@ pub(super) fn ensure(condition: bool, problem: impl FnOnce() -> String) -> Check
 }
 
 /// The figures of a simulation.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RunResult {
     pub(super) tally: Tally,
     pub(super) acknowledged: u64,
@@ -59,6 +59,8 @@ pub(super) struct RunResult {
     pub(super) relayed_bytes: u64,
     /// Counted only with a relay.
     pub(super) rejected_appends: u64,
+    /// Partitions of a mirror that have stopped because their source has changed.
+    pub(super) stopped_partitions: usize,
     pub(super) transitions: Transitions,
 }
 
@@ -118,17 +120,22 @@ impl World {
         self.network.heal();
         let mut all_run = Instant::now();
         for (place, host) in self.hosts.iter().enumerate() {
-            host.disk.clear_faults();
-            host.disk.set_capacity(None);
-            if self.has_failed(place) {
-                self.kill(place);
-            }
-            self.start(place);
+            self.heal_host(place);
             all_run = all_run
                 .max(host.halted_until.get())
                 .max(host.disk_stalls_until.get());
         }
         sleep_until(all_run).await;
+    }
+
+    pub(super) fn heal_host(self: &Rc<Self>, place: usize) {
+        let disk = &self.hosts[place].disk;
+        disk.clear_faults();
+        disk.set_capacity(None);
+        if self.has_failed(place) {
+            self.kill(place);
+        }
+        self.start(place);
     }
 
     /// Checks that there is one image, and that every replica has all records that were ever visible.
@@ -163,11 +170,18 @@ impl World {
                 .filter(|(_, replica)| replica.group() == *group)
                 .count()
         };
+        let image = self.operator.image();
+        let is_complete = |group: Group| {
+            let is_single = image
+                .topic_by_id(group.topic_id)
+                .is_some_and(|topic| topic.replication_factor() == 1);
+            replicas(&group) == 3
+                || is_single && self.rules.has_single_replicas && replicas(&group) == 1
+        };
         let mut groups = self.groups().into_iter().filter(|group| *group != METADATA);
-        ensure(
-            groups.all(|group| replicas(&group) == 3) && self.is_led(),
-            || "a group lacks a replica or a leader".to_owned(),
-        )
+        ensure(groups.all(is_complete) && self.is_led(), || {
+            "a group lacks a replica or a leader".to_owned()
+        })
     }
 
     fn check_logs(&self, group: Group) {
@@ -186,11 +200,14 @@ impl World {
         let mut leaders = 0;
         let mut logs = Vec::new();
         for (_, partition) in replicas() {
+            let is_compacted = self.may_compact(&partition);
             let mut driver = partition.driver_mut();
             leaders += usize::from(driver.is_leader());
             let end = driver.log_end_offset();
             let all = batches(driver.log_mut(), start, end).expect("the disk works");
-            logs.push(all.iter().map(RecordBatch::to_bytes).collect::<Vec<_>>());
+            if !is_compacted {
+                logs.push(all.iter().map(RecordBatch::to_bytes).collect::<Vec<_>>());
+            }
         }
         assert_eq!(leaders, 1, "one leader of {group:?}");
         assert!(
@@ -225,6 +242,7 @@ impl World {
                 0
             },
             rejected_appends: self.network.rejected_appends.get(),
+            stopped_partitions: 0,
             transitions: self.operator.transitions.take(),
         }
     }

@@ -8,6 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use klamm_model::Timestamp;
 use klamm_simulation::history::event::{Entry, Event};
 use klamm_simulation::{Random, Tally, Trace};
 use tokio::sync::Notify;
@@ -17,11 +18,13 @@ use tokio::time::{Instant, sleep};
 use super::broker_log;
 use super::clients::Clients;
 use super::faults::Pace;
-use super::host::{Host, Service};
+use super::host::{Host, Service, WALL};
 use super::network::Network;
 use super::operator::Operator;
 use super::oracle::Oracle;
 use super::rules::Rules;
+use super::swarm::model::Model;
+use crate::heap::uncounted;
 
 /// How often a condition is checked while a simulation waits for it.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -30,7 +33,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) struct World {
     pub(super) rules: Rules,
     pub(super) pace: Pace,
+    /// The random numbers of clients and faults.
     random: RefCell<Random>,
+    pub(super) streams: Streams,
+    /// The true time at which the simulation would have begun, if it had skipped no time.
+    pub(super) epoch: Cell<Timestamp>,
     trace: Trace,
     started: Instant,
     tasks: Weak<LocalSet>,
@@ -40,11 +47,40 @@ pub(super) struct World {
     pub(super) network: Network,
     pub(super) clients: Clients,
     pub(super) oracle: RefCell<Oracle>,
+    pub(super) model: RefCell<Model>,
     pub(super) operator: Operator,
     pub(super) history: RefCell<Vec<Entry>>,
     pub(super) tally: RefCell<Tally>,
     /// Whether the faults have ended.
     pub(super) is_healed: Cell<bool>,
+    /// Whether a broker stays broken after the faults.
+    pub(super) has_broken_broker: Cell<bool>,
+}
+
+/// Separate random numbers for the parts of the machines. If the product sends one more message, its disks and its
+/// clients still get the same numbers.
+pub(super) struct Streams {
+    pub(super) disks: Stream,
+    pub(super) network: Stream,
+    /// For the brokers' own random numbers.
+    pub(super) brokers: Stream,
+}
+
+pub(super) struct Stream(RefCell<Random>);
+
+impl Stream {
+    fn new(random: &mut Random) -> Self {
+        Self(RefCell::new(Random::new(random.number())))
+    }
+
+    pub(super) fn below(&self, bound: u64) -> u64 {
+        self.0.borrow_mut().below(bound)
+    }
+
+    /// A time between half of the usual one, and one and a half.
+    pub(super) fn about(&self, usual_ms: u64) -> Duration {
+        Duration::from_millis(usual_ms / 2 + self.below(usual_ms + 1))
+    }
 }
 
 impl World {
@@ -66,7 +102,14 @@ impl World {
             hosts: hosts.collect(),
             rules,
             pace,
+            streams: Streams {
+                disks: Stream::new(&mut random),
+                network: Stream::new(&mut random),
+                brokers: Stream::new(&mut random),
+            },
             random: RefCell::new(random),
+            epoch: Cell::new(WALL),
+            model: RefCell::default(),
             trace: trace.clone(),
             started: Instant::now(),
             tasks: Rc::downgrade(&tasks),
@@ -78,6 +121,7 @@ impl World {
             history: RefCell::default(),
             tally: RefCell::default(),
             is_healed: Cell::new(false),
+            has_broken_broker: Cell::new(false),
         });
         let running = async {
             tokio::select! {
@@ -144,6 +188,11 @@ impl World {
         u64::try_from(self.elapsed().as_micros()).expect("simulations are short")
     }
 
+    /// The true time.
+    pub(super) fn wall(&self) -> Timestamp {
+        self.epoch.get().plus_millis((self.now_us() / 1_000) as i64)
+    }
+
     pub(super) fn set_clocks_right(&self) {
         for host in &self.hosts {
             host.wall_error_ms.set(0);
@@ -173,17 +222,12 @@ impl World {
         Duration::from_millis(least + self.below(most - least + 1))
     }
 
-    /// A time between half of the usual one, and one and a half.
-    pub(super) fn about(&self, usual_ms: u64) -> Duration {
-        self.millis(usual_ms / 2, usual_ms + usual_ms / 2)
-    }
-
     // ---- Records of what happens ----
 
     /// Adds a line to the trace.
     pub(super) fn note(&self, line: impl std::fmt::Display) {
         let millis = self.elapsed().as_millis();
-        self.trace.note(format!("{millis:6} {line}"));
+        uncounted(|| self.trace.note(format!("{millis:6} {line}")));
     }
 
     /// Adds an event to the history of the clients.

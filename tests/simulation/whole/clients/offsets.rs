@@ -12,11 +12,11 @@ use klamm_protocol::ErrorCode;
 use super::super::rules::DATA;
 use super::{error, text, topic_name};
 
-pub(super) const COMMIT_VERSION: i16 = 8;
-pub(super) const FETCH_VERSION: i16 = 7;
+pub(in super::super) const COMMIT_VERSION: i16 = 8;
+pub(in super::super) const FETCH_VERSION: i16 = 7;
 
 /// A commit of offsets, by partition, from outside the group.
-pub(super) fn commit(
+pub(in super::super) fn commit(
     group: &str,
     offsets: impl Iterator<Item = (i32, i64)>,
 ) -> OffsetCommitRequest {
@@ -34,12 +34,12 @@ pub(super) fn commit(
 }
 
 /// The error of a commit, which is the same for all of its partitions.
-pub(super) fn committed(response: &OffsetCommitResponse) -> ErrorCode {
+pub(in super::super) fn committed(response: &OffsetCommitResponse) -> ErrorCode {
     error(response.topics[0].partitions[0].error_code)
 }
 
 /// A request for offsets that no transaction can change any more.
-pub(super) fn fetch(group: &str, partitions: Vec<i32>) -> OffsetFetchRequest {
+pub(in super::super) fn fetch(group: &str, partitions: Vec<i32>) -> OffsetFetchRequest {
     let topic = OffsetFetchRequestTopic::default()
         .with_name(topic_name(DATA))
         .with_partition_indexes(partitions);
@@ -50,7 +50,7 @@ pub(super) fn fetch(group: &str, partitions: Vec<i32>) -> OffsetFetchRequest {
 }
 
 /// The offsets in the order of the request, with 0 where there is none. `None` after any error.
-pub(super) fn fetched(response: &OffsetFetchResponse) -> Option<Vec<i64>> {
+pub(in super::super) fn fetched(response: &OffsetFetchResponse) -> Option<Vec<i64>> {
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     let offsets = partitions
         .map(|partition| (partition.error_code == 0).then_some(partition.committed_offset.max(0)));

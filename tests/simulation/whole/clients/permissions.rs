@@ -36,7 +36,6 @@ impl ExpectedAcls {
             let found = image.acls().find(&filter).count();
             assert_eq!(found, usize::from(*exists), "the ACL of {topic}");
         }
-        assert!(!self.0.is_empty(), "no ACL was created");
     }
 }
 

@@ -13,7 +13,6 @@ use klamm_simulation::history::event::{Event, Partition, Value};
 use klamm_simulation::history::payload::payload;
 use tokio::time::{Instant, sleep};
 
-use super::super::host::WALL;
 use super::super::rules::Sabotage;
 use super::super::world::World;
 use super::connection::repeat_late;
@@ -74,7 +73,7 @@ impl Writer {
             next.number += 1;
             *sequence += 1;
             let bytes = payload(&partition, value, world.below(120) as usize);
-            batch.append(WALL, None, Some(&bytes), &[]);
+            batch.append(world.epoch.get(), None, Some(&bytes), &[]);
             world.record(Event::Send { value, partition });
             values.push(value);
         }

@@ -1,0 +1,208 @@
+//! The swarm: one cluster in which each seed switches on other features, commands and faults.
+//!
+//! A seed first [gives](drawing) a [plan], which is a list of [actions] with their times. Every plan has the same checks:
+//!
+//! | check | where |
+//! |---|---|
+//! | Records vanish only with a permission, and never return. | [`model`], [`workload`] |
+//! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`] |
+//! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`] |
+//! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
+//! | Work ends. | [`watch`], [`ending`] |
+//! | Health agrees with clients. | [`watch`], [`ending`] |
+//!
+//! A new feature adds its actions and its rules for the model, instead of a scenario.
+
+mod actions;
+mod cluster;
+pub(super) mod drawing;
+mod ending;
+mod faults;
+pub(super) mod model;
+pub(super) mod plan;
+mod schemas;
+mod topics;
+mod troubles;
+mod watch;
+mod workload;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_simulation::{Random, Trace};
+use tokio::time::{Instant, sleep_until};
+
+use self::plan::{Feature, Plan};
+use self::troubles::Troubles;
+use super::clients::{Client, admin, permissions};
+use super::faults::Pace;
+use super::rules::Rules;
+use super::settle::RunResult;
+use super::world::World;
+use super::{broker_log, relay_store};
+
+/// The names of the topics that come and go. There are few, so that they are reused.
+pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
+/// The smallest budget that a broker accepts.
+const MEMORY_BYTES: usize = 64 << 20;
+/// Time until a new cluster is healthy.
+const FOUNDING: Duration = Duration::from_secs(30);
+
+/// A running plan.
+struct Swarm {
+    world: Rc<World>,
+    plan: Plan,
+    /// The plan's times count from here.
+    begun: Instant,
+    troubles: Troubles,
+    /// The commands for each topic name.
+    commands: RefCell<BTreeMap<String, topics::Commands>>,
+    /// The commands that change duties.
+    duty_commands: RefCell<topics::Commands>,
+    running_steps: Cell<usize>,
+    schemas: schemas::AcknowledgedIds,
+    probes: watch::Probes,
+}
+
+/// Runs a plan. Panics if a check fails, or if a mark that the plan names is not reached.
+pub(super) fn run(plan: &Plan, trace: &Trace) -> RunResult {
+    let drawn = (rules_of(plan), pace_of(plan), Random::new(plan.timing));
+    let result = World::run(drawn, trace, async |world| {
+        Swarm::found(world, plan.clone()).await.follow_plan().await
+    });
+    let reached = broker_log::reached();
+    for mark in &plan.marks {
+        let is_reached = reached.values().any(|message| message.contains(mark));
+        assert!(is_reached, "the plan no longer reaches its mark: {mark}");
+    }
+    result
+}
+
+fn rules_of(plan: &Plan) -> Rules {
+    let mut rules = Rules::plain(plan.brokers);
+    rules.set("klamm.memory.bytes", MEMORY_BYTES);
+    rules.set("log.initial.task.delay.ms", 0);
+    rules.set("log.retention.check.interval.ms", 500);
+    rules.set("log.segment.delete.delay.ms", 0);
+    rules.set("log.cleaner.backoff.ms", 1_000);
+    let is_possible = |name: &str| plan.has(Feature::Relay) || !name.starts_with("klamm.relay");
+    for (name, value) in plan.settings.iter().filter(|(name, _)| is_possible(name)) {
+        rules.set(name, value);
+    }
+    rules.strict = plan.has(Feature::Strict);
+    if rules.strict {
+        rules.set("log.flush.interval.messages", 1);
+    }
+    rules.has_single_replicas = plan.steps.iter().any(|step| step.is("replicas", "1"));
+    rules.compacts = true;
+    if plan.has(Feature::Relay) {
+        rules.add_relay();
+    }
+    rules
+}
+
+fn pace_of(plan: &Plan) -> Pace {
+    let mut pace = Pace::plain();
+    if plan.has(Feature::DistantBrokers) {
+        pace.message_ms = 20;
+    }
+    if plan.has(Feature::LossyNetwork) {
+        pace.lost_one_in = 100;
+    }
+    if plan.has(Feature::HardDisks) {
+        pace.write_ms = 4;
+        pace.sync_ms = 30;
+    }
+    pace
+}
+
+impl Swarm {
+    /// Starts the brokers, and waits until the cluster is healthy and has the topics that are never deleted.
+    async fn found(world: Rc<World>, plan: Plan) -> Rc<Self> {
+        relay_store::reset(world.below(u64::MAX));
+        world.set_clocks_right();
+        world.clients.keeps_replicas.set(true);
+        for place in world.in_use() {
+            world.after(world.millis(0, 500), move |world| world.start(place));
+        }
+        world.spawn(world.clone().watch_disks());
+        let founding = async {
+            admin::run(Client::new(&world, "admin")).await;
+            admin::create(
+                &mut Client::new(&world, "admin"),
+                (watch::PROBE, watch::PARTITIONS),
+            )
+            .await;
+        };
+        let founded = tokio::time::timeout(FOUNDING, founding).await;
+        founded.expect("a new cluster accepts topics");
+        world.await_health(FOUNDING).await;
+        world.note("the plan begins");
+        Rc::new(Self {
+            begun: Instant::now(),
+            troubles: Troubles::new(plan.brokers),
+            commands: RefCell::default(),
+            duty_commands: RefCell::default(),
+            running_steps: Cell::new(0),
+            schemas: RefCell::default(),
+            probes: watch::Probes::new(),
+            world,
+            plan,
+        })
+    }
+
+    async fn follow_plan(self: Rc<Self>) -> RunResult {
+        let world = &self.world;
+        self.start_watching();
+        self.start_workload();
+        if self.plan.has(Feature::Registry) {
+            self.start_registrations();
+        }
+        // These clients cannot follow a jump of days, so they start when the cluster has become old.
+        let aging = self
+            .plan
+            .steps
+            .iter()
+            .rfind(|step| step.action.name == actions::DAYS_PASS);
+        let swarm = self.clone();
+        let delay = aging.map_or(Duration::ZERO, |step| step.at + Duration::from_millis(1));
+        world.after(delay, move |_| swarm.start_recorded_clients());
+        for step in self.plan.steps.clone() {
+            sleep_until(self.begun + step.at).await;
+            world.note(format!("plan: {step}"));
+            self.running_steps.update(|count| count + 1);
+            let swarm = self.clone();
+            world.spawn(async move {
+                (step.action.run)(&swarm, &step).await;
+                swarm.running_steps.update(|count| count - 1);
+            });
+        }
+        sleep_until(self.end()).await;
+        self.finish().await
+    }
+
+    /// The time at which the faults end.
+    fn end(&self) -> Instant {
+        self.begun + self.plan.length
+    }
+
+    /// Starts the clients whose history the checker judges. Their topic is never deleted, and keeps its records.
+    fn start_recorded_clients(&self) {
+        let world = &self.world;
+        if self.plan.has(Feature::Producers) {
+            world.start_producers();
+            world.start_readers();
+        }
+        if self.plan.has(Feature::Transactions) {
+            world.start_transactions();
+        }
+        if self.plan.has(Feature::Groups) {
+            world.start_groups();
+        }
+        if self.plan.has(Feature::Acls) {
+            world.start_client("permissions", permissions::run);
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The table of everything that a plan can contain: operators' commands, and faults.
+
+use std::pin::Pin;
+use std::rc::Rc;
+
+use self::Argument::*;
+use self::Kind::{Command, Fault, LastingFault, Special};
+use super::Swarm;
+use super::plan::Step;
+
+/// One line of the table.
+#[derive(Debug)]
+pub(super) struct Action {
+    pub(super) name: &'static str,
+    pub(super) kind: Kind,
+    /// Its frequency among the actions of its kind.
+    pub(super) weight: u64,
+    pub(super) arguments: &'static [Argument],
+    /// The route of the admin port that it uses, if any.
+    pub(super) route: &'static str,
+    pub(super) run: for<'a> fn(&'a Rc<Swarm>, &'a Step) -> Pin<Box<dyn Future<Output = ()> + 'a>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Command,
+    Fault,
+    /// A fault that can last for a minute.
+    LastingFault,
+    /// An action that is never drawn at a random time.
+    Special,
+}
+
+/// How the arguments of a step are [drawn](super::drawing).
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Argument {
+    /// `topic`: one of the names that are reused.
+    Name,
+    /// `topic`: also one that is never deleted.
+    AnyTopic,
+    /// `broker`
+    Broker,
+    /// `to`: another broker.
+    Peer,
+    /// `to`: three brokers. A partition with one replica moves to the first.
+    Brokers,
+    /// `replicas`
+    Replicas,
+    /// Some settings of a topic.
+    Settings,
+    /// One setting of a topic.
+    Setting,
+    /// `for`: how long a fault lasts.
+    For,
+    /// An argument with this name, and one of these values.
+    OneOf(&'static str, &'static [&'static str]),
+}
+
+pub(super) const CREATE: &str = "create";
+pub(super) const DAYS_PASS: &str = "days-pass";
+pub(super) const BREAK: &str = "break";
+pub(super) const FLOOD: &str = "flood";
+
+const DRY_RUN: Argument = OneOf("dry", &["no", "no", "no", "no", "no", "no", "yes"]);
+const PARTITION: Argument = OneOf("partition", &["0", "0", "0", "1"]);
+const SYNC: Argument = OneOf("fsync", &["500", "1000", "2000", "2000", "5000"]);
+
+macro_rules! actions {
+    ($($name:expr, $kind:ident $weight:literal, [$($argument:expr),*], $route:literal => $method:ident;)*) => {
+        &[$(Action {
+            name: $name,
+            kind: $kind,
+            weight: $weight,
+            arguments: &[$($argument),*],
+            route: $route,
+            run: |swarm, step| Box::pin(swarm.$method(step)),
+        }),*]
+    };
+}
+
+pub(super) static ACTIONS: &[Action] = actions! {
+    CREATE, Command 8, [Name, OneOf("partitions", &["1", "1", "2"]), Replicas, DRY_RUN, Settings], "" => create;
+    "delete", Command 4, [Name], "" => delete;
+    "configure", Command 10, [Name, DRY_RUN, Setting], "" => configure;
+    "grow", Command 2, [Name, OneOf("partitions", &["2", "3"]), DRY_RUN], "" => grow;
+    "delete-records", Command 8, [Name, PARTITION, OneOf("percent", &["30", "70", "100", "all"])], "" => delete_records;
+    "elect-leaders", Command 2, [], "" => elect_leaders;
+    "reassign", Command 6, [AnyTopic, PARTITION, Brokers], "POST /cluster/reassignments" => reassign;
+    "cancel", Command 1, [AnyTopic], "DELETE /cluster/reassignments" => cancel;
+    "duty", Command 3, [Broker, OneOf("duty", &["full", "full", "nothing_new", "follows", "drains"])], "PUT /cluster/brokers/{ID}/duty" => set_duty;
+    "balance", Command 1, [], "POST /cluster/balance" => give_order;
+    "stop-balancing", Command 1, [], "DELETE /cluster/balance" => give_order;
+    "check-logs", Command 1, [], "POST /cluster/log-check" => give_order;
+    "finalize", Command 1, [], "POST /cluster/version" => give_order;
+    "reserve-stop", Command 1, [], "POST /cluster/stop-reservation" => give_order;
+
+    "kill", LastingFault 4, [Broker, For], "" => kill;
+    "halt", LastingFault 2, [Broker, For], "" => halt;
+    "isolate", LastingFault 5, [Broker, For], "" => isolate;
+    "cut", LastingFault 4, [Broker, Peer, For], "" => cut;
+    "slow-link", LastingFault 2, [Broker, OneOf("delay", &["50", "200", "700"]), For], "" => slow_link;
+    "narrow-link", LastingFault 2, [Broker, OneOf("rate", &["2000", "20000", "125000"]), For], "" => narrow_link;
+    "narrow-links", LastingFault 2, [OneOf("rate", &["2500000"]), For], "" => narrow_links;
+    "hang-disk", LastingFault 3, [Broker, For], "" => hang_disk;
+    "hang-disks", LastingFault 1, [For], "" => hang_disks;
+    "slow-disk", LastingFault 2, [Broker, SYNC, For], "" => slow_disk;
+    "slow-disks", LastingFault 3, [SYNC, For], "" => slow_disks;
+    "fill-disk", LastingFault 2, [Broker, For], "" => fill_disk;
+    "wrong-clock", LastingFault 1, [Broker, OneOf("hours", &["-2", "2", "9"]), For], "" => wrong_clock;
+    "lose-power", Fault 3, [Broker], "" => lose_power;
+    "blackout", Fault 1, [], "" => blackout;
+    "crash-in-write", Fault 3, [Broker], "" => crash_in_write;
+    "fail-write", Fault 2, [Broker], "" => fail_write;
+    "reset", Fault 3, [Broker], "" => reset;
+    "hand-over", Fault 4, [Broker], "" => hand_over;
+    "relay-store", Fault 3, [OneOf("is", &["good", "flaky", "flaky", "very-flaky", "down"])], "" => disturb_relay_store;
+
+    DAYS_PASS, Special 0, [OneOf("days", &["1", "3", "8"])], "" => let_days_pass;
+    BREAK, Special 0, [Broker, OneOf("how", &["down", "isolated", "hanging"])], "" => break_for_good;
+    FLOOD, Special 0, [OneOf("rate", &["200000", "5000000", "5000000"]), OneOf("for", &["25000"])], "" => flood;
+};
+
+/// The beginnings of the paths whose routes change something, but have no action. Each has its reason.
+const EXCEPTIONS: &[(&str, &str)] = &[
+    ("/archive/", "the swarm has no archive"),
+    ("/recovery", "the swarm has no archive"),
+    ("/tables/", "the swarm has no archive"),
+    ("/table-proposals/", "the swarm has no archive"),
+    ("/iceberg/", "the swarm has no archive"),
+    ("/mirror", "the swarm has only one cluster"),
+    ("/push", "its workers are processes"),
+    ("/replays", "its workers are processes"),
+    ("/log/level", "a simulated broker has no logger of its own"),
+    (
+        "/cluster/brokers/{ID}",
+        "the scenario `operated` removes brokers",
+    ),
+    (
+        "/cluster/election",
+        "the scenario `lost-voters` forces elections",
+    ),
+];
+
+#[test]
+fn each_route_that_changes_something_has_an_action_or_an_exception() {
+    let table = include_str!("../../../../broker/src/admin/route.rs").lines();
+    let routes = table.filter_map(|line| line.trim().strip_prefix("(\"")?.split('"').next());
+    let changing = Vec::from_iter(routes.filter(|route| !route.starts_with("GET ")));
+    let covers = |path: &str, route: &str| match path.ends_with('}') {
+        true => route.ends_with(path),
+        false => route.contains(&format!(" {path}")),
+    };
+    for route in &changing {
+        let has_action = ACTIONS.iter().any(|action| action.route == *route);
+        let is_excepted = EXCEPTIONS.iter().any(|(path, _)| covers(path, route));
+        assert!(
+            has_action != is_excepted,
+            "{route} needs either an action or an exception"
+        );
+    }
+    for (path, reason) in EXCEPTIONS {
+        let is_used = changing.iter().any(|route| covers(path, route));
+        assert!(is_used, "no route needs the exception for {path}: {reason}");
+    }
+}

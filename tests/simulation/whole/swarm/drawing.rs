@@ -1,0 +1,256 @@
+//! Makes a plan from a seed.
+//!
+//! Most plans use only some of the features and actions. If topics are always being deleted, none grows old.
+
+use std::time::Duration;
+
+use klamm_coordinator::OFFSETS_TOPIC;
+use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
+use klamm_simulation::Random;
+
+use super::super::rules::{DATA, Rules};
+use super::NAMES;
+use super::actions::{ACTIONS, Action, Argument, BREAK, CREATE, DAYS_PASS, FLOOD, Kind};
+use super::plan::{Feature, Plan, Step};
+
+/// The features and actions that a plan may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in super::super) enum Selection {
+    Random,
+    All,
+}
+
+/// The settings of topics, each with the values to choose from.
+const SETTINGS: &[(&str, &[&str])] = &[
+    (
+        "retention.ms",
+        &["-1", "-1", "-1", "1000", "4000", "10000", "20000"],
+    ),
+    ("cleanup.policy", &["delete", "compact", "compact,delete"]),
+    ("retention.bytes", &["-1", "8000"]),
+    ("segment.ms", &["500", "2000"]),
+    ("delete.retention.ms", &["0", "2000"]),
+    ("min.cleanable.dirty.ratio", &["0.01", "0.9"]),
+    ("klamm.relay", &["none", "spare", "all"]),
+];
+/// How often each of [`SETTINGS`] is changed.
+const SETTING_WEIGHTS: [u64; 7] = [6, 4, 2, 1, 1, 1, 2];
+
+/// How long the first part of an old cluster's plan lasts.
+const YOUTH_MS: u64 = 10_000;
+
+struct Drawing {
+    random: Random,
+    selection: Selection,
+    plan: Plan,
+    has_single_replicas: bool,
+    /// How many of the topic names are used.
+    names: usize,
+    /// The longest time of the faults that are drawn next.
+    fault_ms: u64,
+}
+
+pub(in super::super) fn draw(seed: u64, selection: Selection) -> Plan {
+    let mut random = Random::new(seed);
+    let mut drawing = Drawing {
+        plan: Plan {
+            timing: seed,
+            brokers: 3 + random.weighted(&[3, 2, 1]),
+            ..Plan::default()
+        },
+        has_single_replicas: random.one_in(4),
+        names: 1 + random.place(&NAMES),
+        fault_ms: 0,
+        selection,
+        random,
+    };
+    drawing.draw_features();
+    drawing.draw_steps();
+    drawing.plan.steps.sort_by_key(|step| step.at);
+    drawing.plan
+}
+
+impl Drawing {
+    fn selects(&mut self, one_in: u64) -> bool {
+        self.random.one_in(one_in) || self.selection == Selection::All
+    }
+
+    fn between(&mut self, least: u64, most: u64) -> u64 {
+        least + self.random.below(most - least + 1)
+    }
+
+    fn any_of<T: Copy>(&mut self, list: &[T]) -> T {
+        list[self.random.place(list)]
+    }
+
+    fn draw_features(&mut self) {
+        use Feature::*;
+
+        for feature in [Producers, Transactions, Groups, Acls, Registry, Relay] {
+            if self.selects(3) {
+                self.plan.features.insert(feature);
+            }
+        }
+        // These describe the machines, so a plan with all features has them no more often.
+        for feature in [Strict, DistantBrokers, LossyNetwork, HardDisks] {
+            if self.random.one_in(4) {
+                self.plan.features.insert(feature);
+            }
+        }
+        let mut rules = Rules::plain(self.plan.brokers);
+        rules.draw_logs(&mut self.random);
+        rules.draw_planner(&mut self.random);
+        if self.plan.has(Relay) {
+            rules.draw_relay(&mut self.random);
+        }
+        self.plan.settings = rules.settings().to_vec();
+    }
+
+    fn draw_steps(&mut self) {
+        let commands = self.select(&[Kind::Command]);
+        for at_ms in 0..self.names as u64 {
+            self.add_named(at_ms, CREATE);
+        }
+        let mut begin_ms = 0;
+        if self.selects(5) {
+            let all = Vec::from_iter(ACTIONS.iter().filter(|action| action.kind == Kind::Command));
+            self.add_some(&all, 0..YOUTH_MS, 400);
+            self.add_named(YOUTH_MS, DAYS_PASS);
+            begin_ms = YOUTH_MS;
+        }
+        let has_long_faults = self.random.one_in(2);
+        let end_ms = begin_ms
+            + if has_long_faults {
+                self.between(35_000, 75_000)
+            } else {
+                self.between(12_000, 30_000)
+            };
+        self.plan.length = Duration::from_millis(end_ms);
+        let pause_ms = self.between(400, 2_500);
+        self.add_some(&commands, begin_ms..end_ms, pause_ms);
+        if has_long_faults {
+            // Some limits are only reached after half a minute, and progress is only due beside one broken broker.
+            let faults = self.select(&[Kind::LastingFault]);
+            self.fault_ms = end_ms - begin_ms;
+            for _ in 0..self.between(1, 3) {
+                let at_ms = begin_ms + self.between(2_000, 15_000);
+                self.add_any(at_ms, &faults);
+            }
+        } else {
+            let faults = self.select(&[Kind::Fault, Kind::LastingFault]);
+            let pause_ms = self.between(500, 4_000);
+            self.fault_ms = self.any_of(&[3_000, 7_000, 14_000]);
+            self.add_some(&faults, begin_ms + 1_000..end_ms, pause_ms);
+        }
+        if self.random.one_in(6) {
+            let at_ms = self.between(begin_ms + 1_000, end_ms - 1);
+            self.add_named(at_ms, BREAK);
+        }
+        // A flood takes as long to simulate as several other plans, and matters only if something cannot take it.
+        let is_bottleneck = |step: &Step| {
+            ["narrow-link", "-disk"]
+                .iter()
+                .any(|part| step.action.name.contains(part))
+        };
+        if has_long_faults && self.plan.steps.iter().any(is_bottleneck) && self.random.one_in(4) {
+            let at_ms = begin_ms + self.between(5_000, 15_000);
+            self.add_named(at_ms, FLOOD);
+        }
+    }
+
+    /// Some of the actions of these kinds, but at least one.
+    fn select(&mut self, kinds: &[Kind]) -> Vec<&'static Action> {
+        loop {
+            let all = ACTIONS.iter().filter(|action| kinds.contains(&action.kind));
+            let selected =
+                Vec::from_iter(all.filter(|action| action.name == CREATE || self.selects(2)));
+            if !selected.is_empty() {
+                return selected;
+            }
+        }
+    }
+
+    fn add_some(
+        &mut self,
+        actions: &[&'static Action],
+        period_ms: std::ops::Range<u64>,
+        pause_ms: u64,
+    ) {
+        let mut at_ms = period_ms.start + self.between(0, 2 * pause_ms);
+        while at_ms < period_ms.end {
+            self.add_any(at_ms, actions);
+            // Some steps overlap.
+            let most_ms = if self.random.one_in(6) {
+                20
+            } else {
+                2 * pause_ms
+            };
+            at_ms += self.between(0, most_ms);
+        }
+    }
+
+    fn add_any(&mut self, at_ms: u64, actions: &[&'static Action]) {
+        let weights = Vec::from_iter(actions.iter().map(|action| action.weight));
+        let action = actions[self.random.weighted(&weights)];
+        self.add(at_ms, action);
+    }
+
+    fn add_named(&mut self, at_ms: u64, name: &str) {
+        let action = ACTIONS.iter().find(|action| action.name == name);
+        self.add(at_ms, action.expect("it is in the table"));
+    }
+
+    fn add(&mut self, at_ms: u64, action: &'static Action) {
+        let mut brokers = Vec::from_iter(1..=self.plan.brokers);
+        let words = action.arguments.iter();
+        let words =
+            Vec::from_iter(words.map(|argument| self.draw_argument(*argument, &mut brokers)));
+        self.plan.steps.push(Step {
+            at: Duration::from_millis(at_ms),
+            action,
+            arguments: words.join(" ").trim_end().to_owned(),
+        });
+    }
+
+    /// `brokers` are the ids that the step has not used yet.
+    fn draw_argument(&mut self, argument: Argument, brokers: &mut Vec<usize>) -> String {
+        let mut take_broker =
+            |random: &mut Random| brokers.remove(random.place(brokers)).to_string();
+        match argument {
+            Argument::AnyTopic if self.random.one_in(3) => {
+                format!(
+                    "topic={}",
+                    self.any_of(&[DATA, OFFSETS_TOPIC, TRANSACTIONS_TOPIC])
+                )
+            }
+            Argument::Name | Argument::AnyTopic => {
+                format!("topic={}", self.any_of(&NAMES[..self.names]))
+            }
+            Argument::Broker => format!("broker={}", take_broker(&mut self.random)),
+            Argument::Peer => format!("to={}", take_broker(&mut self.random)),
+            Argument::Brokers => {
+                let ids = [(); 3].map(|()| take_broker(&mut self.random));
+                format!("to={}", ids.join(","))
+            }
+            Argument::Replicas if self.has_single_replicas && self.random.one_in(2) => {
+                "replicas=1".to_owned()
+            }
+            Argument::Replicas => "replicas=3".to_owned(),
+            Argument::Settings => {
+                let mut words = Vec::new();
+                for (name, values) in SETTINGS {
+                    if self.random.one_in(2) {
+                        words.push(format!("{name}={}", self.any_of(values)));
+                    }
+                }
+                words.join(" ")
+            }
+            Argument::Setting => {
+                let (name, values) = SETTINGS[self.random.weighted(&SETTING_WEIGHTS)];
+                format!("{name}={}", self.any_of(values))
+            }
+            Argument::For => format!("for={}", self.between(self.fault_ms / 20, self.fault_ms)),
+            Argument::OneOf(name, values) => format!("{name}={}", self.any_of(values)),
+        }
+    }
+}

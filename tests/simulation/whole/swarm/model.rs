@@ -1,0 +1,420 @@
+//! The records of the topics that come and go, and each permission to lose one.
+//!
+//! The model learns the records from the first replica that shows them, and the settings from the first broker that
+//! applies them. So a request with an unknown result is no problem, however late it takes effect.
+
+use std::collections::BTreeMap;
+
+use klamm_data_plane::peer::Group;
+use klamm_metadata::{MetadataImage, ResourceKind};
+use klamm_model::{RecordBatch, Timestamp, TopicId};
+
+use super::NAMES;
+
+/// How long a broker may go on with a setting that has been replaced.
+const GRACE_MS: i64 = 2_000;
+/// By how much a wrong clock may be ahead without being noticed.
+const CLOCK_TOLERANCE_MS: i64 = 60_000;
+const DEFAULT_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
+
+#[derive(Default)]
+pub(in super::super) struct Model {
+    topics: BTreeMap<TopicId, Topic>,
+    /// The latest topic with each name, even if it is deleted.
+    newest: BTreeMap<String, TopicId>,
+    deletions: Vec<Deletion>,
+    pub(super) has_had_wrong_clock: bool,
+}
+
+/// One of the topics that have had a name.
+#[derive(Default)]
+struct Topic {
+    name: String,
+    /// The current one is the last.
+    policies: Vec<Policy>,
+    is_deleted: bool,
+    /// When a client was told that the topic is deleted.
+    deletion_confirmed_at: Option<Timestamp>,
+    logs: BTreeMap<i32, Log>,
+}
+
+struct Policy {
+    limits: Limits,
+    replaced_at: Option<Timestamp>,
+}
+
+#[derive(PartialEq)]
+struct Limits {
+    compacts: bool,
+    retention_ms: Option<i64>,
+    retention_bytes: Option<i64>,
+}
+
+#[derive(Default)]
+struct Log {
+    records: BTreeMap<i64, VisibleRecord>,
+    bytes: i64,
+    /// All records before this offset may be lost.
+    permitted_start: i64,
+    /// The highest start offset that clients have been told in each leader epoch.
+    told_starts: BTreeMap<i32, i64>,
+}
+
+struct VisibleRecord {
+    content: Content,
+    visible_at: Timestamp,
+    /// The size of the log up to the end of the record's batch.
+    log_bytes: i64,
+}
+
+/// What tells a record from all others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Content {
+    pub(super) key: u8,
+    /// The beginning of the value; `None` for a tombstone.
+    pub(super) number: Option<u64>,
+    pub(super) timestamp: Timestamp,
+}
+
+/// A request to delete something, which may have taken effect.
+struct Deletion {
+    name: String,
+    target: Target,
+    /// After this time, the request has no effect any more; `None` while it runs.
+    until: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Target {
+    Topic,
+    Records { partition: i32, before: i64 },
+}
+
+/// The records of a batch, by offset.
+pub(super) fn contents(batch: &RecordBatch) -> impl Iterator<Item = (i64, Content)> {
+    let records = batch.records(1 << 20).expect("sound records");
+    records.map(|record| {
+        let record = record.expect("a sound record");
+        let number = |value: &[u8]| u64::from_be_bytes(*value.first_chunk().expect("a number"));
+        let content = Content {
+            key: record.key.expect("all records have keys")[0],
+            number: record.value.as_deref().map(number),
+            timestamp: record.timestamp,
+        };
+        (record.offset.get(), content)
+    })
+}
+
+impl Limits {
+    fn of(image: &MetadataImage, name: &str) -> Self {
+        let settings = image.configs(ResourceKind::Topic, name);
+        let policy = settings
+            .get("cleanup.policy")
+            .map_or("delete", String::as_str);
+        let limit = |name: &str, default: i64| {
+            let value = settings
+                .get(name)
+                .map_or(default, |value| value.parse().expect("a number"));
+            (value >= 0 && policy.contains("delete")).then_some(value)
+        };
+        Self {
+            compacts: policy.contains("compact"),
+            retention_ms: limit("retention.ms", DEFAULT_RETENTION_MS),
+            retention_bytes: limit("retention.bytes", -1),
+        }
+    }
+}
+
+impl Model {
+    // ---- What brokers do ----
+
+    /// Takes note of the newest metadata.
+    pub(in super::super) fn follow(&mut self, image: &MetadataImage, now: Timestamp) {
+        for current in NAMES.iter().filter_map(|name| image.topic(name)) {
+            let topic = self.topics.entry(current.id).or_default();
+            assert!(!topic.is_deleted, "a deleted topic returns: {}", topic.name);
+            topic.name = current.name.as_str().to_owned();
+            self.newest.insert(topic.name.clone(), current.id);
+            let limits = Limits::of(image, &topic.name);
+            match topic.policies.last_mut() {
+                Some(last) if last.limits == limits => continue,
+                Some(last) => last.replaced_at = Some(now),
+                None => {}
+            }
+            topic.policies.push(Policy {
+                limits,
+                replaced_at: None,
+            });
+        }
+        for (id, topic) in &mut self.topics {
+            if !topic.is_deleted && image.topic_by_id(*id).is_none() {
+                let mut deletions = self.deletions.iter();
+                let is_requested = deletions.any(|deletion| {
+                    deletion.target == Target::Topic && deletion.covers(&topic.name, now)
+                });
+                assert!(
+                    is_requested,
+                    "a topic vanishes without a request: {}",
+                    topic.name
+                );
+                topic.is_deleted = true;
+            }
+        }
+    }
+
+    /// Takes note of batches that a replica shows.
+    pub(in super::super) fn shows(
+        &mut self,
+        group: Group,
+        batches: &[RecordBatch],
+        now: Timestamp,
+    ) {
+        let Some(topic) = self.topics.get_mut(&group.topic_id) else {
+            return;
+        };
+        let log = topic.logs.entry(group.partition.0).or_default();
+        for batch in batches {
+            if batch.base_offset().get() >= log.end() {
+                log.bytes += batch.to_bytes().len() as i64;
+            }
+            for (offset, content) in contents(batch) {
+                let first = log.records.entry(offset).or_insert(VisibleRecord {
+                    content,
+                    visible_at: now,
+                    log_bytes: log.bytes,
+                });
+                assert_eq!(
+                    first.content, content,
+                    "two records have one offset: {offset}"
+                );
+            }
+        }
+    }
+
+    /// Checks that a replica may have lost all records before `start`.
+    pub(in super::super) fn check_start(&mut self, group: Group, start: i64, now: Timestamp) {
+        let Some(log) = self.log(group).filter(|log| log.permitted_start < start) else {
+            return;
+        };
+        for (offset, _) in log.records.range(log.permitted_start..start) {
+            let is_permitted = self.may_lose(group, *offset, now);
+            assert!(
+                is_permitted,
+                "a replica deletes a record without a permission: {}",
+                self.describe(group, *offset)
+            );
+        }
+        self.log_mut(group).permitted_start = start;
+    }
+
+    // ---- What clients ask for, and are told ----
+
+    /// Returns the number of the request, for [`end_deletion`](Self::end_deletion).
+    pub(super) fn begin_deletion(&mut self, name: &str, target: Target) -> usize {
+        self.deletions.push(Deletion {
+            name: name.to_owned(),
+            target,
+            until: None,
+        });
+        self.deletions.len() - 1
+    }
+
+    pub(super) fn end_deletion(&mut self, number: usize, until: Timestamp) {
+        self.deletions[number].until = Some(until);
+    }
+
+    /// Notes that a client has been told of a topic's deletion.
+    pub(super) fn confirm_deletion(&mut self, id: TopicId, now: Timestamp) {
+        if let Some(topic) = self.topics.get_mut(&id) {
+            topic.deletion_confirmed_at.get_or_insert(now);
+        }
+    }
+
+    pub(super) fn newest(&self, name: &str) -> Option<TopicId> {
+        self.newest.get(name).copied()
+    }
+
+    /// Whether a client has been told that the topic is deleted.
+    pub(super) fn is_deletion_confirmed(&self, id: TopicId) -> bool {
+        self.topics
+            .get(&id)
+            .is_some_and(|topic| topic.deletion_confirmed_at.is_some())
+    }
+
+    /// Checks an acknowledgement. Returns whether a replica has shown the record.
+    pub(super) fn check_acknowledged(&self, partition: i32, offset: i64, content: Content) -> bool {
+        let has_it = |topic: &&Topic| {
+            let record = topic
+                .logs
+                .get(&partition)
+                .and_then(|log| log.records.get(&offset));
+            record.is_some_and(|record| record.content == content)
+        };
+        let Some(topic) = self.topics.values().find(has_it) else {
+            return false;
+        };
+        assert!(
+            topic
+                .deletion_confirmed_at
+                .is_none_or(|at| at >= content.timestamp),
+            "a write to a deleted topic is acknowledged: {}-{partition} at {offset}",
+            topic.name
+        );
+        true
+    }
+
+    /// Notes that the leader of this epoch, or of an earlier one, has told a client its start offset.
+    pub(super) fn tell_start(&mut self, group: Group, epoch: i32, start: i64) {
+        let told = self.log_mut(group).told_starts.entry(epoch).or_default();
+        *told = start.max(*told);
+    }
+
+    /// The offset before which the leader of an epoch must not return records.
+    pub(super) fn told_start(&self, group: Group, epoch: i32) -> i64 {
+        let told = self
+            .log(group)
+            .into_iter()
+            .flat_map(|log| log.told_starts.range(..=epoch));
+        told.map(|(_, start)| *start).max().unwrap_or(0)
+    }
+
+    /// Checks all that a client has got for a range of offsets.
+    pub(super) fn check_read(
+        &self,
+        group: Group,
+        range: std::ops::Range<i64>,
+        read: &BTreeMap<i64, Content>,
+        now: Timestamp,
+    ) {
+        for (offset, record) in self
+            .log(group)
+            .into_iter()
+            .flat_map(|log| log.records.range(range.clone()))
+        {
+            match read.get(offset) {
+                Some(content) => assert_eq!(
+                    *content, record.content,
+                    "a client reads another record: {offset}"
+                ),
+                None => assert!(
+                    self.may_lose(group, *offset, now),
+                    "a record is missing without a permission: {}",
+                    self.describe(group, *offset)
+                ),
+            }
+        }
+    }
+
+    /// The offset of a record in a whole log that outlives its tombstone.
+    pub(super) fn find_revived(&self, group: Group, read: &BTreeMap<i64, Content>) -> Option<i64> {
+        let log = self.log(group)?;
+        let is_revived = |offset: i64, key: u8| {
+            let mut later = log.records.range(offset..);
+            later.any(|(at, record)| {
+                record.content.key == key
+                    && record.content.number.is_none()
+                    && !read.contains_key(at)
+            })
+        };
+        let mut values = read.iter().filter(|(_, content)| content.number.is_some());
+        values
+            .find(|(offset, content)| is_revived(**offset, content.key))
+            .map(|(offset, _)| *offset)
+    }
+
+    /// The offset after the last record that was ever visible.
+    pub(super) fn end_of(&self, group: Group) -> i64 {
+        self.log(group).map_or(0, Log::end)
+    }
+
+    // ---- Permissions ----
+
+    fn may_lose(&self, group: Group, offset: i64, now: Timestamp) -> bool {
+        let topic = &self.topics[&group.topic_id];
+        let log = &topic.logs[&group.partition.0];
+        let record = &log.records[&offset];
+        let is_deleted = self.deletions.iter().any(|deletion| {
+            let is_meant = |partition, before| partition == group.partition.0 && offset < before;
+            matches!(deletion.target, Target::Records { partition, before } if is_meant(partition, before))
+                && deletion.covers(&topic.name, record.visible_at)
+        });
+        let permits = |policy: &Policy| {
+            let until = policy
+                .replaced_at
+                .map_or(now, |at| now.min(at.plus_millis(GRACE_MS)));
+            record.visible_at <= until && self.exceeds(&policy.limits, log, offset, until)
+        };
+        offset < log.permitted_start
+            || topic.is_deleted
+            || is_deleted
+            || topic.policies.iter().any(permits)
+    }
+
+    /// Whether retention or compaction could remove a record at a certain time.
+    fn exceeds(&self, limits: &Limits, log: &Log, offset: i64, time: Timestamp) -> bool {
+        let record = &log.records[&offset];
+        let later = || {
+            let later = log.records.range(offset + 1..).map(|(_, later)| later);
+            later.take_while(|later| later.visible_at <= time)
+        };
+        let tolerance_ms = if self.has_had_wrong_clock {
+            CLOCK_TOLERANCE_MS
+        } else {
+            0
+        };
+        let is_old = |limit_ms| {
+            record
+                .content
+                .timestamp
+                .plus_millis(limit_ms - tolerance_ms)
+                <= time
+        };
+        // A log also counts the bytes that are not visible yet.
+        let is_surplus =
+            |limit| later().any(|later| later.log_bytes - record.log_bytes >= limit / 2);
+        let is_obsolete = || {
+            record.content.number.is_none()
+                || later().any(|later| later.content.key == record.content.key)
+        };
+        limits.retention_ms.is_some_and(is_old)
+            || limits.compacts && is_obsolete()
+            || limits.retention_bytes.is_some_and(is_surplus)
+    }
+
+    fn describe(&self, group: Group, offset: i64) -> String {
+        let topic = &self.topics[&group.topic_id];
+        let content = topic.logs[&group.partition.0].records[&offset].content;
+        format!(
+            "{}-{} at {offset}, {content:?}",
+            topic.name, group.partition.0
+        )
+    }
+
+    fn log(&self, group: Group) -> Option<&Log> {
+        self.topics
+            .get(&group.topic_id)?
+            .logs
+            .get(&group.partition.0)
+    }
+
+    fn log_mut(&mut self, group: Group) -> &mut Log {
+        let topic = self.topics.get_mut(&group.topic_id);
+        let topic = topic.expect("a broker has applied its creation");
+        topic.logs.entry(group.partition.0).or_default()
+    }
+}
+
+impl Log {
+    fn end(&self) -> i64 {
+        self.records
+            .last_key_value()
+            .map_or(0, |(offset, _)| offset + 1)
+    }
+}
+
+impl Deletion {
+    /// Whether the request could still take effect at this time.
+    fn covers(&self, name: &str, time: Timestamp) -> bool {
+        self.name == name && self.until.is_none_or(|until| time <= until)
+    }
+}

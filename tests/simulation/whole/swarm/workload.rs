@@ -1,0 +1,368 @@
+//! The clients of the topics that come and go. For each name, one writes, one reads, and one commits offsets.
+//!
+//! They keep what they know about a topic until a request fails, so they also talk to brokers that are cut off.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest};
+use klamm_coordinator::OFFSETS_TOPIC;
+use klamm_data_plane::peer::Group;
+use klamm_model::record_batch::BatchBuilder;
+use klamm_model::{BrokerId, PartitionIndex, RecordBatch, TopicId};
+use klamm_protocol::ErrorCode;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::super::clients::{Client, admin, error, offsets, topic_name};
+use super::super::rules::place_of;
+use super::model::{Content, contents};
+use super::plan::Step;
+use super::{NAMES, Swarm};
+
+const KEYS: u64 = 12;
+const PRODUCE_VERSION: i16 = 9;
+/// The first version of Fetch that names topics by their ids.
+const FETCH_VERSION: i16 = 13;
+const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The leader of a partition, according to some broker.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Leader {
+    pub(super) group: Group,
+    pub(super) place: usize,
+    epoch: i32,
+}
+
+/// Asks any broker for the leaders of a topic's partitions.
+pub(super) async fn locate(client: &mut Client, name: &str) -> Vec<Leader> {
+    let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+    let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+    let Some(response) = client.call_any(12, &request).await else {
+        return Vec::new();
+    };
+    let topic = &response.topics[0];
+    let led = topic
+        .partitions
+        .iter()
+        .filter(|partition| partition.leader_id.0 >= 0);
+    led.map(|partition| Leader {
+        group: Group {
+            topic_id: TopicId::from_bytes(*topic.topic_id.as_bytes()),
+            partition: PartitionIndex(partition.partition_index),
+        },
+        place: place_of(BrokerId(partition.leader_id.0)),
+        epoch: partition.leader_epoch,
+    })
+    .collect()
+}
+
+/// Sends a batch once, and returns its offset if it is acknowledged within `limit`.
+pub(super) async fn produce(
+    client: &mut Client,
+    name: &str,
+    leader: Leader,
+    batch: Bytes,
+    limit: Duration,
+) -> Option<i64> {
+    let partition = PartitionProduceData::default()
+        .with_index(leader.group.partition.0)
+        .with_records(Some(batch));
+    let topic = TopicProduceData::default()
+        .with_name(topic_name(name))
+        .with_partition_data(vec![partition]);
+    let request = ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(limit.as_millis() as i32)
+        .with_topic_data(vec![topic]);
+    client.send(leader.place, PRODUCE_VERSION, &request);
+    let response = client
+        .receive::<ProduceRequest>(leader.place, PRODUCE_VERSION, limit)
+        .await?;
+    let result = &response.responses[0].partition_responses[0];
+    let error = error(result.error_code);
+    if !error.is_none() {
+        client.note(format!(
+            "{name}-{} at {}: {}",
+            result.index,
+            leader.place + 1,
+            error.name()
+        ));
+        assert!(
+            error.is_retriable(),
+            "a write is refused for good: {}",
+            error.name()
+        );
+    }
+    error.is_none().then_some(result.base_offset)
+}
+
+impl Swarm {
+    pub(super) fn start_workload(self: &Rc<Self>) {
+        let is_used = |name: &&str| self.plan.steps.iter().any(|step| step.is("topic", name));
+        for (nth, name) in (0..).zip(NAMES.into_iter().filter(is_used)) {
+            let world = &self.world;
+            world.start_client(&format!("writer {name}"), async move |client| {
+                write(client, name, nth).await
+            });
+            world.start_client(&format!("scanner {name}"), async move |client| {
+                keep_scanning(client, name).await
+            });
+            world.start_client(&format!("committer {name}"), async move |client| {
+                commit(client, name).await
+            });
+        }
+    }
+
+    /// Offers more bytes to one partition than slow brokers and narrow links can take.
+    pub(super) async fn flood(self: &Rc<Self>, step: &Step) {
+        const TOPIC: &str = "flood";
+        const PRODUCERS: u64 = 20;
+        let world = &self.world;
+        let until = self.end().min(Instant::now() + step.time("for"));
+        let creating = async {
+            admin::create(&mut Client::new(world, TOPIC), (TOPIC, 1)).await;
+            admin::try_to_configure(world, TOPIC, "retention.bytes", "8000000").await
+        };
+        if timeout_at(until, creating).await.is_err() {
+            return;
+        }
+        let mut batch = BatchBuilder::new();
+        let bytes = step.number::<u64>("rate") / PRODUCERS;
+        batch.append(world.wall(), None, Some(&vec![0; bytes as usize]), &[]);
+        let batch = batch.build().to_bytes();
+        // Each batch has its own producer, so the load does not depend on the responses.
+        while Instant::now() < until {
+            let mut client = Client::new(world, TOPIC);
+            let batch = batch.clone();
+            world.spawn(async move {
+                if let Some(leader) = locate(&mut client, TOPIC).await.pop() {
+                    produce(&mut client, TOPIC, leader, batch, Duration::from_secs(30)).await;
+                }
+            });
+            sleep(Duration::from_millis(1_000 / PRODUCERS)).await;
+        }
+    }
+}
+
+/// Writes records with few keys, and some tombstones. No batch is repeated. `nth` makes the values unique.
+async fn write(mut client: Client, name: &str, nth: u64) {
+    let world = client.world.clone();
+    let pause_ms = 50 + world.below(300);
+    let mut numbers = nth << 32..;
+    let mut leaders = Vec::new();
+    while !client.is_ending() {
+        sleep(world.millis(1, 2 * pause_ms)).await;
+        if leaders.is_empty() || world.one_in(50) {
+            leaders = locate(&mut client, name).await;
+            continue;
+        }
+        let leader = world.any_of(&leaders);
+        let mut batch = BatchBuilder::new();
+        let mut records = Vec::new();
+        for number in numbers.by_ref().take(1 + world.below(4) as usize) {
+            let content = Content {
+                key: world.below(KEYS) as u8,
+                // The first record identifies the batch.
+                number: (records.is_empty() || !world.one_in(4)).then_some(number),
+                timestamp: world.wall(),
+            };
+            let value = content
+                .number
+                .map(|number| number.to_be_bytes().repeat(1 + world.below(30) as usize));
+            batch.append(
+                content.timestamp,
+                Some(&[content.key]),
+                value.as_deref(),
+                &[],
+            );
+            records.push(content);
+        }
+        let host = &world.hosts[leader.place];
+        let life = host.life.get();
+        let Some(offset) = produce(
+            &mut client,
+            name,
+            leader,
+            batch.build().to_bytes(),
+            WRITE_TIMEOUT,
+        )
+        .await
+        else {
+            leaders.clear();
+            continue;
+        };
+        let partition = leader.group.partition.0;
+        client.note(format!(
+            "{name}-{partition} at {}: {} from {offset}",
+            leader.place + 1,
+            records.len()
+        ));
+        let is_shown = world
+            .model
+            .borrow()
+            .check_acknowledged(partition, offset, records[0]);
+        // The observer cannot read a broken disk, or a replica that was closed right away.
+        let is_observable = host.life.get() == life
+            && !host.has_disk_fault.get()
+            && host
+                .broker()
+                .is_some_and(|broker| broker.shard().hosted(leader.group).is_some());
+        assert!(
+            is_shown || !is_observable,
+            "an acknowledged record is not in the log: {name}-{partition} at {offset}"
+        );
+    }
+}
+
+async fn keep_scanning(mut client: Client, name: &str) {
+    while !client.is_ending() {
+        for leader in locate(&mut client, name).await {
+            scan(&mut client, name, leader).await;
+        }
+        sleep(client.world.millis(200, 3_000)).await;
+    }
+}
+
+/// A whole log, as a client has read it.
+pub(super) struct Scan {
+    pub(super) records: BTreeMap<i64, Content>,
+    pub(super) end: i64,
+}
+
+/// Reads a partition from its start to its end, and checks each response. `None` if a request fails.
+pub(super) async fn scan(client: &mut Client, name: &str, leader: Leader) -> Option<Scan> {
+    let world = client.world.clone();
+    let group = leader.group;
+    let mut position = earliest_offset(client, name, leader).await?;
+    let mut records = BTreeMap::new();
+    loop {
+        let told_start = world.model.borrow().told_start(group, leader.epoch);
+        let mut response = client
+            .call(leader.place, FETCH_VERSION, &fetch(leader, position))
+            .await?;
+        let found = response.responses.pop()?.partitions.remove(0);
+        if found.error_code != 0 {
+            client.note(format!(
+                "{name}-{} from {position}: {}",
+                group.partition.0,
+                error(found.error_code).name()
+            ));
+            return None;
+        }
+        assert!(
+            position >= told_start,
+            "deleted records return: {name}-{} at {} serves {position}, but began at {told_start}",
+            group.partition.0,
+            leader.place + 1
+        );
+        let from = position;
+        let mut bytes = found.records.unwrap_or_default();
+        while !bytes.is_empty() {
+            let batch = RecordBatch::parse(&mut bytes).expect("a whole batch");
+            records.extend(contents(&batch).filter(|(offset, _)| *offset >= from));
+            position = batch.next_offset().get();
+        }
+        let mut model = world.model.borrow_mut();
+        model.check_start(group, found.log_start_offset, world.wall());
+        model.tell_start(group, leader.epoch, found.log_start_offset);
+        model.check_read(group, from..position, &records, world.wall());
+        if position >= found.high_watermark {
+            return Some(Scan {
+                records,
+                end: position,
+            });
+        }
+        if position == from {
+            client.note(format!(
+                "{name}-{} has nothing at {position}",
+                group.partition.0
+            ));
+            return None;
+        }
+    }
+}
+
+async fn earliest_offset(client: &mut Client, name: &str, leader: Leader) -> Option<i64> {
+    const EARLIEST: i64 = -2;
+    let partition = ListOffsetsPartition::default()
+        .with_partition_index(leader.group.partition.0)
+        .with_timestamp(EARLIEST);
+    let topic = ListOffsetsTopic::default()
+        .with_name(topic_name(name))
+        .with_partitions(vec![partition]);
+    let request = ListOffsetsRequest::default()
+        .with_replica_id((-1).into())
+        .with_topics(vec![topic]);
+    let response = client.call(leader.place, 5, &request).await?;
+    let found = &response.topics[0].partitions[0];
+    (found.error_code == 0).then_some(found.offset)
+}
+
+fn fetch(leader: Leader, position: i64) -> FetchRequest {
+    let partition = FetchPartition::default()
+        .with_partition(leader.group.partition.0)
+        .with_current_leader_epoch(leader.epoch)
+        .with_fetch_offset(position)
+        .with_partition_max_bytes(1 << 20);
+    let id = Vec::from(leader.group.topic_id.as_bytes());
+    let topic = FetchTopic::default()
+        .with_topic_id(id.try_into().expect("16 bytes"))
+        .with_partitions(vec![partition]);
+    FetchRequest::default()
+        .with_max_bytes(1 << 20)
+        .with_topics(vec![topic])
+}
+
+/// Commits an offset now and then, and checks that no topic inherits the offset of a deleted one.
+async fn commit(mut client: Client, name: &str) {
+    const GROUP: &str = "tracker";
+    let world = client.world.clone();
+    // For each offset, the newest topic that the coordinator can have known when it accepted the commit.
+    let mut owners = BTreeMap::new();
+    let mut fetch = offsets::fetch(GROUP, vec![0]);
+    fetch
+        .topics
+        .iter_mut()
+        .flatten()
+        .for_each(|topic| topic.name = topic_name(name));
+    for offset in 1.. {
+        sleep(world.millis(100, 1_000)).await;
+        if client.is_ending() {
+            return;
+        }
+        let Some(place) = client.coordinator(OFFSETS_TOPIC).await else {
+            continue;
+        };
+        if world.one_in(8) {
+            let mut request = offsets::commit(GROUP, [(0, offset)].into_iter());
+            request.topics[0].name = topic_name(name);
+            let response = client.call(place, offsets::COMMIT_VERSION, &request).await;
+            let newest = world.model.borrow().newest(name);
+            if response.is_some_and(|response| offsets::committed(&response) == ErrorCode::None) {
+                owners.extend(newest.map(|id| (offset, id)));
+            }
+        }
+        let is_void = |id: &TopicId| world.model.borrow().is_deletion_confirmed(*id);
+        let void = Vec::from_iter(
+            owners
+                .iter()
+                .filter(|(_, id)| is_void(id))
+                .map(|(offset, _)| *offset),
+        );
+        let response = client.call(place, offsets::FETCH_VERSION, &fetch).await;
+        match response.as_ref().and_then(offsets::fetched) {
+            Some(fetched) => assert!(
+                fetched.iter().all(|offset| !void.contains(offset)),
+                "the offset of a deleted topic is returned: {name} at {}",
+                place + 1
+            ),
+            None => client.back_off().await,
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! The entry of `cargo simulate`, which starts this test program once for each run.
+//!
+//! `KLAMM_SIMULATE` describes the run, with one word in each line:
+//!
+//! | word | meaning |
+//! |---|---|
+//! | `seed=7` | The seed. It also selects the scenario, unless one is named. |
+//! | `scenario=swarm` | The scenario. |
+//! | `all-features` | The swarm, with all features and actions. |
+//! | `plan=PATH` | The swarm, with the plan in this file. |
+//! | `twice` | Runs twice, and compares the traces. |
+//! | `trace` | Prints the trace. |
+//!
+//! The program's answers are the lines that begin with `@`.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "it reads a variable, and plans from files"
+)]
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::Path;
+
+use klamm_simulation::Trace;
+
+use super::scenarios::{SWARM, Scenario};
+use super::swarm::drawing::{self, Selection};
+use super::swarm::plan::Plan;
+use super::{broker_log, swarm};
+
+/// Number of trace lines to print if a kept plan fails.
+const LINES_SHOWN: usize = 80;
+
+struct Request(String);
+
+impl Request {
+    fn has(&self, word: &str) -> bool {
+        self.0.lines().any(|line| line == word)
+    }
+
+    fn value(&self, name: &str) -> Option<&str> {
+        self.0
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    fn seed(&self) -> u64 {
+        self.value("seed")
+            .map_or(0, |seed| seed.parse().expect("a number"))
+    }
+
+    fn scenario(&self) -> &'static Scenario {
+        match self.value("scenario") {
+            _ if self.has("all-features") || self.value("plan").is_some() => Scenario::named(SWARM),
+            Some(name) => Scenario::named(name),
+            None => Scenario::of(self.seed()),
+        }
+    }
+
+    /// `None` for the scenarios that have no plans.
+    fn plan(&self) -> Option<Plan> {
+        match self.value("plan") {
+            Some(path) => Some(read_plan(Path::new(path))),
+            None if self.has("all-features") => Some(drawing::draw(self.seed(), Selection::All)),
+            None => (self.scenario().name == SWARM)
+                .then(|| drawing::draw(self.seed(), Selection::Random)),
+        }
+    }
+
+    fn run(&self, trace: &Trace) {
+        match self.plan() {
+            Some(plan) => swarm::run(&plan, trace),
+            None => (self.scenario().run)(self.seed(), trace),
+        };
+    }
+}
+
+fn read_plan(path: &Path) -> Plan {
+    let text = std::fs::read_to_string(path);
+    Plan::parse(
+        &text.unwrap_or_else(|error| panic!("a plan cannot be read: {}: {error}", path.display())),
+    )
+}
+
+#[test]
+fn a_run_gives_the_same_trace_twice() {
+    let ordinary = || "scenario=swarm\nseed=2\ntwice".to_owned();
+    let request = Request(std::env::var("KLAMM_SIMULATE").unwrap_or_else(|_| ordinary()));
+    println!("\n@scenario {}", request.scenario().name);
+    for line in request
+        .plan()
+        .map(|plan| plan.to_string())
+        .unwrap_or_default()
+        .lines()
+    {
+        println!("@plan {line}");
+    }
+    let trace = Trace::default();
+    let result = catch_unwind(AssertUnwindSafe(|| request.run(&trace)));
+    for (mark, message) in broker_log::reached() {
+        println!(
+            "@mark {}:{} {}",
+            mark.file,
+            mark.line,
+            message.escape_debug()
+        );
+    }
+    if request.has("trace") {
+        trace
+            .lines()
+            .iter()
+            .for_each(|line| println!("@trace {line}"));
+    }
+    result.unwrap_or_else(|panic| resume_unwind(panic));
+    if request.has("twice") {
+        let second = Trace::default();
+        request.run(&second);
+        let [first, second] = [trace, second].map(|trace| trace.lines());
+        let difference = first
+            .iter()
+            .zip(&second)
+            .find(|(first, second)| first != second);
+        assert!(first == second, "two runs differ: {difference:?}");
+    }
+}
+
+#[test]
+fn kept_plans_pass_and_reach_their_marks() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("simulation/plans");
+    let entries = std::fs::read_dir(folder).expect("the folder exists");
+    for path in entries.map(|entry| entry.expect("the folder can be read").path()) {
+        let plan = read_plan(&path);
+        assert!(!plan.marks.is_empty(), "{} names no mark", path.display());
+        let trace = Trace::default();
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| swarm::run(&plan, &trace))) {
+            eprintln!("{}", trace.tail(LINES_SHOWN));
+            eprintln!(
+                "a plan failed: rerun with cargo simulate --plan {}",
+                path.display()
+            );
+            resume_unwind(panic);
+        }
+    }
+}

@@ -231,10 +231,15 @@ fn a_broker_that_follows_hands_over_its_partitions_and_gets_them_back() {
     cluster.await_field(0, id, "leads", 1);
     assert_eq!(of_one(&cluster, 1, "klamm_broker_duty"), 2);
     assert!(cluster.out(2, "cluster brokers").contains("kernel"));
-    let create = cluster.run(0, "topic create u --replication 3");
-    create.refused(1, &["only 2 broker(s) take new replicas"]);
     cluster.out(0, &format!("cluster undrain {id}"));
     cluster.await_field(0, id, "leads", 3);
+
+    // The broker gets a replica of a new topic only if that needs it.
+    cluster.out(0, &format!("cluster drain {id} --leaders"));
+    cluster.out(0, "topic create two --partitions 1 --replication 2");
+    cluster.out(0, "topic create three --partitions 1 --replication 3");
+    let has_replica = |topic| replicas(&mut cluster.client(0), topic).contains(&id);
+    assert!(!has_replica("two") && has_replica("three"));
 }
 
 #[test]

@@ -26,7 +26,11 @@ def report(error, _message):
 
 
 def main():
-    settings = {"bootstrap.servers": BOOTSTRAP, "enable.idempotence": True, "queue.buffering.max.kbytes": QUEUED_KIB_MAX}
+    settings = {
+        "bootstrap.servers": BOOTSTRAP,
+        "enable.idempotence": True,
+        "queue.buffering.max.kbytes": QUEUED_KIB_MAX,
+    }
     producers = [Producer(settings) for _ in range(PRODUCERS)]
     while not pathlib.Path(STOP).exists():
         for producer in producers:

@@ -37,6 +37,12 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
             false => refused("this broker's replica does not have that offset yet"),
         };
     }
+    if let Request::MakeRoom { group, offset } = request {
+        return match log_starts::make_room(shard, group, offset).await {
+            true => Answer::Done,
+            false => refused("this broker's replica has room, or does not have that offset yet"),
+        };
+    }
     if let Request::ReportLog(group) = request {
         return controller::holding(controller, group);
     }

@@ -146,6 +146,7 @@ pub fn answer(controller: &Rc<Controller>, request: Request) -> LocalBoxFuture<'
             Request::AllowFounding { .. }
             | Request::HandOver { .. }
             | Request::SetLogStart { .. }
+            | Request::MakeRoom { .. }
             | Request::ReportLog(_)
             | Request::Enlist(_)
             | Request::Mark(_)

@@ -65,6 +65,14 @@ pub enum Request {
         /// The leader's log start offset.
         offset: Offset,
     },
+    /// The leader has proposed this log start offset, and it is not committed yet. Only a replica on a full disk
+    /// applies it.
+    MakeRoom {
+        /// The partition.
+        group: Group,
+        /// The proposed offset.
+        offset: Offset,
+    },
     /// The reassignment of a partition is complete.
     Reassigned {
         /// The partition.
@@ -184,6 +192,7 @@ mod kind {
     pub(super) const SCHEMAS: u8 = 36;
     pub(super) const PROBE_DISKS: u8 = 37;
     pub(super) const COMPARE_TOPICS: u8 = 38;
+    pub(super) const MAKE_ROOM: u8 = 39;
 }
 
 impl Request {
@@ -209,7 +218,7 @@ impl Request {
             Self::CommitTable(..) | Self::RebuildTable(..) => Levels::TABLE_COMMITS,
             Self::MqttSessions(_) => Levels::MQTT_SESSIONS,
             Self::Schemas(_) => Levels::SCHEMAS,
-            Self::ProbeDisks | Self::CompareTopics(_) => Levels::SLOWNESS,
+            Self::ProbeDisks | Self::CompareTopics(_) | Self::MakeRoom { .. } => Levels::SLOWNESS,
             _ => Levels::FIRST,
         }
     }
@@ -330,6 +339,11 @@ impl Request {
                 out.put_i64(offsets.end.get());
             }
             Self::CheckLogs => out.put_u8(kind::CHECK_LOGS),
+            Self::MakeRoom { group, offset } => {
+                out.put_u8(kind::MAKE_ROOM);
+                put_group(&mut out, *group);
+                out.put_i64(offset.get());
+            }
             Self::ProbeDisks => out.put_u8(kind::PROBE_DISKS),
             Self::CompareTopics(end) => {
                 out.put_u8(kind::COMPARE_TOPICS);
@@ -426,6 +440,10 @@ impl Request {
                 offsets: take_offset(bytes)?..take_offset(bytes)?,
             },
             kind::CHECK_LOGS => Self::CheckLogs,
+            kind::MAKE_ROOM => Self::MakeRoom {
+                group: take_group(bytes)?,
+                offset: take_offset(bytes)?,
+            },
             kind::PROBE_DISKS => Self::ProbeDisks,
             kind::COMPARE_TOPICS => Self::CompareTopics(take_offset(bytes)?),
             kind::SUSPECT_LOG => Self::SuspectLog(take_group(bytes)?),
@@ -526,6 +544,10 @@ mod tests {
                 offsets: Offset::new(3)..Offset::new(9),
             },
             Request::CheckLogs,
+            Request::MakeRoom {
+                group,
+                offset: Offset::new(13),
+            },
             Request::ProbeDisks,
             Request::CompareTopics(Offset::new(7)),
             Request::SuspectLog(group),

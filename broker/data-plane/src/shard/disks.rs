@@ -90,6 +90,11 @@ impl Disks {
         self.states[directory].has_failed.get()
     }
 
+    /// Whether a log directory's disk is full.
+    pub(super) fn is_full(&self, directory: usize) -> bool {
+        self.states[directory].gauge.borrow().room() == Room::None
+    }
+
     /// Whether any disk is full or nearly full.
     pub(super) fn is_any_full(&self) -> bool {
         let mut rooms = self.states.iter().map(|state| state.gauge.borrow().room());

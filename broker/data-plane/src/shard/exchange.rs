@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_metadata::RelayMode;
+use klamm_model::raft::LogEntry;
 use klamm_model::{Backoff, BrokerId};
 use klamm_partition::EntryLoad;
 use klamm_relay::{Event, SectionNumber};
@@ -215,7 +216,11 @@ impl Shard {
             return;
         }
         let has_entries = !entries.is_empty();
-        if has_entries && !self.has_room_for_entries(&partition) {
+        // Entries without records are small, and may delete records or move the replica away.
+        let has_records = entries
+            .iter()
+            .any(|entry| matches!(entry, LogEntry::Records(_)));
+        if has_records && !self.has_room_for_entries(&partition) {
             return;
         }
         let now = self.clock.now();

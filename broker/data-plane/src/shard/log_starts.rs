@@ -1,10 +1,11 @@
 //! Raises log start offsets: the one way in which a leader deletes the oldest records of all replicas.
 //!
-//! The leader appends the new offset to the Raft log, and each replica applies it once it is committed. In two cases,
+//! The leader appends the new offset to the Raft log, and each replica applies it once it is committed. In three cases,
 //! the leader also [tells](tell_all) followers with a request:
 //!
-//! - A follower with a full disk cannot write the records before the entry, so it would never reach the entry that
-//!   makes room. If most disks are full, the entry would never be committed either.
+//! - A follower that is behind may never reach the entry: it has no room for the records before it, or for a copy of
+//!   the log, until it has deleted its own.
+//! - If most disks are full, the entry would never be committed.
 //! - Until an upgrade is finalized, the log must not have such entries. The leader then deletes on its own.
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use klamm_model::{BrokerId, Offset};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{AppendError, DeleteTicket};
 
+use crate::entropy;
 use crate::partition::Partition;
 use crate::peer::{Answer, Group, Request};
 use crate::shard::Shard;
@@ -185,29 +187,27 @@ async fn make_durable(
 pub fn tell_all(shard: &Rc<Shard>) {
     let mut news: BTreeMap<BrokerId, Vec<Rc<Partition>>> = BTreeMap::new();
     for partition in shard.partitions() {
-        let is_logged = is_logged(shard, &partition);
-        if is_logged {
+        if is_logged(shard, &partition) {
             log_earlier_deletion(shard, &partition);
         }
-        let is_changing =
-            partition.driver().proposed_log_start() > partition.driver().agreed_log_start();
-        let mut brokers = match is_changing {
-            true => followers(shard, &partition),
-            false => uninformed(shard, &partition),
-        };
-        brokers.retain(|broker| {
-            let may_be_full = || shard.peers.unfit(*broker, partition.group()).is_some();
-            partition.start_told(*broker) < start_to_tell(&partition)
-                && (!is_logged || may_be_full())
-        });
-        for broker in brokers {
-            let partitions = news.entry(broker).or_default();
-            if partitions.len() < PARTITIONS_AT_ONCE_MAX {
-                partitions.push(partition.clone());
+        let has_deletions = partition.driver().log_start_offset() > Offset::ZERO
+            || partition.driver().proposed_log_start() > Offset::ZERO;
+        if !has_deletions {
+            continue;
+        }
+        for broker in followers(shard, &partition) {
+            if news_for(shard, &partition, broker).is_some() {
+                news.entry(broker).or_default().push(partition.clone());
             }
         }
     }
-    for (broker, partitions) in news {
+    for (broker, mut partitions) in news {
+        if partitions.len() > PARTITIONS_AT_ONCE_MAX {
+            // A replica that is behind is told again and again, and must not keep the others waiting.
+            let first = entropy::seed() as usize % partitions.len();
+            partitions.rotate_left(first);
+            partitions.truncate(PARTITIONS_AT_ONCE_MAX);
+        }
         let shard = shard.clone();
         tasks::spawn(async move {
             for partition in partitions {
@@ -248,40 +248,70 @@ fn followers(shard: &Shard, partition: &Partition) -> Vec<BrokerId> {
 
 /// The [`followers`] that may not know the log start offset.
 fn uninformed(shard: &Shard, partition: &Partition) -> Vec<BrokerId> {
-    if partition.driver().log_start_offset() == Offset::ZERO {
-        return Vec::new();
-    }
-    let is_logged = is_logged(shard, partition);
-    let knows = |broker: BrokerId| match is_logged {
-        true => partition
-            .replica_on(broker)
-            .is_some_and(|replica| partition.driver().knows_log_start(replica)),
-        false => partition.start_told(broker) >= start_to_tell(partition),
-    };
     let mut brokers = followers(shard, partition);
-    brokers.retain(|broker| !knows(*broker));
+    brokers.retain(|broker| !knows_start(shard, partition, *broker));
     brokers
 }
 
-/// The last offset in the log, or else the replica's own.
-fn start_to_tell(partition: &Partition) -> Offset {
-    let driver = partition.driver();
-    match driver.proposed_log_start() {
-        Offset::ZERO => driver.log_start_offset(),
-        proposed => proposed,
+fn knows_start(shard: &Shard, partition: &Partition, broker: BrokerId) -> bool {
+    let has_entry = |replica| partition.driver().knows_log_start(replica);
+    partition.start_told(broker) >= decided_start(shard, partition)
+        || is_logged(shard, partition) && partition.replica_on(broker).is_some_and(has_entry)
+}
+
+/// The log start offset that no later leader can lower.
+fn decided_start(shard: &Shard, partition: &Partition) -> Offset {
+    match is_logged(shard, partition) {
+        true => partition.driver().agreed_log_start(),
+        false => partition.driver().log_start_offset(),
     }
 }
 
-/// Returns whether the broker has answered.
+/// An offset that a follower has to be told.
+#[derive(Clone, Copy)]
+enum News {
+    Decided(Offset),
+    Proposed(Offset),
+}
+
+fn news_for(shard: &Shard, partition: &Partition, broker: BrokerId) -> Option<News> {
+    let decided = decided_start(shard, partition);
+    let proposed = partition.driver().proposed_log_start();
+    let may_be_full = shard.peers.unfit(broker, partition.group()).is_some();
+    if may_be_full && proposed > decided.max(partition.start_told(broker)) {
+        return Some(News::Proposed(proposed));
+    }
+    (!knows_start(shard, partition, broker)).then_some(News::Decided(decided))
+}
+
+/// Returns `false` if the broker has not answered.
 async fn tell(shard: &Shard, partition: &Partition, broker: BrokerId) -> bool {
+    let Some(news) = news_for(shard, partition, broker) else {
+        return true;
+    };
     let group = partition.group();
-    let offset = start_to_tell(partition);
-    let request = Request::SetLogStart { group, offset };
+    let request = match news {
+        News::Decided(offset) => Request::SetLogStart { group, offset },
+        News::Proposed(offset) => Request::MakeRoom { group, offset },
+    };
     let answer = shard.peers.ask(broker, &request, ANSWER_TIMEOUT).await;
     if answer == Ok(Answer::Done) {
+        let (News::Decided(offset) | News::Proposed(offset)) = news;
         partition.note_start_told(broker, offset);
     }
     answer.is_ok()
+}
+
+/// Like [`follow`], for an offset that is not committed. Only a full disk justifies acting before it is.
+pub fn make_room(shard: &Rc<Shard>, group: Group, offset: Offset) -> LocalBoxFuture<'_, bool> {
+    Box::pin(async move {
+        let lacks_room = shard.hosted(group).is_some_and(|partition| {
+            let directory = shard.log_dirs.find(partition.id());
+            let is_full = directory.is_some_and(|directory| shard.disks.is_full(directory));
+            is_full || partition.driver().awaits_room()
+        });
+        lacks_room && follow(shard, group, offset).await
+    })
 }
 
 /// Moves the log start offset of a replica here towards its leader's, as far as the high watermark. Returns whether
@@ -291,10 +321,6 @@ pub fn follow(shard: &Rc<Shard>, group: Group, offset: Offset) -> LocalBoxFuture
         let Some(partition) = shard.hosted(group) else {
             return false;
         };
-        // The entry may not be committed. Only a lack of room justifies acting before it is.
-        if is_logged(shard, &partition) && !partition.driver().awaits_room() {
-            return partition.driver().log_start_offset() >= offset;
-        }
         // After a start, a replica with a full disk may never hear of a higher high watermark than its checkpoint.
         let known = partition
             .driver()

@@ -144,6 +144,42 @@ fn if_all_disks_are_full_leaders_stay_and_refuse_records() {
 }
 
 #[test]
+fn a_follower_that_has_missed_a_deletion_makes_room_for_its_copy() {
+    /// They fill about half of the small disk.
+    const RECORDS: i64 = 66;
+    let mut cluster = Cluster::of(3);
+    cluster.slots[0].disk = Some(SmallDisk::mount(120));
+    cluster.start_all();
+    cluster.create_topic_on("t", &[1, 2, 0]);
+    cluster.out(1, "config set topic t segment.bytes=5242880");
+    eventually("the first replica leads", || {
+        (cluster.leader("t", 0) == 1).then_some(())
+    });
+    let value = vec![b'x'; 900_000];
+    let produce = |count| {
+        let mut leader = cluster.client(1);
+        for _ in 0..count {
+            leader.produce("t", &batch(&[&value])).expect("it leads");
+        }
+    };
+    produce(RECORDS);
+    cluster.assert_replicas_equal("t", 0);
+
+    cluster.broker(0).process.signal(Signal::STOP);
+    // Beyond the records that may wait in the follower's socket.
+    let start = RECORDS + 40;
+    produce(start);
+    assert_eq!(cluster.client(1).delete_records("t", start), (0, start));
+    cluster.broker(0).process.signal(Signal::CONT);
+    let disk = cluster.slots[0].disk.as_ref().expect("it has one");
+    let first_segment = disk.path(&format!("t-0/{:020}.log", 0));
+    eventually("the follower deletes its records", || {
+        (!first_segment.exists()).then_some(())
+    });
+    cluster.assert_replicas_equal("t", 0);
+}
+
+#[test]
 fn a_leader_does_not_lag_behind_its_followers() {
     let cluster = Cluster::start();
     cluster.create_topic("t", 1);

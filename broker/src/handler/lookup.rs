@@ -43,9 +43,18 @@ pub(crate) fn check_permission(
 
 /// Finds a partition by the name of its topic.
 pub(crate) fn by_name(shard: &Shard, name: &str, index: i32) -> Result<Rc<Partition>, ErrorCode> {
+    under_lease(shard, open_by_name(shard, name, index)?)
+}
+
+/// Like [`by_name`], for a caller that checks the lease itself.
+pub(crate) fn open_by_name(
+    shard: &Shard,
+    name: &str,
+    index: i32,
+) -> Result<Rc<Partition>, ErrorCode> {
     let topics = shard.topics.borrow();
     match topics.by_name(name) {
-        Some(topic) => of_topic(shard, topic, index),
+        Some(topic) => open_of_topic(shard, topic, index),
         None => match shard.image().topic(name) {
             Some(topic) => Err(absent(shard, Some(topic), index)),
             None => Err(unknown(shard, ErrorCode::UnknownTopicOrPartition)),
@@ -55,9 +64,18 @@ pub(crate) fn by_name(shard: &Shard, name: &str, index: i32) -> Result<Rc<Partit
 
 /// Finds a partition by the id of its topic (KIP-516).
 pub(crate) fn by_id(shard: &Shard, id: TopicId, index: i32) -> Result<Rc<Partition>, ErrorCode> {
+    under_lease(shard, open_by_id(shard, id, index)?)
+}
+
+/// Like [`by_id`], for a caller that checks the lease itself.
+pub(crate) fn open_by_id(
+    shard: &Shard,
+    id: TopicId,
+    index: i32,
+) -> Result<Rc<Partition>, ErrorCode> {
     let topics = shard.topics.borrow();
     match topics.by_id(id) {
-        Some(topic) => of_topic(shard, topic, index),
+        Some(topic) => open_of_topic(shard, topic, index),
         None => match shard.image().topic_by_id(id) {
             Some(topic) => Err(absent(shard, Some(topic), index)),
             None => Err(unknown(shard, ErrorCode::UnknownTopicId)),
@@ -81,11 +99,21 @@ pub(crate) fn of_topic(
     topic: &Topic,
     index: i32,
 ) -> Result<Rc<Partition>, ErrorCode> {
+    under_lease(shard, open_of_topic(shard, topic, index)?)
+}
+
+/// Without the lease, the client may mean a new topic with the same name.
+fn under_lease(shard: &Shard, partition: Rc<Partition>) -> Result<Rc<Partition>, ErrorCode> {
+    match shard.has_lease_on(partition.group().topic_id) {
+        true => Ok(partition),
+        false => Err(ErrorCode::NotLeaderOrFollower),
+    }
+}
+
+fn open_of_topic(shard: &Shard, topic: &Topic, index: i32) -> Result<Rc<Partition>, ErrorCode> {
     if let Some(partition) = topic.partition(index) {
         return match partition.driver().offline() {
             Some(reason) => Err(errors::of_offline(reason)),
-            // The client may mean a new topic with the same name.
-            None if !shard.has_lease_on(topic.id) => Err(ErrorCode::NotLeaderOrFollower),
             None => Ok(partition.clone()),
         };
     }

@@ -136,8 +136,8 @@ fn look_up(call: &Call, topics: Vec<ProduceTopic>) -> Vec<IncomingBatch> {
         for partition in topic.partitions {
             batches.push(IncomingBatch {
                 partition: permitted.and_then(|()| match id {
-                    Some(id) => lookup::by_id(shard, id, partition.index),
-                    None => lookup::by_name(shard, &topic.name, partition.index),
+                    Some(id) => lookup::open_by_id(shard, id, partition.index),
+                    None => lookup::open_by_name(shard, &topic.name, partition.index),
                 }),
                 records: partition.records,
                 verdict: None,

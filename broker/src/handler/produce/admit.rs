@@ -167,7 +167,11 @@ impl Admission {
         part: usize,
     ) -> Result<Option<PartitionReply>, PartitionReply> {
         let header = records.as_deref().map(BatchHeader::peek);
-        let admitted = self.try_admit(partition, records, verdict, pending, part);
+        // Checked here, so that the refusal is noted: the lease may be back for the producer's next batch.
+        let admitted = match self.broker.shard.has_lease_on(partition.group().topic_id) {
+            true => self.try_admit(partition, records, verdict, pending, part),
+            false => Err(PartitionReply::error(ErrorCode::NotLeaderOrFollower)),
+        };
         let (Err(reply), Some(Ok(header))) = (&admitted, header) else {
             return admitted;
         };

@@ -198,8 +198,7 @@ impl Peers {
         self.link(broker).is_some_and(|link| link.is_silent())
     }
 
-    /// Whether a broker's process is known not to run, because the last attempt to connect was refused, or its name is
-    /// unknown.
+    /// Whether a broker's process is known not to run, because the last attempt to connect was refused.
     pub(crate) fn is_down(&self, broker: BrokerId) -> bool {
         self.link(broker).is_some_and(|link| link.is_refused())
     }

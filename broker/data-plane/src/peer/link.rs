@@ -52,7 +52,7 @@ pub(crate) struct Link {
     /// Whether the last connection, or an attempt to connect since, has timed out. A later refusal does
     /// not reset this, because it may come from a firewall.
     has_timed_out: Cell<bool>,
-    /// Whether the system has ended the last attempt to connect with another error than a timeout.
+    /// Whether the other machine has refused the last attempt to connect.
     is_refused: Cell<bool>,
     /// Why the connection must be replaced.
     broken: RefCell<Option<LinkError>>,
@@ -375,8 +375,9 @@ impl Link {
                 if error.is_silence() {
                     self.has_timed_out.set(true);
                 }
-                self.is_refused
-                    .set(matches!(error, LinkError::Io(_)) && !error.is_silence());
+                // Other errors, such as a name that cannot be resolved, may mean that this broker is cut off.
+                let is_refused = matches!(&error, LinkError::Io(error) if error.kind() == std::io::ErrorKind::ConnectionRefused);
+                self.is_refused.set(is_refused);
                 self.report(&address, &error, clock.now());
                 return Err(error);
             }

@@ -126,11 +126,15 @@ impl Coordinators {
     /// Hands a request to the group's coordinator. `respond` is called once, now or later.
     pub fn request(&self, request: Request, respond: impl FnOnce(Reply) + 'static) {
         // An offset for a new topic would be stored for the deleted one with its name, and be removed with that.
-        let commits = matches!(
-            request,
-            Request::OffsetCommit(_) | Request::TxnOffsetCommit(_)
-        );
-        if lost_cluster::is_awaited(&self.shard) || commits && !self.shard.has_lease_on_all() {
+        let topics = match &request {
+            Request::OffsetCommit(commit) => &commit.topics[..],
+            Request::TxnOffsetCommit(transactional) => &transactional.commit.topics[..],
+            _ => &[],
+        };
+        let has_lease = topics
+            .iter()
+            .all(|topic| self.shard.has_lease_on(topic.topic_id));
+        if lost_cluster::is_awaited(&self.shard) || !has_lease {
             return respond(request.refused(GroupError::CoordinatorNotAvailable));
         }
         self.request_always(request, respond);

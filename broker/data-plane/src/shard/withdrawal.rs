@@ -181,9 +181,11 @@ fn hand_over(
 ) -> BTreeMap<usize, usize> {
     // A change of the metadata waits for any disk on which it deletes a partition.
     let of_any_disk = shard.disks.hanging().next().map(|_| Unfitness::StepsDown);
+    // Once a change waits, this broker can neither confirm its settings nor keep its lease on deleted topics.
+    let is_behind = shard.image_end.get() < shard.metadata().driver().committed_offset();
     let unfit = partitions.iter().filter_map(|(directory, partition)| {
-        let of_controller = of_any_disk.filter(|_| partition.group() == METADATA_GROUP);
-        let of_disk = shard.disks.unfitness(*directory).max(of_controller);
+        let of_metadata = of_any_disk.filter(|_| is_behind || partition.group() == METADATA_GROUP);
+        let of_disk = shard.disks.unfitness(*directory).max(of_metadata);
         let withdraws = causes.iter().any(|cause| cause.affects(shard, partition));
         let of_broker = withdraws.then_some(Unfitness::StepsDown);
         let driver = partition.driver();

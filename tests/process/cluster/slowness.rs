@@ -16,6 +16,7 @@ use crate::cluster::run::{Clients, await_records, run};
 use crate::cluster::waits::assert_no_errors;
 use crate::requests::batch;
 use crate::support::{LIMIT, eventually};
+use crate::topology;
 
 /// What each broker can send to the others, in Mbit/s.
 const BANDWIDTH: u32 = 20;
@@ -105,7 +106,8 @@ fn delete_before(bed: &Bed, offset: i64) {
 fn create_topic_during_a_drain(bed: &Bed) {
     let id = bed.id(0);
     operate(bed, &format!("drain {id} --leaders {}", waiting()));
-    bed.create_topic("new", 1);
+    let mut client = Client::try_connect_to(bed.bootstrap()[0], LIMIT).expect("it listens");
+    topology::create(&mut client, "new", topology::new_topic(1, 3, &[]));
     operate(bed, &format!("undrain {id}"));
 }
 

@@ -114,6 +114,8 @@ pub struct PartitionDriver {
     epoch: LeaderEpoch,
     /// Start offset of the last epoch that this replica led.
     epoch_start: Offset,
+    /// The highest log start offset that was in the log when this replica last began to lead.
+    inherited_start: Offset,
     /// The last epoch that this replica led.
     led: LeaderEpoch,
     /// Wall-clock time of the last turn.

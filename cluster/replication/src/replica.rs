@@ -138,6 +138,8 @@ enum Leadership {
     /// Elected, but the no-op is not in the journal yet, or a deletion before it is not known to be committed.
     Elected {
         noop: LogIndex,
+        /// The ticks since the election.
+        ticks: usize,
     },
     /// The no-op is in the journal, and batches can follow.
     Leading,
@@ -385,6 +387,10 @@ impl Replica {
             }
             false => self.consensus.tick_without_standing(),
         }
+        if let Leadership::Elected { ticks, .. } = &mut self.leadership {
+            *ticks = ticks.saturating_add(1);
+            self.begin_to_lead(effects);
+        }
         self.announce_recovery(effects);
         self.count_idle_ticks();
     }
@@ -471,7 +477,10 @@ impl Replica {
                 at_offset: self.last().offset,
                 kind: MetaKind::Noop,
             }));
-            self.leadership = Leadership::Elected { noop: index };
+            self.leadership = Leadership::Elected {
+                noop: index,
+                ticks: 0,
+            };
         }
         self.process_ready(ready, effects);
     }

@@ -99,6 +99,8 @@ impl PartitionDriver {
                 self.epoch = term.leader_epoch();
                 self.epoch_start = start_offset;
                 self.led = self.epoch;
+                self.inherited_start = self.proposed_log_start();
+                self.apply_inherited_start();
                 self.sending.recent.settle(&self.log);
                 let epoch = self.epoch;
                 self.replica_moved();
@@ -113,6 +115,7 @@ impl PartitionDriver {
             }
             Effect::LostLeadership { term } => {
                 self.epoch = term.leader_epoch();
+                self.inherited_start = Offset::ZERO;
                 outcomes.push(Outcome::LostLeadership);
                 self.drop_staged(outcomes);
             }
@@ -195,6 +198,7 @@ impl PartitionDriver {
         let before = self.high_watermark();
         let stable_before = self.last_stable_offset();
         let mut bytes = self.watermarks.show(position);
+        self.apply_inherited_start();
         if self.last_stable_offset().since(stable_before) > offset.since(before) {
             // A marker of a few bytes can make many records readable for those who read committed
             // ones only. 0 means that the size is not known.

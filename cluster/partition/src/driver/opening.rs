@@ -109,6 +109,7 @@ impl PartitionDriver {
             watermarks,
             epoch: replica.term().leader_epoch(),
             epoch_start: Offset::ZERO,
+            inherited_start: Offset::ZERO,
             led: LeaderEpoch::UNKNOWN,
             wall: Timestamp::NONE,
             offline: None,

@@ -3,7 +3,7 @@
 //!
 //! The leader [proposes](PartitionDriver::propose_log_start) each new log start offset to its group.
 //! [`apply_retention`](PartitionDriver::apply_retention) and [`delete_records`](PartitionDriver::delete_records) act
-//! on this replica alone. They are for clusters with older brokers, and for followers with a full disk.
+//! on this replica alone. They are for clusters with older brokers, and for followers that are behind.
 
 use klamm_model::{Instant, Offset, Timestamp};
 use klamm_replication::{Event, Replica, ReplicaId};
@@ -44,8 +44,10 @@ impl PartitionDriver {
 
     /// The log start offset that this replica's settings ask for.
     pub fn start_after_retention(&self, wall: Timestamp) -> Offset {
+        // After a restart, a follower with a full disk may keep this leader from learning what is committed.
+        let bound = self.archived_part_of(self.known_committed_offset());
         self.log
-            .start_after_retention(wall, self.removable_before(), self.is_at_rest())
+            .start_after_retention(wall, bound, self.is_at_rest())
     }
 
     /// Proposes to delete the records before an offset. Has no effect unless this replica leads; the caller repeats
@@ -64,6 +66,16 @@ impl PartitionDriver {
         }
         self.notice_log(now, outcomes);
         self.step(now, Event::RaiseLogStart(before), outcomes);
+    }
+
+    /// Hides the records that an earlier leader may have deleted, as soon as they would become readable.
+    #[inline]
+    pub(super) fn apply_inherited_start(&mut self) {
+        if self.inherited_start > self.log.log_start_offset() {
+            // Records above the high watermark could still be truncated.
+            self.log
+                .raise_start(self.inherited_start.min(self.high_watermark()));
+        }
     }
 
     /// Drops the segments that have only deleted records.
@@ -198,7 +210,11 @@ impl PartitionDriver {
     /// Retention may remove records below this offset. They are committed and, if the topic is
     /// archived, in the archive.
     fn removable_before(&self) -> Offset {
-        let committed = self.watermarks.commit.offset;
+        self.archived_part_of(self.watermarks.commit.offset)
+    }
+
+    /// The end of the records below `committed` that need not wait for the archive.
+    fn archived_part_of(&self, committed: Offset) -> Offset {
         match self.log.config().keeps_until_archived {
             false => committed,
             true => committed.min(self.archive.map_or(Offset::ZERO, |archive| archive.end())),

@@ -9,6 +9,9 @@ use super::{Leadership, Replica};
 use crate::election::{ELECTION_TICKS, TICK};
 use crate::{Effect, Position, ReplicaId};
 
+/// How long an elected replica waits to learn whether a deletion in its log is committed.
+const DELETION_TICKS_MAX: usize = 2 * ELECTION_TICKS;
+
 impl Replica {
     pub(super) fn propose(
         &mut self,
@@ -70,14 +73,16 @@ impl Replica {
     /// Completes the election once the no-op is in the journal. Batches can follow then.
     ///
     /// The previous leader may have acknowledged a deletion that is in this log, but not known to be committed. This
-    /// replica then waits for the commit of its no-op, or it would serve the deleted records until then.
+    /// replica then waits for the commit of its no-op, but not for long: a follower with a full disk may hold that up until
+    /// a leader makes room. After that, the driver has to hide the records below the
+    /// [proposed offset](Self::proposed_log_start).
     pub(super) fn begin_to_lead(&mut self, effects: &mut Vec<Effect>) {
-        let Leadership::Elected { noop } = self.leadership else {
+        let Leadership::Elected { noop, ticks } = self.leadership else {
             return;
         };
         if self.written.reached() >= noop
             && self.consensus.is_leader()
-            && !self.may_have_missed_deletion()
+            && (!self.may_have_missed_deletion() || ticks >= DELETION_TICKS_MAX)
         {
             self.leadership = Leadership::Leading;
             self.last_led = Some(self.consensus.term());

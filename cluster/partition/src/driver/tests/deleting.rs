@@ -49,6 +49,18 @@ fn a_new_leader_knows_a_deletion_of_which_it_missed_the_commit() {
 }
 
 #[test]
+fn a_new_leader_that_cannot_commit_leads_without_the_deleted_records() {
+    let mut group = Group::of_voters(3);
+    group.produce(0, 10);
+    propose(&mut group, 0, 4);
+    group.exchange();
+    group.loses_entries = true;
+    group.elect(1, 0);
+    assert_eq!(group.driver(1).agreed_log_start(), Offset::ZERO);
+    assert_eq!(start(&mut group, 1), 4);
+}
+
+#[test]
 fn a_new_replica_that_gets_single_entries_deletes_the_same_records() {
     let mut group = Group::new(&[LogConfig::default(), LogConfig::default()]);
     group.produce(0, 10);

@@ -14,6 +14,8 @@ pub(super) struct Group {
     pub(super) said: Vec<Placement>,
     /// The replica whose messages an exchange loses, in both directions.
     pub(super) isolated: Option<ReplicaId>,
+    /// Whether an exchange loses all entries, as followers with a full disk drop them.
+    pub(super) loses_entries: bool,
 }
 
 pub(super) fn id(at: usize) -> ReplicaId {
@@ -46,6 +48,7 @@ impl Group {
             format: Format::Two,
             said: Vec::new(),
             isolated: None,
+            loses_entries: false,
         }
     }
 
@@ -66,6 +69,7 @@ impl Group {
             format: Format::Two,
             said: Vec::new(),
             isolated: None,
+            loses_entries: false,
         };
         for (_, driver) in &mut group.nodes {
             driver.start(NOW, &mut Vec::new());
@@ -117,6 +121,7 @@ impl Group {
                     message.envelope.from != isolated && message.envelope.to != isolated
                 });
             }
+            messages.retain(|message| !self.loses_entries || message.entries.is_empty());
             if messages.is_empty() {
                 return;
             }

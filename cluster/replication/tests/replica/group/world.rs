@@ -237,11 +237,11 @@ impl<'a> World<'a> {
         self.counts.deletions += 1;
     }
 
-    /// Checks that a new leader serves no record that was deleted in an earlier term.
+    /// Checks that a new leader knows every deletion of an earlier term.
     fn check_deletions_are_known(&self, at: usize, term: Term) {
         let replica = self.nodes[at].replica.as_ref().unwrap();
         let mut earlier = self.deleted.range(..term);
-        let knows_all = earlier.all(|(_, deleted)| replica.agreed_log_start() >= *deleted);
+        let knows_all = earlier.all(|(_, deleted)| replica.proposed_log_start() >= *deleted);
         assert!(knows_all || self.faults.unclean, "deleted records return");
     }
 

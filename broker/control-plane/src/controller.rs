@@ -259,7 +259,7 @@ fn carry_out<'a>(
                 false => Err(ErrorCode::NotController),
             };
         }
-        if deletions::creates_topic(&records) {
+        if controller.deletions.is_name_reused(&records) {
             controller.deletions.complete(&controller.shard).await?;
         }
         let last = commit(controller, &records, epoch).await?;

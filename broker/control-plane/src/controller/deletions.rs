@@ -1,28 +1,51 @@
 //! Keeps the name of a deleted topic from being used again while a broker may still serve that topic.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use klamm_data_plane::shard::{Shard, lease};
 use klamm_metadata::MetadataRecord;
-use klamm_model::Offset;
+use klamm_model::{Offset, TopicId, TopicName};
 use klamm_protocol::ErrorCode;
 
 use super::Changes;
 
-/// The last deletion of a topic, until it is known to be complete. Every broker notes it, because the controller that
-/// has decided it may die before that.
+/// The deletions of topics, until they are known to be complete. Every broker notes them, because the controller that
+/// has decided one may die before that.
 #[derive(Default)]
 pub(super) struct Deletions {
-    /// The offset after its change.
+    /// The offset after the last change with such a deletion.
     incomplete: Cell<Option<Offset>>,
+    /// The names of their topics.
+    deleted_names: RefCell<BTreeSet<TopicName>>,
+    /// The names of the existing topics, because a deletion has only the id.
+    names: RefCell<BTreeMap<TopicId, TopicName>>,
 }
 
 impl Deletions {
     pub(super) fn note_read(&self, changes: &Changes) {
-        if deletes_topic(changes.records()) {
-            self.incomplete.set(Some(changes.next_offset));
+        let mut names = self.names.borrow_mut();
+        for record in changes.records() {
+            match record {
+                MetadataRecord::Topic { name, id } => {
+                    names.insert(*id, name.clone());
+                }
+                MetadataRecord::RemoveTopic { id } => {
+                    self.deleted_names.borrow_mut().extend(names.remove(id));
+                    self.incomplete.set(Some(changes.next_offset));
+                }
+                _ => {}
+            }
         }
+    }
+
+    /// Whether these records create a topic with the name of one that may still be served.
+    pub(super) fn is_name_reused(&self, records: &[MetadataRecord]) -> bool {
+        let deleted = self.deleted_names.borrow();
+        records.iter().any(
+            |record| matches!(record, MetadataRecord::Topic { name, .. } if deleted.contains(name)),
+        )
     }
 
     /// Waits until no broker serves a deleted topic. That takes seconds if a broker does not answer.
@@ -35,12 +58,15 @@ impl Deletions {
         };
         if !lease::await_known(shard, end).await {
             tracing::warn!(
-                "a deleted topic may still be served, so no topic is created: half of the brokers do not answer"
+                "a deleted topic may still be served, so its name cannot be used again: half of the brokers do not answer"
             );
             return Err(ErrorCode::RequestTimedOut);
         }
-        self.incomplete
-            .update(|last| last.filter(|last| *last > end));
+        // Another deletion may have come meanwhile.
+        if self.incomplete.get() == Some(end) {
+            self.incomplete.set(None);
+            self.deleted_names.take();
+        }
         Ok(())
     }
 }
@@ -49,10 +75,4 @@ pub(super) fn deletes_topic(records: &[MetadataRecord]) -> bool {
     records
         .iter()
         .any(|record| matches!(record, MetadataRecord::RemoveTopic { .. }))
-}
-
-pub(super) fn creates_topic(records: &[MetadataRecord]) -> bool {
-    records
-        .iter()
-        .any(|record| matches!(record, MetadataRecord::Topic { .. }))
 }

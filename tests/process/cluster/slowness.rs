@@ -25,8 +25,10 @@ const BUSY_TOPIC: &str = "busy";
 /// The topic whose records the operator deletes. It is so small that a new replica gets it through Raft.
 const SMALL_TOPIC: &str = "small";
 const SMALL_RECORDS: i64 = 100;
-/// The longest wait for a send of the other clients. A client that queued behind the busy topic would exceed it.
-const WAIT_MAX: Duration = Duration::from_secs(10);
+/// The longest wait for a quiet topic beside the busy one, with fast disks.
+const QUIET_WAIT_MAX: Duration = Duration::from_secs(3);
+/// The longest wait for a send of the other clients. A handover needs several fsyncs, and a follower that has caught up.
+const WAIT_MAX: Duration = Duration::from_secs(20);
 /// Less than the 15 s after which a leader gives up.
 const DELETION_TIME_MAX: Duration = Duration::from_secs(10);
 
@@ -45,6 +47,7 @@ fn an_operator_deletes_and_drains_beside_saturated_links_and_slow_disks() {
         (0..bed.size()).for_each(|at| bed.network.narrow(at, BANDWIDTH));
         let flood = Flood::start(bed, &programs, BUSY_TOPIC);
         await_status(bed, "a saturated link is named", names_slow_link);
+        assert_quiet_topic_is_served(bed);
 
         note("all disks become slow");
         for at in bed.members() {
@@ -82,6 +85,16 @@ fn fill_small_topic(bed: &Bed) {
     let values = vec![&b"to be deleted"[..]; SMALL_RECORDS as usize];
     let appended = leader_of_small_topic(bed).produce(SMALL_TOPIC, &batch(&values));
     assert_eq!(appended, Ok(0));
+}
+
+fn assert_quiet_topic_is_served(bed: &Bed) {
+    let mut leader = leader_of_small_topic(bed);
+    let begun = Instant::now();
+    let appended = leader.produce(SMALL_TOPIC, &batch(&[b"quiet"]));
+    let took = begun.elapsed();
+    note(&format!("a record of a quiet topic took {took:?}"));
+    assert_eq!(appended, Ok(SMALL_RECORDS));
+    assert!(took <= QUIET_WAIT_MAX, "{took:?}");
 }
 
 fn leader_of_small_topic(bed: &Bed) -> Client {

@@ -44,8 +44,9 @@ impl PartitionDriver {
 
     /// The log start offset that this replica's settings ask for.
     pub fn start_after_retention(&self, wall: Timestamp) -> Offset {
-        // After a restart, a follower with a full disk may keep this leader from learning what is committed.
-        let bound = self.archived_part_of(self.known_committed_offset());
+        // After a restart, a follower with a full disk may keep this leader from learning what is committed. The
+        // records of earlier epochs come before the entry that deletes them, so they are committed with it.
+        let bound = self.archived_part_of(self.committed_offset().max(self.epoch_start));
         self.log
             .start_after_retention(wall, bound, self.is_at_rest())
     }

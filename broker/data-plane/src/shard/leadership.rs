@@ -7,6 +7,7 @@ use klamm_model::BrokerId;
 use klamm_storage::GroupId as Group;
 
 use super::Shard;
+use super::withdrawal::Cause;
 use crate::partition::Partition;
 use crate::peer::{SUCCESSION_TIME, Unfitness};
 
@@ -119,13 +120,20 @@ pub(crate) fn step_down(
     has_caught_up && shard.hand_over(group, successor)
 }
 
-/// Whether the voters on other reachable brokers with responsive disks are a majority.
+/// Whether the voters on other running brokers with responsive disks are a majority.
 fn can_elect_without_own_vote(shard: &Shard, partition: &Partition) -> bool {
+    let causes = shard.withdrawal_causes();
+    // The disks of such a broker cannot be probed from here, so they are trusted.
+    let is_reached_by_others = |broker: BrokerId| {
+        causes.iter().any(
+            |cause| matches!(cause, Cause::Links(broken) if broken.unreached.contains(&broker)),
+        )
+    };
     let can_vote = |broker: BrokerId| {
         let unfitness = shard.peers.unfit(broker, partition.group());
+        let is_quick = shard.peers.is_alive(broker) && shard.disk_probes.is_quick(broker);
         broker != shard.node_id
-            && shard.peers.is_alive(broker)
-            && shard.disk_probes.is_quick(broker)
+            && (is_quick || is_reached_by_others(broker))
             && unfitness < Some(Unfitness::Hangs)
     };
     let driver = partition.driver();

@@ -26,7 +26,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
 pub use self::buffers::ReceiveBuffers;
-pub use self::exchange::Exchange;
+pub use self::exchange::{Exchange, ExchangeError};
 pub use self::piece::Piece;
 pub(crate) use self::piece::remove_front;
 pub(crate) use self::reader::Arrival;

@@ -7,13 +7,29 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_protocol::frame::FrameDecoder;
+use klamm_protocol::frame::{FrameDecoder, FrameError};
 use tokio::time::timeout;
 
 use super::buffers::BUFFER_BYTES;
 use super::{Arrival, Channel, Piece, ReceiveBuffers, remove_front};
-use crate::peer::socket::LinkError;
 use crate::workers::Workers;
+
+/// Why a frame could not be sent or received.
+#[derive(Debug, thiserror::Error)]
+pub enum ExchangeError {
+    /// The socket reported an error.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The length of a frame is invalid.
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    /// The other end closed the socket.
+    #[error("the other end closed the connection")]
+    Closed,
+    /// No byte moved in time.
+    #[error("the other end stopped responding")]
+    Silent,
+}
 
 /// Sends and receives whole frames. After an error, or if a call is cancelled, the connection cannot be
 /// used any more.
@@ -43,7 +59,7 @@ impl Exchange {
     }
 
     /// Waits for the next frame, and returns it without its length.
-    pub async fn receive(&mut self) -> Result<Bytes, LinkError> {
+    pub async fn receive(&mut self) -> Result<Bytes, ExchangeError> {
         let reader = &mut self.channel.reader;
         let decoder = &mut self.decoder;
         loop {
@@ -53,8 +69,8 @@ impl Exchange {
             }
             let arrival = poll_fn(|context| reader.poll_receive(context, decoder));
             let arrival = timeout(self.silence_max, arrival).await;
-            match arrival.map_err(|_| LinkError::Silent)?? {
-                Arrival::Read(0) => return Err(LinkError::Closed),
+            match arrival.map_err(|_| ExchangeError::Silent)?? {
+                Arrival::Read(0) => return Err(ExchangeError::Closed),
                 Arrival::Read(_) => {}
                 Arrival::Bulk(bytes) => drop(reader.receive_bulk(decoder, bytes).await?),
             }
@@ -62,7 +78,10 @@ impl Exchange {
     }
 
     /// Sends the pieces of a frame, which begins with its length.
-    pub async fn send(&mut self, pieces: impl IntoIterator<Item = Bytes>) -> Result<(), LinkError> {
+    pub async fn send(
+        &mut self,
+        pieces: impl IntoIterator<Item = Bytes>,
+    ) -> Result<(), ExchangeError> {
         let writer = &self.channel.writer;
         let pieces = pieces.into_iter().filter(|piece| !piece.is_empty());
         let mut queue: VecDeque<_> = pieces.map(Piece::from).collect();
@@ -79,7 +98,7 @@ impl Exchange {
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     let writable = timeout(self.silence_max, writer.writable()).await;
-                    writable.map_err(|_| LinkError::Silent)??;
+                    writable.map_err(|_| ExchangeError::Silent)??;
                 }
                 Err(error) => return Err(error.into()),
             }

@@ -18,7 +18,6 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
 use crate::background::Priority;
-use crate::peer::socket::LinkError;
 
 /// Client and server, after their handshake.
 async fn encrypted_pair() -> (Channel, Channel) {
@@ -359,8 +358,8 @@ fn an_encrypted_exchange_carries_large_frames_and_notices_silence() {
 
         let (client, _silent) = encrypted_pair().await;
         let mut client = exchange(client, Duration::from_millis(50));
-        assert!(matches!(client.receive().await, Err(LinkError::Silent)));
+        assert!(matches!(client.receive().await, Err(ExchangeError::Silent)));
         let unread = client.send(vec![Bytes::from(pattern(BYTES)); 20]).await;
-        assert!(matches!(unread, Err(LinkError::Silent)));
+        assert!(matches!(unread, Err(ExchangeError::Silent)));
     });
 }

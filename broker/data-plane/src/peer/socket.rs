@@ -21,7 +21,7 @@ use super::wire::{
     Address, Cause, GREETING_BYTES_MAX, Greeting, GreetingAcceptance, GreetingRefusal,
     LENGTH_BYTES, WireError, frame_length,
 };
-use crate::channel::{Arrival, Channel, Reader, Stream};
+use crate::channel::{Arrival, Channel, ExchangeError, Reader, Stream};
 use crate::wakeup::Alarm;
 
 /// How long connecting and exchanging greetings may take.
@@ -96,6 +96,17 @@ impl From<io::Error> for LinkError {
         match error.downcast::<rustls::Error>() {
             Ok(error) => Self::Mistrust(error.into()),
             Err(error) => Self::Io(error),
+        }
+    }
+}
+
+impl From<ExchangeError> for LinkError {
+    fn from(error: ExchangeError) -> Self {
+        match error {
+            ExchangeError::Io(error) => error.into(),
+            ExchangeError::Frame(error) => error.into(),
+            ExchangeError::Closed => Self::Closed,
+            ExchangeError::Silent => Self::Silent,
         }
     }
 }

@@ -18,9 +18,9 @@ thread_local! {
 
 /// While this exists, its thread runs a simulation.
 #[derive(Debug)]
-pub struct Simulated(PhantomData<*const ()>);
+pub struct SimulationGuard(PhantomData<*const ()>);
 
-impl Simulated {
+impl SimulationGuard {
     /// Marks the calling thread.
     pub fn begin() -> Self {
         SIMULATIONS.set(SIMULATIONS.get() + 1);
@@ -28,7 +28,7 @@ impl Simulated {
     }
 }
 
-impl Drop for Simulated {
+impl Drop for SimulationGuard {
     fn drop(&mut self) {
         SIMULATIONS.set(SIMULATIONS.get() - 1);
     }
@@ -41,11 +41,11 @@ fn is_simulated() -> bool {
 /// Blocking work has no result.
 #[derive(Debug, thiserror::Error)]
 #[error("the work has panicked, or the process is ending")]
-pub struct Unfinished;
+pub struct UnfinishedWork;
 
 /// Starts work that waits for a disk or takes long, on a blocking thread of the current runtime. The work
 /// continues if the future is dropped.
-pub fn run_blocking<T, W>(work: W) -> impl Future<Output = Result<T, Unfinished>> + use<T, W>
+pub fn run_blocking<T, W>(work: W) -> impl Future<Output = Result<T, UnfinishedWork>> + use<T, W>
 where
     T: Send + 'static,
     W: FnOnce() -> T + Send + 'static,
@@ -57,7 +57,7 @@ where
 pub(crate) fn run_blocking_on<T, W>(
     runtime: &Handle,
     work: W,
-) -> impl Future<Output = Result<T, Unfinished>> + use<T, W>
+) -> impl Future<Output = Result<T, UnfinishedWork>> + use<T, W>
 where
     T: Send + 'static,
     W: FnOnce() -> T + Send + 'static,
@@ -65,7 +65,7 @@ where
     let (sender, result) = oneshot::channel();
     // The caller may have stopped waiting.
     start_blocking(runtime, Box::new(move || drop(sender.send(work()))));
-    async { result.await.map_err(|_| Unfinished) }
+    async { result.await.map_err(|_| UnfinishedWork) }
 }
 
 /// Starts blocking work whose end nobody waits for.
@@ -117,7 +117,7 @@ mod tests {
             run_blocking(|| thread::current().id()).await.unwrap() == thread::current().id()
         };
         assert!(!runtime.block_on(is_inline()));
-        let _simulated = Simulated::begin();
+        let _simulated = SimulationGuard::begin();
         assert!(runtime.block_on(is_inline()));
 
         let (sender, mut receiver) = oneshot::channel::<()>();

@@ -57,7 +57,7 @@ impl SimulatedBroker {
         (clients, peers): (Listener, Listener),
         started: impl FnOnce(Self),
     ) -> Result<(), ServeError> {
-        let _simulated = klamm_tiering::tasks::Simulated::begin();
+        let _simulated = klamm_tiering::tasks::SimulationGuard::begin();
         let clock = Clock::start();
         let health = Arc::new(Health::new(clock.now()));
         tasks::spawn(health::beat(health.clone(), clock));

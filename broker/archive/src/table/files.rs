@@ -255,7 +255,7 @@ pub(super) async fn build(
     let range = plan.range;
     let subject = plan.subject();
     let mut building = archive
-        .run_blocking(move || Building {
+        .run_blocking(move || PausableBuild {
             builder: TableBuilder::new(plan, config),
             records,
             range,
@@ -280,7 +280,7 @@ pub(super) async fn build(
 }
 
 /// The conversion of a plan. It pauses when it needs a schema, so that no thread waits for the registry.
-struct Building {
+struct PausableBuild {
     builder: TableBuilder,
     records: Records,
     range: ObjectName,
@@ -289,10 +289,10 @@ struct Building {
 
 enum BuildStep {
     Done(Conversion),
-    Wants(SchemaId, Box<Building>),
+    Wants(SchemaId, Box<PausableBuild>),
 }
 
-impl Building {
+impl PausableBuild {
     /// Blocks on the disk.
     fn advance(mut self) -> Result<BuildStep, TableError> {
         let flow = self.records.read_on(self.range.base(), |batch| {

@@ -12,17 +12,17 @@ use crate::clients::registry::RegistryError;
 use crate::state::Archiver;
 
 /// A schema; `None` if the registry has none with that id.
-type Found = Option<Arc<RegisteredSchema>>;
+type SchemaLookupResult = Option<Arc<RegisteredSchema>>;
 
 /// Looks up a schema for blocking work.
-pub(super) type Lookup<'a> = &'a dyn Fn(SchemaId) -> Result<Found, Infallible>;
+pub(super) type Lookup<'a> = &'a dyn Fn(SchemaId) -> Result<SchemaLookupResult, Infallible>;
 
 /// Asks the registry, on the archive's thread.
 pub(super) async fn fetch(
     archiver: &Archiver,
     subject: &str,
     id: SchemaId,
-) -> Result<Found, RegistryError> {
+) -> Result<SchemaLookupResult, RegistryError> {
     let registry = archiver.registry.clone();
     let subject = subject.to_owned();
     let now = archiver.shard.clock.now();
@@ -38,7 +38,7 @@ pub(super) async fn convert<T: Send + 'static>(
     work: impl Fn(Lookup<'_>) -> T + Send + Sync + 'static,
 ) -> Result<T, RegistryError> {
     let work = Arc::new(work);
-    let mut fetched: BTreeMap<SchemaId, Found> = BTreeMap::new();
+    let mut fetched: BTreeMap<SchemaId, SchemaLookupResult> = BTreeMap::new();
     loop {
         let work = work.clone();
         let known = fetched.clone();

@@ -200,6 +200,11 @@ impl Copies {
         let encryption = self.shard.peers.encryption();
         let connected = socket::connect(&address, &greeting, encryption).await;
         let (channel, _) = connected.map_err(PullError::from)?;
+        // The partition may have been deleted while the copy waited. Then it has no directory any more.
+        if partition.is_deleted() {
+            tracing::debug!(partition = %partition.id(), "the partition was deleted before its copy began");
+            return Err(PullError::Cancelled.into());
+        }
         let request = self.prepare_pull(address, partition, size_bytes_max);
         Ok(pull(&request, channel).await?)
     }

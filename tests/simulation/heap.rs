@@ -52,10 +52,10 @@ fn with_owner<T>(owner: Owner, work: impl FnOnce() -> T) -> T {
     work()
 }
 
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// The layout of a block with its header. The header's size is the alignment, so the rest stays aligned.
 fn with_header(layout: Layout) -> Option<Layout> {
@@ -65,7 +65,7 @@ fn with_header(layout: Layout) -> Option<Layout> {
 
 // The methods are never inlined, because the optimiser of Rust 1.95 crashes on this program otherwise.
 // SAFETY: every block comes from the system's allocator, and returns to it with the same layout.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     #[inline(never)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let Some(whole) = with_header(layout) else {

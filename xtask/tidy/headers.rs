@@ -39,7 +39,7 @@ fn unsafe_code_is_forbidden_outside_its_places() {
     }
     assert_none(
         &findings,
-        "unsafe code lives in named modules of storage, and where librdkafka or the allocator is called",
+        "unsafe code lives in named modules of storage, and where librdkafka or an allocator is called",
     );
 }
 

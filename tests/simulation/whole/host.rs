@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep_until};
 
-use super::links::Lasting;
+use super::links::TimedFault;
 use super::network::{CLIENT_PORT, PEER_PORT};
 use super::observer::Observer;
 use super::rules::{Sabotage, broker_id, place_at};
@@ -43,7 +43,7 @@ pub(super) struct Host {
     /// The disk does not respond to background threads until this time.
     pub(super) disk_stalls_until: Cell<Instant>,
     /// The time that an fsync takes while the disk is slow.
-    pub(super) slow_sync: Cell<Option<Lasting<Duration>>>,
+    pub(super) slow_sync: Cell<Option<TimedFault<Duration>>>,
     /// No process starts before this time.
     pub(super) down_until: Cell<Instant>,
     /// Whether the disk was full or has failed during the current process.
@@ -320,7 +320,7 @@ impl SimulatedMachine for Machine {
     fn background_time(&self, threads: &str) -> Duration {
         let world = &self.world;
         let host = &world.hosts[self.place];
-        let usual_ms = match (threads, Lasting::current(host.slow_sync.get())) {
+        let usual_ms = match (threads, TimedFault::current(host.slow_sync.get())) {
             ("klamm-writer", _) => world.pace.write_ms,
             (_, Some(slow)) => slow.as_millis() as u64,
             (_, None) => world.pace.sync_ms,

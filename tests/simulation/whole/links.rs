@@ -11,12 +11,12 @@ const TURN_BYTES: usize = 16 << 10;
 
 /// A fault with a strength, which ends by itself.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lasting<T> {
+pub(super) struct TimedFault<T> {
     pub(super) value: T,
     pub(super) until: Instant,
 }
 
-impl<T> Lasting<T> {
+impl<T> TimedFault<T> {
     /// The strength of a fault, if there is one at the moment.
     pub(super) fn current(fault: Option<Self>) -> Option<T> {
         let fault = fault.filter(|fault| fault.until > Instant::now());
@@ -26,9 +26,9 @@ impl<T> Lasting<T> {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Link {
-    pub(super) cut: Option<Lasting<()>>,
-    pub(super) delay: Option<Lasting<Duration>>,
-    pub(super) bytes_per_second: Option<Lasting<u64>>,
+    pub(super) cut: Option<TimedFault<()>>,
+    pub(super) delay: Option<TimedFault<Duration>>,
+    pub(super) bytes_per_second: Option<TimedFault<u64>>,
     busy_until: Option<Instant>,
 }
 
@@ -55,7 +55,7 @@ impl Links {
     /// Waits until a link has carried some of these bytes, and returns their number.
     pub(super) async fn carry(&self, from: usize, to: usize, bytes: usize) -> usize {
         let link = self.get(from, to);
-        let Some(rate) = Lasting::current(link.bytes_per_second) else {
+        let Some(rate) = TimedFault::current(link.bytes_per_second) else {
             return bytes;
         };
         let carried = bytes.min(TURN_BYTES);

@@ -20,7 +20,7 @@ use tokio::io::ReadBuf;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::links::{Lasting, Links};
+use super::links::{Links, TimedFault};
 use super::relaying::count_rejections;
 use super::rules::address_of;
 use super::world::World;
@@ -117,7 +117,7 @@ impl Network {
         is_isolated(from)
             || is_isolated(to)
             || self.one_way.get() == Some((from, to))
-            || Lasting::current(self.links.get(from, to).cut).is_some()
+            || TimedFault::current(self.links.get(from, to).cut).is_some()
     }
 
     /// The two machines of each connection whose socket a broker has not closed.
@@ -214,7 +214,7 @@ impl World {
                 !self.is_healed.get() && self.streams.network.below(self.pace.lost_one_in) == 0;
             let links = &self.network.links;
             let link = from.machine.zip(to.machine);
-            let delay = link.and_then(|(from, to)| Lasting::current(links.get(from, to).delay));
+            let delay = link.and_then(|(from, to)| TimedFault::current(links.get(from, to).delay));
             let time = self.message_time()
                 + delay.unwrap_or_default()
                 + RETRANSMISSION * u32::from(is_lost);

@@ -18,8 +18,10 @@ pub(super) struct Action {
     pub(super) arguments: &'static [Argument],
     /// The route of the admin port that it uses, if any.
     pub(super) route: &'static str,
-    pub(super) run: for<'a> fn(&'a Rc<Swarm>, &'a Step) -> Pin<Box<dyn Future<Output = ()> + 'a>>,
+    pub(super) run: for<'a> fn(&'a Rc<Swarm>, &'a Step) -> Work<'a>,
 }
+
+type Work<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {

@@ -39,7 +39,7 @@ const SETTING_WEIGHTS: [u64; 7] = [6, 4, 2, 1, 1, 1, 2];
 /// How long the first part of an old cluster's plan lasts.
 const YOUTH_MS: u64 = 10_000;
 
-struct Drawing {
+struct Draft {
     random: Random,
     selection: Selection,
     plan: Plan,
@@ -52,7 +52,7 @@ struct Drawing {
 
 pub(in super::super) fn draw(seed: u64, selection: Selection) -> Plan {
     let mut random = Random::new(seed);
-    let mut drawing = Drawing {
+    let mut draft = Draft {
         plan: Plan {
             timing: seed,
             brokers: 3 + random.weighted(&[3, 2, 1]),
@@ -64,13 +64,13 @@ pub(in super::super) fn draw(seed: u64, selection: Selection) -> Plan {
         selection,
         random,
     };
-    drawing.draw_features();
-    drawing.draw_steps();
-    drawing.plan.steps.sort_by_key(|step| step.at);
-    drawing.plan
+    draft.draw_features();
+    draft.draw_steps();
+    draft.plan.steps.sort_by_key(|step| step.at);
+    draft.plan
 }
 
-impl Drawing {
+impl Draft {
     fn selects(&mut self, one_in: u64) -> bool {
         self.random.one_in(one_in) || self.selection == Selection::All
     }

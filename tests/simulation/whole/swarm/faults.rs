@@ -6,7 +6,7 @@ use std::time::Duration;
 use klamm_storage::Crash;
 use tokio::time::{Instant, sleep_until};
 
-use super::super::links::Lasting;
+use super::super::links::TimedFault;
 use super::super::relay_store::{self, Condition};
 use super::Swarm;
 use super::plan::Step;
@@ -119,7 +119,7 @@ impl Swarm {
     fn cut_until(&self, from: usize, to: usize, until: Instant) {
         let mut link = self.world.network.links.get_mut(from, to);
         let until = link.cut.map_or(until, |cut| cut.until.max(until));
-        link.cut = Some(Lasting { value: (), until });
+        link.cut = Some(TimedFault { value: (), until });
     }
 
     /// Delays everything that one broker sends to the others.
@@ -155,9 +155,9 @@ impl Swarm {
         }
     }
 
-    fn lasting<T>(&self, step: &Step, value: T) -> Option<Lasting<T>> {
+    fn lasting<T>(&self, step: &Step, value: T) -> Option<TimedFault<T>> {
         let until = self.until(step);
-        Some(Lasting { value, until })
+        Some(TimedFault { value, until })
     }
 
     pub(super) async fn disturb_relay_store(&self, step: &Step) {

@@ -30,7 +30,7 @@ use super::workload::locate;
 
 /// The timeout in the requests.
 const TIMEOUT_MS: i32 = 10_000;
-/// A working broker responds within this time, whatever happens to the others.
+/// A working broker responds within this time, as long as a majority works.
 const RESPONSE_TIME: Duration = Duration::from_secs(25);
 /// Time until all brokers of a calm cluster know a change.
 const SPREADING: Duration = Duration::from_secs(2);
@@ -391,8 +391,12 @@ impl Swarm {
         let response = client.receive::<R>(place, version, RESPONSE_TIME).await;
         let troubles = &self.troubles;
         let excuses = [&troubles.impaired[place], &troubles.slowed, &troubles.stuck];
+        // Without a majority, the controller lets each change in its queue time out in turn.
+        let lacks_majority = troubles.majority_works_since() > Some(begun);
         assert!(
-            begun.elapsed() < RESPONSE_TIME || excuses.iter().any(|until| until.exceeds(begun)),
+            begun.elapsed() < RESPONSE_TIME
+                || lacks_majority
+                || excuses.iter().any(|until| until.exceeds(begun)),
             "a working broker does not respond: {} at {}",
             std::any::type_name::<R>(),
             place + 1

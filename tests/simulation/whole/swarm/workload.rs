@@ -123,6 +123,8 @@ impl Swarm {
     pub(super) async fn flood(self: &Rc<Self>, step: &Step) {
         const TOPIC: &str = "flood";
         const PRODUCERS: u64 = 20;
+        /// Waiting requests must not fill the broker's memory for requests, or other clients would wait, too.
+        const TIMEOUT: Duration = Duration::from_secs(2);
         let world = &self.world;
         let until = self.end().min(Instant::now() + step.time("for"));
         let creating = async {
@@ -142,7 +144,7 @@ impl Swarm {
             let batch = batch.clone();
             world.spawn(async move {
                 if let Some(leader) = locate(&mut client, TOPIC).await.pop() {
-                    produce(&mut client, TOPIC, leader, batch, Duration::from_secs(30)).await;
+                    produce(&mut client, TOPIC, leader, batch, TIMEOUT).await;
                 }
             });
             sleep(Duration::from_millis(1_000 / PRODUCERS)).await;
@@ -348,7 +350,11 @@ async fn commit(mut client: Client, name: &str) {
                 owners.extend(newest.map(|id| (offset, id)));
             }
         }
-        let is_void = |id: &TopicId| world.model.borrow().is_deletion_confirmed(*id);
+        // As in Kafka, the offsets of a name without a topic may linger. No consumer can use them.
+        let is_void = |id: &TopicId| {
+            let model = world.model.borrow();
+            model.is_deletion_confirmed(*id) && model.newest(name) != Some(*id)
+        };
         let void = Vec::from_iter(
             owners
                 .iter()
@@ -359,7 +365,7 @@ async fn commit(mut client: Client, name: &str) {
         match response.as_ref().and_then(offsets::fetched) {
             Some(fetched) => assert!(
                 fetched.iter().all(|offset| !void.contains(offset)),
-                "the offset of a deleted topic is returned: {name} at {}",
+                "a new topic inherits an offset: {name} at {}",
                 place + 1
             ),
             None => client.back_off().await,

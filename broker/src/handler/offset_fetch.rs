@@ -11,6 +11,7 @@ use klamm_coordinator::reply::{FetchedOffset, FetchedTopic};
 use klamm_coordinator::request::{FetchTopic, OffsetFetch};
 use klamm_coordinator::{Epoch, GroupError};
 use klamm_data_plane::shard::Shard;
+use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_mirror_service::Purpose;
 use klamm_protocol::ErrorCode;
@@ -67,26 +68,45 @@ fn group_ids(version: i16, request: &OffsetFetchRequest) -> impl Iterator<Item =
     listed.chain(single).map(|id| id.as_str())
 }
 
-/// Waits while this broker may have missed the deletion of a topic. An error would stop a consumer of librdkafka
-/// for good: it asks again only if the connection has ended.
+/// Waits while this broker may have missed the deletion of a topic, or the creation of one with the same name. An error
+/// would stop a consumer of librdkafka for good: it asks again only if the connection has ended.
 fn answer_under_lease(call: Call, request: OffsetFetchRequest) {
-    if call.broker.shard.has_lease_on_all() {
+    let may_be_behind = names_unknown_topic(&call, &request);
+    if !may_be_behind && call.broker.shard.has_lease_on_all() {
         return answer(call, &request);
     }
     let broker = call.broker.clone();
     let ids = Vec::from_iter(group_ids(call.version(), &request).map(str::to_owned));
-    let waiting =
-        async move { tokio::time::timeout(LEASE_TIMEOUT, await_lease(&broker, &ids)).await };
-    groups::after(call, waiting, move |call, waited| match waited {
-        Ok(()) => answer(call, &request),
-        Err(_) => call.close(),
+    let waiting = async move {
+        let current = await_current_topics(&broker, &ids, may_be_behind);
+        tokio::time::timeout(LEASE_TIMEOUT, current).await.is_ok()
+    };
+    groups::after(call, waiting, move |call, is_current| match is_current {
+        true => answer(call, &request),
+        false => call.close(),
     });
 }
 
-/// Waits until this broker has its lease, or coordinates none of these groups.
-async fn await_lease(broker: &Broker, group_ids: &[String]) {
+/// The offsets of a deleted topic may outlast it, and are told from those of its successor only by that one's id.
+fn names_unknown_topic(call: &Call, request: &OffsetFetchRequest) -> bool {
+    let single = request.topics.iter().flatten().map(|topic| &topic.name);
+    let listed = request
+        .groups
+        .iter()
+        .flat_map(|group| group.topics.iter().flatten());
+    let mut names = single.chain(listed.map(|topic| &topic.name));
+    let image = call.broker.shard.image();
+    call.version() < TOPIC_IDS_FROM && names.any(|name| image.topic(name).is_none())
+}
+
+/// Waits until this broker has its lease and is not behind, or coordinates none of these groups.
+async fn await_current_topics(broker: &Broker, group_ids: &[String], mut may_be_behind: bool) {
     let is_coordinated_here = |id: &String| broker.coordinators.read(id, |_| ()).is_ok();
-    while !broker.shard.has_lease_on_all() && group_ids.iter().any(is_coordinated_here) {
+    while group_ids.iter().any(is_coordinated_here) {
+        may_be_behind = may_be_behind && !confirm_metadata(&broker.shard).await;
+        if !may_be_behind && broker.shard.has_lease_on_all() {
+            return;
+        }
         tokio::time::sleep(PAUSE).await;
     }
 }

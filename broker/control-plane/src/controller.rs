@@ -218,7 +218,8 @@ pub fn metadata_topic_config(defaults: &TopicConfig) -> TopicConfig {
 }
 
 /// Decides about a change, writes its records, and waits until they are applied here. `decide` sees
-/// the current state of the cluster. No other change is decided until the records are durable.
+/// the current state of the cluster. No other change is decided until the records are durable, even if the caller
+/// stops waiting.
 ///
 /// # Errors
 /// [`ErrorCode::NotController`] on any broker but the controller; then nothing was decided. After
@@ -284,9 +285,9 @@ async fn begin_change(
     if !controller.shard.is_controller() {
         return Err(ErrorCode::NotController);
     }
-    // Records of earlier controllers are applied first.
+    // Records of earlier controllers are applied first, and those of a change whose caller has stopped waiting.
     let epoch = controller.partition.driver().leader_epoch();
-    let end = controller.partition.driver().log_end_offset();
+    let end = controller.partition.driver().staged_offset();
     let caught_up = tokio::time::timeout(CATCH_UP_TIME, controller.applied(end)).await;
     caught_up.map_err(|_| ErrorCode::NotController)?;
     forced::remove_lost_brokers(controller, epoch).await?;
@@ -306,6 +307,21 @@ pub async fn change_topics<T>(
         true => Err(ErrorCode::NotController),
         false => change(controller, decide).await,
     }
+}
+
+/// Ends the wait for a change after the `timeout_ms` of a client's request, but not before ten seconds: some clients
+/// send 0, and expect the result all the same.
+///
+/// # Errors
+/// Those of the change, or [`ErrorCode::RequestTimedOut`]. The change may still take effect then.
+pub async fn with_timeout<T>(
+    timeout_ms: i32,
+    changing: impl Future<Output = Result<T, ErrorCode>>,
+) -> Result<T, ErrorCode> {
+    const TIMEOUT_MIN: Duration = Duration::from_secs(10);
+    let requested = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
+    let result = tokio::time::timeout(requested.max(TIMEOUT_MIN), changing).await;
+    result.unwrap_or(Err(ErrorCode::RequestTimedOut))
 }
 
 /// Returns the decision about a change, without writing anything.

@@ -1,7 +1,7 @@
 //! CreatePartitions (KIP-195): adds partitions to existing topics.
 
-use klamm_control_plane::controller::change_topics;
 use klamm_control_plane::controller::requests::await_leaders;
+use klamm_control_plane::controller::{change_topics, with_timeout};
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::NewPartitions;
 use klamm_model::BrokerId;
@@ -35,7 +35,7 @@ pub(crate) fn handle(call: Call, request: CreatePartitionsRequest) {
                 .with_error_code(code)
                 .with_error_message(text)
         };
-        let mut results: Vec<_> = match decided.await {
+        let mut results: Vec<_> = match with_timeout(request.timeout_ms, decided).await {
             Ok(outcomes) => {
                 if !request.validate_only {
                     let grown = outcomes.iter().filter(|(_, outcome)| outcome.is_ok());

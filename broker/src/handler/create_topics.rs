@@ -2,7 +2,7 @@
 
 use klamm_control_plane::controller::requests::{await_founders, await_leaders};
 use klamm_control_plane::controller::warnings::of_two_replicas;
-use klamm_control_plane::controller::{Controller, change_topics};
+use klamm_control_plane::controller::{Controller, change_topics, with_timeout};
 use klamm_data_plane::shard::lost_cluster;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::{CreateReply, CreatedTopic, METADATA_TOPIC};
@@ -33,7 +33,7 @@ pub(crate) fn handle(call: Call, request: CreateTopicsRequest) {
         let decided = change_topics(&controller, |decider| {
             decider.create_topics(&topics, request.validate_only)
         });
-        let mut results: Vec<_> = match decided.await {
+        let mut results: Vec<_> = match with_timeout(request.timeout_ms, decided).await {
             Ok(outcomes) => {
                 if !request.validate_only {
                     warn(&controller, &topics, &outcomes);

@@ -1,6 +1,6 @@
 //! DeleteTopics: deletes topics by name or by id (KIP-516).
 
-use klamm_control_plane::controller::change_topics;
+use klamm_control_plane::controller::{change_topics, with_timeout};
 use klamm_metadata::Refusal;
 use klamm_metadata::acl::{Operation, Resource};
 use klamm_metadata::controller::{DeletedTopic, DeletionRights, TopicRef};
@@ -30,7 +30,7 @@ pub(crate) fn handle(call: Call, request: DeleteTopicsRequest) {
         let decided = change_topics(&controller, |decider| {
             decider.delete_topics(&topics, |name| rights_on(&rights, name))
         });
-        let results = match decided.await {
+        let results = match with_timeout(request.timeout_ms, decided).await {
             Ok(deleted) => deleted.iter().map(|topic| result(topic, version)).collect(),
             Err(error) => topics.iter().map(|topic| failed(topic, error)).collect(),
         };

@@ -398,6 +398,11 @@ impl Partition {
         rolled
     }
 
+    /// When the oldest batch of a client has arrived that is not acknowledged yet.
+    pub(crate) fn oldest_waiting_append(&self) -> Option<Instant> {
+        self.acks.oldest_arrival()
+    }
+
     /// Passes the time to the replica, which then does everything that is due.
     pub(crate) fn tick(&self, now: Instant) {
         self.drive(|driver, outcomes| driver.tick(now, outcomes));
@@ -415,7 +420,7 @@ impl Partition {
         result
     }
 
-    /// Call when entries have arrived from a leader. They are counted again with each step, until all are written.
+    /// Call when entries may have to wait for the disk. They are counted again with each step, until all are written.
     pub(crate) fn count_unwritten(&self) {
         let bytes = if self.is_deleted() {
             0

@@ -51,6 +51,11 @@ impl RequestBudget {
         self.used_bytes.get() >= self.limit_bytes
     }
 
+    #[inline]
+    pub(crate) fn is_half_used(&self) -> bool {
+        self.used_bytes.get() >= self.limit_bytes / 2
+    }
+
     /// Bytes of requests that are being read or have not been answered.
     pub fn used_bytes(&self) -> usize {
         self.used_bytes.get()

@@ -4,11 +4,16 @@
 //! disks keep up, which slows the leaders down to their speed. A disk that is full or hangs must not stop the
 //! replicas on other disks, so it holds no credit back. Its replicas drop further appends instead, as a network may, and
 //! catch up later.
+//!
+//! Producers are slowed down by the memory for requests, which all clients share. A partition that is
+//! [overloaded](Shard::is_overloaded) therefore refuses batches before they can use it up.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
+use klamm_metadata::RelayMode;
 use klamm_model::BrokerId;
 use klamm_model::raft::LogEntry;
 use klamm_partition::OutgoingMessage;
@@ -19,6 +24,11 @@ use crate::partition::Partition;
 use crate::partition::holders::METADATA_GROUP;
 use crate::peer::incoming::IncomingConnection;
 use crate::peer::wire::ReturnedCredit;
+
+/// How long appends may wait before their partition counts as overloaded.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+/// The same for appends that wait for the relay. Longer than the highest `klamm.relay.timeout.ms`.
+const RELAYED_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// The receiving side. Of its memory, a half is for the credit of all leaders, and a quarter for entries that wait for a
 /// disk when credit is returned. The rest is for batches that exceed their leader's credit.
@@ -44,6 +54,22 @@ impl Flow {
 // ---- Leaders ----
 
 impl Shard {
+    /// Whether a partition should refuse further batches, because its earlier ones keep waiting for a disk or a link, and
+    /// half of the memory for requests is in use.
+    #[inline]
+    pub fn is_overloaded(&self, partition: &Partition) -> bool {
+        self.net.budget.is_half_used() && self.keeps_clients_waiting(partition)
+    }
+
+    fn keeps_clients_waiting(&self, partition: &Partition) -> bool {
+        let wait_max = match partition.relay_mode() {
+            RelayMode::All => RELAYED_WAIT_MAX,
+            _ => WAIT_MAX,
+        };
+        let oldest = partition.oldest_waiting_append();
+        oldest.is_some_and(|arrived| self.clock.now().since(arrived) >= wait_max)
+    }
+
     /// Queues a message for the connection to a broker. An append is cut to the credit, and the replica sends the rest
     /// when it has its turn.
     pub(super) fn send_directly(
@@ -186,11 +212,20 @@ impl Shard {
 
     /// Counts unwritten entries against the budget for requests. Entries that wait for less than a tick do not matter.
     pub(super) fn charge_unwritten_entries(&self) {
+        if self.disks.is_any_stuck() {
+            // A leader's batches count as requests, but stay in memory after these have timed out.
+            let topics = self.topics.borrow();
+            topics
+                .partitions()
+                .for_each(|partition| partition.count_unwritten());
+        }
         let bytes = self
             .log_dirs
             .writers()
             .map(|writer| writer.unwritten_bytes())
             .sum::<u64>() as usize;
+        // More could stop the reading of all requests for as long as a disk hangs. Half makes its partitions refuse.
+        let bytes = bytes.min(self.net.budget.limit_bytes().div_ceil(2));
         let before = self.flow.charged_bytes.replace(bytes);
         if bytes != before {
             self.net.budget.charge(bytes.saturating_sub(before));

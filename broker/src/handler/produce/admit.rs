@@ -49,6 +49,9 @@ pub(super) struct Admission {
 const NO_ROOM: &str =
     "the broker's disk is nearly full of records that are not archived yet: try again later";
 
+const OVERLOADED: &str =
+    "the partition's disks or links cannot keep up with its producers: try again later";
+
 fn refused_at_staging(partition: &Partition, error: &StageError) -> PartitionReply {
     refused_by_log(partition, errors::of_stage(error), error.to_string())
 }
@@ -277,6 +280,7 @@ impl Admission {
         led.map_err(|error| refused_at_staging(partition, &error))?;
         let config = partition.config();
         self.check_replicas(partition)?;
+        self.check_load(partition)?;
         self.check_room(partition, &config)?;
         let validated = self
             .validate(records, verdict, &config)
@@ -366,6 +370,19 @@ impl Admission {
             true => Err(PartitionReply::error(ErrorCode::NotEnoughReplicas)),
             false => Ok(()),
         }
+    }
+
+    /// Checks that the batch will not take memory from the clients of other partitions, only to wait.
+    fn check_load(&self, partition: &Partition) -> Result<(), PartitionReply> {
+        if !self.broker.shard.is_overloaded(partition) {
+            return Ok(());
+        }
+        tracing::debug!(partition = %partition.id(), "an overloaded partition refuses a batch");
+        // All clients retry after this error, and know that nothing was appended.
+        Err(PartitionReply {
+            message: Some(OVERLOADED.to_owned()),
+            ..PartitionReply::error(ErrorCode::NotEnoughReplicas)
+        })
     }
 
     /// Validates the records, unless a worker has.

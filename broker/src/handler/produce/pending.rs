@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::purgatory::{DelayedRequest, Ticket};
 use klamm_data_plane::tasks;
-use klamm_model::{Offset, PartitionIndex, Timestamp, TopicId};
+use klamm_model::{Instant, Offset, PartitionIndex, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic};
 
@@ -70,6 +70,7 @@ pub(super) struct PendingProduce {
     /// `acks=0`: the producer wants no response. Its batches still count as in flight until they
     /// are written.
     is_silent: bool,
+    arrived: Instant,
     topics: RefCell<Vec<ProducedTopic>>,
     parts: RefCell<Vec<Part>>,
     waiting: Cell<usize>,
@@ -78,7 +79,7 @@ pub(super) struct PendingProduce {
 }
 
 impl PendingProduce {
-    pub(super) fn new(request: &ProduceRequest) -> Rc<Self> {
+    pub(super) fn new(request: &ProduceRequest, arrived: Instant) -> Rc<Self> {
         let topics = request.topics.iter().map(|topic| ProducedTopic {
             name: topic.name.clone(),
             topic_id: topic.topic_id,
@@ -94,6 +95,7 @@ impl PendingProduce {
         }
         Rc::new(Self {
             is_silent: request.acks == 0,
+            arrived,
             topics: RefCell::new(topics.collect()),
             waiting: Cell::new(parts.len()),
             parts: RefCell::new(parts),
@@ -143,7 +145,6 @@ impl PendingProduce {
     /// Sends the response once all parts are done or the client's timeout has passed.
     pub(super) fn await_acknowledgement(self: Rc<Self>, call: Call, timeout_ms: i32) {
         let shard = call.broker.shard.clone();
-        let arrived = call.arrived();
         self.call.replace(Some(call));
         if self.waiting.get() == 0 {
             return self.answer();
@@ -153,7 +154,7 @@ impl PendingProduce {
             return;
         }
         let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
-        let deadline = arrived + timeout;
+        let deadline = self.arrived + timeout;
         self.ticket
             .set(Some(shard.purgatory.insert(deadline, self.clone())));
     }
@@ -273,6 +274,10 @@ impl AckTarget for PendingProduce {
         if self.waiting.get() == 0 {
             self.answer();
         }
+    }
+
+    fn arrived(&self) -> Option<Instant> {
+        Some(self.arrived)
     }
 }
 

@@ -226,6 +226,8 @@ async fn read_link(
     if let LinkError::Silent = end {
         shard.peers.reset_link(from);
     }
+    // A request may wait for a disk that hangs. The other broker would go on sending, and never connect again.
+    replies.close();
     shard.incoming_link_ended(from, &incoming);
     end
 }

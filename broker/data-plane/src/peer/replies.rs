@@ -40,6 +40,12 @@ impl Replies {
         })
     }
 
+    /// Ends the connection now, although requests that are still being handled hold on to it.
+    pub fn close(&self) {
+        // An error means that it has already ended.
+        self.writer.shut_down().ok();
+    }
+
     /// Sends the answer to the request with this number.
     pub fn send_answer(self: &Rc<Self>, number: u64, answer: &Answer) {
         self.send_frame(&wire::reply(number, &answer.encode()));

@@ -260,6 +260,11 @@ impl LogDir {
         }
     }
 
+    /// Whether an fsync has failed since the directory was opened. No later one can be trusted until it is opened again.
+    pub fn has_failed_sync(&self) -> bool {
+        self.mark.has_failed()
+    }
+
     /// Writes and syncs a small file, and removes it again. The time that this takes shows how slow the disk is.
     ///
     /// # Errors

@@ -109,8 +109,8 @@ pub enum Event {
     /// Proposes to delete the records before an offset, which happens once the group has agreed. Silently dropped
     /// unless this replica leads and the log has no such entry yet; the caller repeats it. Panics beyond the log's end.
     RaiseLogStart(Offset),
-    /// Ends the leadership of a replica that [is blocked](crate::Replica::is_blocked), and so cannot transfer it. The
-    /// others elect a leader after their timeout.
+    /// Ends the leadership of a replica that cannot transfer it, for example because it
+    /// [is blocked](crate::Replica::is_blocked). The others elect a leader after their timeout.
     Resign,
     /// Transfers leadership to another voter, which catches up, syncs its log and stands for
     /// election. Meanwhile proposals are dropped. If there is no new leader within an election

@@ -15,7 +15,11 @@ use super::Shard;
 use crate::peer::{Answer, Request};
 
 /// Half of the time after which a disk counts as hanging.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const TIMEOUT_MIN: Duration = Duration::from_secs(2);
+const TIMEOUT_MAX: Duration = Duration::from_secs(10);
+/// Even a slow disk is better than one that does not respond at all, so a probe may take this fraction of the time that
+/// the disk here has taken so far.
+const SPEEDUP_MIN: u32 = 3;
 
 /// The probes that this broker asks for, and those that it makes.
 #[derive(Default)]
@@ -44,8 +48,9 @@ pub(super) async fn probe_others(shard: &Shard) {
     let mut quick = BTreeSet::new();
     if shard.disks.hanging().next().is_some() && leads() {
         let peers = &shard.peers;
+        let timeout = (shard.disks.longest_wait() / SPEEDUP_MIN).clamp(TIMEOUT_MIN, TIMEOUT_MAX);
         let answers = peers
-            .ask_each(peers.alive(), &Request::ProbeDisks, TIMEOUT)
+            .ask_each(peers.alive(), &Request::ProbeDisks, timeout)
             .await;
         // An older broker cannot tell, and is trusted as before.
         let passed = answers

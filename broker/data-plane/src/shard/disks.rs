@@ -42,6 +42,8 @@ struct DiskState {
     has_failed: Cell<bool>,
     /// For how many more ticks the disk counts as hanging; 0 if it does not.
     hangs_for: Cell<u32>,
+    /// For how many ticks the oldest write, read or fsync of a log has been running.
+    call_ticks: Cell<u32>,
     /// The worst problem that was logged since the disk was last healthy.
     reported: Cell<Trouble>,
 }
@@ -66,6 +68,7 @@ impl Disks {
             was_refused: Cell::default(),
             has_failed: Cell::default(),
             hangs_for: Cell::default(),
+            call_ticks: Cell::default(),
             reported: Cell::default(),
         };
         Self {
@@ -115,6 +118,12 @@ impl Disks {
     pub fn hanging(&self) -> impl Iterator<Item = &Path> {
         let hanging = self.states.iter().filter(|state| state.hangs());
         hanging.map(|state| state.path.as_path())
+    }
+
+    /// For how long the oldest write, read or fsync of a log has been running, on any disk.
+    pub(super) fn longest_wait(&self) -> Duration {
+        let ticks = self.states.iter().map(|state| state.call_ticks.get());
+        TICK * ticks.max().unwrap_or(0)
     }
 
     /// How its disk affects a replica's fitness to lead; `None` if it does not.
@@ -174,6 +183,7 @@ impl DiskState {
     /// Called with each tick. Returns whether the disk has begun or ceased to hang.
     fn note_calls(&self, ages: CallAges) -> bool {
         let hung = self.hangs();
+        self.call_ticks.set(ages.short);
         let hangs_now = ages.short >= SHORT_CALL_TICKS_MAX || ages.long >= LONG_CALL_TICKS_MAX;
         self.hangs_for.set(match hangs_now {
             true => RESPONSIVE_TICKS_MIN,
@@ -276,7 +286,7 @@ fn measure(shard: &Shard) -> Measurement {
 
 /// Updates the state of each disk. `partitions` come with the numbers of their log directories.
 pub(super) fn update(shard: &Rc<Shard>, partitions: &[(usize, Rc<Partition>)]) {
-    update_states(&shard.disks, shard.clock.now(), partitions);
+    update_states(shard, partitions);
     let hanging = shard.disks.states.iter().map(DiskState::hangs);
     shard.log_dirs.set_hanging(hanging.collect());
     release_ballast(shard, partitions);
@@ -305,9 +315,12 @@ pub(super) fn report(shard: &Shard, handed_over: &BTreeMap<usize, usize>) {
     });
 }
 
-fn update_states(disks: &Disks, now: Instant, partitions: &[(usize, Rc<Partition>)]) {
-    for state in &disks.states {
-        state.has_failed.set(false);
+fn update_states(shard: &Shard, partitions: &[(usize, Rc<Partition>)]) {
+    let disks = &shard.disks;
+    let now = shard.clock.now();
+    for (state, dir) in disks.states.iter().zip(shard.log_dirs.iter()) {
+        // If the fsync was that of a partition being opened, no partition is offline.
+        state.has_failed.set(dir.has_failed_sync());
     }
     for (directory, partition) in partitions {
         let state = &disks.states[*directory];

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::rc::Rc;
+use std::time::Duration;
 
 use klamm_model::BrokerId;
 use klamm_storage::GroupId as Group;
@@ -10,6 +11,10 @@ use super::Shard;
 use super::withdrawal::Cause;
 use crate::partition::Partition;
 use crate::peer::{SUCCESSION_TIME, Unfitness};
+
+/// After a disk has not responded for this long, its leaders resign instead of handing over. A handover fails if the
+/// successor needs more than an election timeout for an fsync.
+const HANDOVER_TIME_MAX: Duration = Duration::from_secs(8);
 
 impl Shard {
     /// Starts to hand the leadership of a partition over to another broker. Returns `false` if this
@@ -79,7 +84,7 @@ impl Unsuitability {
 }
 
 /// Hands a partition over if this broker should not lead it, and a more suitable replica can lead
-/// and has caught up. If the journal here keeps it from catching up, leaves the partition to an election.
+/// and has caught up. If a handover cannot succeed, leaves the partition to an election.
 pub(crate) fn step_down(
     shard: &Rc<Shard>,
     newcomers: &[BrokerId],
@@ -108,15 +113,16 @@ pub(crate) fn step_down(
     if !is_quick || !Unsuitability::of(shard, successor, group).is_better_than(own) {
         return false;
     }
+    let replica = partition.replica_on(successor);
+    let has_caught_up = replica.is_some_and(|replica| partition.has_caught_up(replica));
+    let is_overdue = hangs && has_caught_up && shard.disks.longest_wait() >= HANDOVER_TIME_MAX;
     // A duty alone is not worth the pause of an election.
-    if is_blocked && own.unfitness.is_some() {
+    if is_overdue || is_blocked && own.unfitness.is_some() {
         let now = shard.clock.now();
         partition.drive(|driver, outcomes| driver.resign(now, outcomes));
         shard.handle_pending(partition);
         return true;
     }
-    let replica = partition.replica_on(successor);
-    let has_caught_up = replica.is_some_and(|replica| partition.has_caught_up(replica));
     has_caught_up && shard.hand_over(group, successor)
 }
 

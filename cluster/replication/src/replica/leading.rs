@@ -122,7 +122,7 @@ impl Replica {
     }
 
     pub(super) fn resign(&mut self) {
-        if self.is_blocked() {
+        if self.consensus.is_leader() {
             self.consensus.step_down();
         }
     }

@@ -124,15 +124,18 @@ impl World<'_> {
         }
     }
 
-    /// Asks the leader to transfer its leadership.
+    /// Asks the leader to transfer its leadership, or to resign.
     fn transfer(&mut self, to: usize) {
         if let Some(leader) = self.leader() {
             self.tally.count("leaderships handed over");
             self.trace
                 .note(format!("{}: transfers to {}", leader + 1, to + 1));
             let to = self.id_as_known_by(to, leader);
-            self.handle(leader, Event::Resign);
-            self.handle(leader, Event::TransferLeadership(to));
+            let event = match self.random.one_in(4) {
+                true => Event::Resign,
+                false => Event::TransferLeadership(to),
+            };
+            self.handle(leader, event);
         }
     }
 

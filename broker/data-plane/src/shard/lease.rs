@@ -6,8 +6,11 @@
 //!   question of the last three seconds, and none has shown that the topic is gone.
 //! - A deletion is [complete](await_known) when all brokers have applied it, or three seconds after more than half have.
 //!
-//! The two sets have a broker in common, so a complete deletion has ended every lease on the topic. A broker that
-//! refuses connections is down, and counts in both. No controller is needed, so clients are served without one.
+//! The two sets have a broker in common, so a complete deletion has ended every lease on the topic. No controller is
+//! needed, so clients are served without one.
+//!
+//! If most brokers are down, the rest should go on. So it is also enough if *all* brokers have answered that do not
+//! refuse connections. A refusal alone proves too little, because a firewall can send it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +21,7 @@ use bytes::{Buf, BufMut};
 use futures_util::future::LocalBoxFuture;
 use klamm_model::{BrokerId, Instant, Offset, TopicId};
 
-use super::Shard;
+use super::{Shard, links};
 use crate::peer::{Answer, Request};
 use crate::tasks;
 
@@ -98,25 +101,25 @@ impl Shard {
     pub(super) fn review_lease(&self) {
         let lease = &self.lease;
         let image = self.image();
-        let now = self.clock.now();
         let answers = lease.answers.borrow();
-        let confirmed_at =
-            |broker: BrokerId| match broker == self.node_id || self.peers.is_down(broker) {
-                true => Some(now),
-                false => answers.get(&broker).map(|answer| answer.asked_at),
-            };
-        let mut times: Vec<_> = image
-            .brokers()
-            .filter_map(|broker| confirmed_at(broker.id))
-            .collect();
-        times.sort_unstable_by(|earlier, later| later.cmp(earlier));
-        let half = image.broker_count().div_ceil(2);
-        let expires = || {
-            times
-                .get(half - 1)
-                .map_or(Instant::START, |time| *time + LEASE_TIME)
+        let expiry_of = |broker: &BrokerId| {
+            let answer = answers.get(broker);
+            answer.map_or(Instant::START, |answer| answer.asked_at + LEASE_TIME)
         };
-        lease.expires.set((half > 1).then(expires));
+        let ids = image.brokers().map(|broker| broker.id);
+        let others = Vec::from_iter(ids.filter(|id| *id != self.node_id));
+        let mut expiries = Vec::from_iter(others.iter().map(expiry_of));
+        expiries.sort_unstable_by(|earlier, later| later.cmp(earlier));
+        let running = others.iter().filter(|id| !self.peers.is_down(**id));
+        let by_all_running = running.map(expiry_of).min();
+        let by_half = || expiries[image.broker_count().div_ceil(2) - 2];
+        let is_half_alone = image.broker_count() <= 2;
+        lease.expires.set(match by_all_running {
+            _ if is_half_alone => None,
+            Some(by_all_running) => Some(by_all_running.max(by_half())),
+            // The next review shows whether they are still down.
+            None => Some(self.clock.now() + LEASE_TIME),
+        });
 
         let mut newer = lease.newer.borrow_mut();
         newer.take_if(|list| list.image_end <= self.image_end.get());
@@ -240,19 +243,21 @@ pub fn await_known(shard: &Rc<Shard>, end: Offset) -> LocalBoxFuture<'_, bool> {
             let answer = shard.lease.answers.borrow().get(&broker).copied();
             let has_applied =
                 answer.is_some_and(|answer| answer.image_end.is_none_or(|known| known >= end));
-            broker == shard.node_id || has_applied || shard.peers.is_down(broker)
+            broker == shard.node_id || has_applied
         };
         let mut deadline = shard.clock.now() + MAJORITY_TIMEOUT;
         let mut has_majority = false;
         let mut next_round = Instant::START;
         loop {
             let image = shard.image();
-            let knowing = image.brokers().filter(|broker| knows(broker.id)).count();
             let now = shard.clock.now();
-            if knowing == image.broker_count() {
+            let others = Vec::from_iter(image.brokers().filter(|broker| !knows(broker.id)));
+            if others.iter().all(|broker| is_surely_down(shard, broker.id)) {
                 return true;
             }
-            if 2 * knowing > image.broker_count() && !std::mem::replace(&mut has_majority, true) {
+            let is_enough = 2 * others.len() < image.broker_count()
+                || others.iter().all(|broker| shard.peers.is_down(broker.id));
+            if is_enough && !std::mem::replace(&mut has_majority, true) {
                 deadline = now + LEASE_TIME + MARGIN;
             }
             if now >= deadline {
@@ -265,4 +270,12 @@ pub fn await_known(shard: &Rc<Shard>, end: Offset) -> LocalBoxFuture<'_, bool> {
             shard.peers.wait_for_change(PAUSE).await;
         }
     })
+}
+
+/// A firewall that rejects connections looks like a broker that is down, until other brokers say that they reach it.
+fn is_surely_down(shard: &Shard, broker: BrokerId) -> bool {
+    let unreached = shard.peers.unreached_for(broker, shard.clock.now());
+    shard.peers.is_down(broker)
+        && unreached >= links::DETECTION_TIME
+        && !shard.is_presumed_running(broker)
 }

@@ -21,6 +21,8 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 /// How many comparisons in a row have to show a broken link. When a broker starts or dies, the others do
 /// not all notice at the same moment.
 const CONFIRMATIONS: u32 = 3;
+/// A broken link is known after this time, with one comparison to spare.
+pub(super) const DETECTION_TIME: Duration = INTERVAL.saturating_mul(CONFIRMATIONS + 2);
 
 /// The links of this broker that are known to be broken.
 #[derive(Debug, Default)]

@@ -71,7 +71,7 @@ fn group_ids(version: i16, request: &OffsetFetchRequest) -> impl Iterator<Item =
 /// Waits while this broker may have missed the deletion of a topic, or the creation of one with the same name. An error
 /// would stop a consumer of librdkafka for good: it asks again only if the connection has ended.
 fn answer_under_lease(call: Call, request: OffsetFetchRequest) {
-    let may_be_behind = names_unknown_topic(&call, &request);
+    let may_be_behind = meets_unknown_topic(&call, &request);
     if !may_be_behind && call.broker.shard.has_lease_on_all() {
         return answer(call, &request);
     }
@@ -87,16 +87,30 @@ fn answer_under_lease(call: Call, request: OffsetFetchRequest) {
     });
 }
 
-/// The offsets of a deleted topic may outlast it, and are told from those of its successor only by that one's id.
-fn names_unknown_topic(call: &Call, request: &OffsetFetchRequest) -> bool {
-    let single = request.topics.iter().flatten().map(|topic| &topic.name);
-    let listed = request
-        .groups
-        .iter()
-        .flat_map(|group| group.topics.iter().flatten());
-    let mut names = single.chain(listed.map(|topic| &topic.name));
-    let image = call.broker.shard.image();
-    call.version() < TOPIC_IDS_FROM && names.any(|name| image.topic(name).is_none())
+/// Whether the request would return offsets of a topic that this broker does not know. They outlast a topic if their
+/// coordinator changes during its deletion. Only current metadata can tell them from the offsets of a new topic.
+fn meets_unknown_topic(call: &Call, request: &OffsetFetchRequest) -> bool {
+    let id_of = topic_ids(&call.broker.shard);
+    let meets = |group_id: &str, is_requested: &dyn Fn(&str) -> bool| {
+        let found = call.broker.coordinators.read(group_id, |coordinator| {
+            coordinator
+                .unknown_topics(group_id, &id_of)
+                .any(is_requested)
+        });
+        found == Ok(true)
+    };
+    if call.version() < BATCH_FROM {
+        let topics = request.topics.as_ref();
+        return meets(&request.group_id, &|name| {
+            topics.is_none_or(|topics| topics.iter().any(|topic| topic.name.as_str() == name))
+        });
+    }
+    request.groups.iter().any(|group| {
+        let topics = group.topics.as_ref();
+        meets(&group.group_id, &|name| {
+            topics.is_none_or(|topics| topics.iter().any(|topic| topic.name.as_str() == name))
+        })
+    })
 }
 
 /// Waits until this broker has its lease and is not behind, or coordinates none of these groups.
@@ -315,19 +329,34 @@ fn fetch(call: &Call, fetch: &OffsetFetch) -> Result<Vec<FetchedTopic>, GroupErr
     let id_of = topic_ids(&call.broker.shard);
     let coordinators = &call.broker.coordinators;
     let mut fetched = coordinators.read(&fetch.group_id, |coordinator| {
-        // The offsets may be those of a deleted topic whose name is in use again.
-        if !call.broker.shard.has_lease_on_all() {
-            return Err(GroupError::CoordinatorNotAvailable);
+        coordinator.check_fetch(fetch)?;
+        if let Some(shared) = own_tools::offsets(call, coordinator, fetch) {
+            return Ok(shared);
         }
-        let shared = own_tools::offsets(call, coordinator, fetch);
-        let checked = coordinator.check_fetch(fetch);
-        checked.map(|()| shared.unwrap_or_else(|| coordinator.fetch_offsets(fetch, id_of)))
+        let mut fetched = coordinator.fetch_offsets(fetch, &id_of);
+        // The metadata is confirmed if there are such topics, so they are deleted.
+        for deleted in coordinator.unknown_topics(&fetch.group_id, &id_of) {
+            hide_offsets(&mut fetched, deleted, fetch);
+        }
+        Ok::<_, GroupError>(fetched)
     })??;
     if fetch.topics.is_none() {
         let rights = &call.rights;
         fetched.retain(|topic| rights.shows(Operation::Describe, Resource::topic(&topic.name)));
     }
     Ok(fetched)
+}
+
+/// Makes the result look as if the group had no offsets for a topic.
+fn hide_offsets(fetched: &mut Vec<FetchedTopic>, name: &str, fetch: &OffsetFetch) {
+    if fetch.topics.is_none() {
+        return fetched.retain(|topic| topic.name != name);
+    }
+    for topic in fetched.iter_mut().filter(|topic| topic.name == name) {
+        for (_, offset) in &mut topic.partitions {
+            *offset = Ok(None);
+        }
+    }
 }
 
 /// The committed offset of one partition, as the response shows it.

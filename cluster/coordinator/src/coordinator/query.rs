@@ -47,6 +47,23 @@ impl GroupCoordinator {
         }
     }
 
+    /// The topics for which the group has offsets, but that `id_of` does not know. Either they are deleted, or
+    /// the broker's metadata is behind.
+    pub fn unknown_topics(
+        &self,
+        group_id: &str,
+        id_of: impl Fn(&str) -> TopicId,
+    ) -> impl Iterator<Item = &str> {
+        let topics = self.offsets.group(group_id).into_iter().flatten();
+        topics.filter_map(move |(name, slots)| {
+            // An offset without an id was committed or restored for a topic that may be created later.
+            let mut offsets = slots.values().filter_map(Slot::committed);
+            let is_unknown =
+                id_of(name).is_zero() && offsets.any(|offset| !offset.topic_id.is_zero());
+            is_unknown.then_some(&**name)
+        })
+    }
+
     fn fetch_topic(
         &self,
         fetch: &OffsetFetch,

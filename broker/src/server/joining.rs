@@ -9,6 +9,9 @@
 //! 3. When enough of them have promised that, it founds the cluster alone. The others then find the
 //!    cluster and join it.
 //!
+//! A broker that has once seen a cluster only waits for that. Otherwise new brokers would found a second one as soon as
+//! the first does not answer for a moment.
+//!
 //! Seed brokers with a `node.id` are admitted first, so that the others do not take their ids.
 //!
 //! A promise is valid for some seconds, so if exactly `klamm.cluster.size` brokers start, at most
@@ -76,6 +79,8 @@ struct Candidate {
     /// ends.
     promised: Cell<Option<(TopicId, Instant)>>,
     is_founding: Cell<bool>,
+    /// When a seed broker has first turned out to belong to a cluster.
+    cluster_found: Cell<Option<Instant>>,
 }
 
 /// The brokers found by one search.
@@ -109,9 +114,9 @@ pub(crate) async fn join(
         seen: RefCell::default(),
         promised: Cell::new(None),
         is_founding: Cell::new(false),
+        cluster_found: Cell::new(None),
     });
     let mut reported = None;
-    let mut cluster_found = None;
     loop {
         let round = async {
             let discovered = candidate.contact_seeds(config).await;
@@ -125,7 +130,8 @@ pub(crate) async fn join(
         };
         if let Some(cluster) = discovered.cluster {
             // A candidate that does not find the cluster must not hold up the others forever.
-            let since = *cluster_found.get_or_insert_with(Instant::now);
+            let since = candidate.cluster_found.get().unwrap_or_else(Instant::now);
+            candidate.cluster_found.set(Some(since));
             let may_take_their_ids = node_id.is_none() && !discovered.configured_ids.is_empty();
             if may_take_their_ids && since.elapsed() < PRECEDENCE {
                 continue;
@@ -140,6 +146,12 @@ pub(crate) async fn join(
                 Err(Some(refusal)) => return Err(refusal),
                 Err(None) => {}
             }
+        } else if candidate.cluster_found.get().is_some() {
+            if is_report_due(&mut reported) {
+                tracing::warn!(
+                    "the cluster of the seed brokers no longer answers: this broker waits for it, and starts a new cluster only if it is restarted"
+                );
+            }
         } else {
             let founded = tokio::select! {
                 biased;
@@ -152,17 +164,23 @@ pub(crate) async fn join(
                     is_founder: true,
                 });
             }
-            report(&mut reported, config, &discovered);
+            if is_report_due(&mut reported) {
+                report(config, &discovered);
+            }
         }
     }
 }
 
-fn report(reported: &mut Option<Instant>, config: &ClusterConfig, discovered: &DiscoveredBrokers) {
+fn is_report_due(reported: &mut Option<Instant>) -> bool {
     let now = Instant::now();
-    if reported.is_some_and(|last| now - last < REPORT_INTERVAL) {
-        return;
+    let is_due = reported.is_none_or(|last| now - last >= REPORT_INTERVAL);
+    if is_due {
+        *reported = Some(now);
     }
-    *reported = Some(now);
+    is_due
+}
+
+fn report(config: &ClusterConfig, discovered: &DiscoveredBrokers) {
     tracing::info!(
         "looking for a cluster: found {} of the {} brokers that are needed to start one; klamm.seed.brokers says where to look",
         discovered.candidates.len() + 1,
@@ -363,14 +381,15 @@ impl Candidate {
     }
 
     /// Promises to let a seed broker found the cluster, unless this one has promised it to a third
-    /// one, is founding the cluster itself, or has a lower incarnation.
+    /// one, is founding the cluster itself, knows of another cluster, or has a lower incarnation.
     fn allow_founding(&self, other: TopicId) -> Answer {
         let is_seed = self.seen.borrow().contains(&other);
         let is_bound = match self.promised.get() {
             Some((to, until)) => to != other && Instant::now() < until,
             None => false,
         };
-        if !is_seed || is_bound || self.is_founding.get() || other >= self.incarnation {
+        let has_cluster = self.is_founding.get() || self.cluster_found.get().is_some();
+        if !is_seed || is_bound || has_cluster || other >= self.incarnation {
             return Answer::Refused {
                 code: klamm_protocol::ErrorCode::InvalidRequest.code(),
                 reason: "another broker is starting the cluster".to_owned(),

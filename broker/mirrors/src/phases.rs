@@ -285,10 +285,8 @@ impl Step<'_> {
         let restored = self.update_links(|_, link| {
             link.phase = previous_phase;
             link.note = format!("{command} has failed: {error}");
-            // No later step would say this, for example if an earlier revert has already given up the fence.
-            if command == REVERT && link.fence == Fence::None {
-                link.note
-                    .push_str("; the source has no fence, and stays open");
+            if command == REVERT {
+                note_missing_fence(link);
             }
         });
         if restored.await.is_err() {
@@ -303,6 +301,15 @@ impl Step<'_> {
             .filter(|linked| condition(&linked.link))
             .cloned()
             .collect()
+    }
+}
+
+/// Completes the note of a revert that has not finished. No later step would say this, for example if an earlier revert
+/// has already given up the fence.
+pub(crate) fn note_missing_fence(link: &mut MirrorLink) {
+    if link.fence == Fence::None {
+        link.note
+            .push_str("; the source has no fence, and stays open");
     }
 }
 

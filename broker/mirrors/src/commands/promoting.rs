@@ -13,7 +13,7 @@ use klamm_mirror::status::{FENCES, StatusInputs};
 
 use super::{CommandHandler, LINES_MAX, SOURCE_TIMEOUT, busy_error, conflict};
 use crate::notes::REVERT;
-use crate::phases::HOLD_MS_MAX;
+use crate::phases::{HOLD_MS_MAX, note_missing_fence};
 use crate::{LinkedTopic, MirrorError, fences, reports, rules, topic_names, with_timeout};
 
 /// How long a promotion may hold producers back, by default.
@@ -75,6 +75,7 @@ impl CommandHandler<'_> {
         self.start_operation(topics, |link| {
             link.phase = MirrorPhase::Promoted;
             link.note = format!("{REVERT} was given up");
+            note_missing_fence(link);
         })
         .await
     }

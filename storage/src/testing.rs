@@ -11,8 +11,8 @@ use klamm_model::{
 };
 
 use crate::{
-    AppendError, AppendOutcome, CompactionRule, Disk, Log, LogCheckpoint, LogConfig, LogDir,
-    LogDirError, LogDirIdentity, LogDirOptions, MemDisk, Pace, ReadError,
+    AppendError, AppendOutcome, CompactionRule, DeleteTicket, Disk, Log, LogCheckpoint, LogConfig,
+    LogDir, LogDirError, LogDirIdentity, LogDirOptions, MemDisk, Pace, ReadError,
 };
 
 pub(crate) const ROOT: &str = "/data";
@@ -258,6 +258,25 @@ fn take_records(mut bytes: bytes::Bytes, from: Offset, records: &mut Vec<(i64, S
             if record.offset >= from {
                 records.push((record.offset.get(), value));
             }
+        }
+    }
+}
+
+impl Log {
+    /// Takes the steps of a leader whose retention is due.
+    pub(crate) fn apply_retention(
+        &mut self,
+        now: Timestamp,
+        bound: Offset,
+        rolls: bool,
+    ) -> Result<Option<DeleteTicket>, AppendError> {
+        let start = self.start_after_retention(now, bound, rolls);
+        if rolls && start == self.log_end_offset() {
+            self.roll(now)?;
+        }
+        match self.delete_records(start, bound)? {
+            None => self.drop_deleted_segments(bound),
+            ticket => Ok(ticket),
         }
     }
 }

@@ -116,6 +116,8 @@ pub struct PartitionDriver {
     epoch_start: Offset,
     /// The highest log start offset that was in the log when this replica last began to lead.
     inherited_start: Offset,
+    /// The same for the archive, until the group agrees on its next state.
+    inherited_archive_start: Offset,
     /// The last epoch that this replica led.
     led: LeaderEpoch,
     /// Wall-clock time of the last turn.

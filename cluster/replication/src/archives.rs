@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
-use klamm_model::LogIndex;
 use klamm_model::archive::ArchiveState;
+use klamm_model::{LogIndex, Offset};
 
 use crate::RestoredState;
 
@@ -41,13 +41,11 @@ impl Archives {
         !self.uncommitted.is_empty()
     }
 
-    /// Whether a state that is not known to be committed removes records.
-    pub(crate) fn is_shrinking(&self) -> bool {
-        let mut later = self.uncommitted.iter();
-        later.any(|(_, state)| {
-            self.agreed
-                .is_some_and(|agreed| state.start() > agreed.start())
-        })
+    /// The start of a state that removes records, and is not known to be committed.
+    pub(crate) fn proposed_start(&self) -> Option<Offset> {
+        let agreed = self.agreed?;
+        let starts = self.uncommitted.iter().map(|(_, state)| state.start());
+        starts.max().filter(|start| *start > agreed.start())
     }
 
     /// Called when a state is appended to the log.

@@ -111,32 +111,11 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the oldest segments that exceed `retention.ms` or `retention.bytes`, or lie below
-    /// the log start offset. Only segments that end at or before `bound` (the last committed
-    /// offset) are removed. They disappear from the log at once, and from the disk when the ticket
-    /// runs.
+    /// The log start offset after the oldest segments that exceed `retention.ms` or `retention.bytes`. Only segments
+    /// that end at or before `bound` (the last committed offset) count.
     ///
-    /// Removes the active segment only if `rolls` is set. Only the leader may set it, because it
-    /// decides where segments begin.
-    pub fn apply_retention(
-        &mut self,
-        now: Timestamp,
-        bound: Offset,
-        rolls: bool,
-    ) -> Result<Option<DeleteTicket>, AppendError> {
-        self.online()?;
-        let count = self.count_expired(now, bound, rolls);
-        if count == 0 {
-            return Ok(None);
-        }
-        if count == self.segments.len() {
-            self.roll(now)?;
-        }
-        let start = self.log_start.max(self.segments[count].base_offset());
-        self.drop_front(count, start).map(Some)
-    }
-
-    /// The log start offset that [`apply_retention`](Self::apply_retention) would leave.
+    /// The active segment counts only if `rolls` is set. Only the leader may set it, because it decides where segments
+    /// begin.
     pub fn start_after_retention(&self, now: Timestamp, bound: Offset, rolls: bool) -> Offset {
         let first_kept = self.segments.get(self.count_expired(now, bound, rolls));
         let start = first_kept.map_or(self.log_end_offset(), Segment::base_offset);

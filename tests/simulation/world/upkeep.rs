@@ -42,10 +42,12 @@ impl World {
         let bound = self.partition(number).driver.committed_offset();
         self.oracles[number].may_start_at(bound.get());
         let partition = self.partition(number);
-        let deleted = partition
-            .driver
-            .log_mut()
-            .apply_retention(wall, bound, true);
+        let driver = &mut partition.driver;
+        let start = driver.start_after_retention(wall).min(bound);
+        let deleted = match driver.delete_records(start, wall) {
+            Ok(None) => driver.drop_deleted_segments(wall),
+            deleted => deleted,
+        };
         if let Ok(ticket) = deleted {
             partition.deletions.extend(ticket);
             self.note_log_start(number);

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use klamm_metadata::LOG_STARTS_LEVEL;
-use klamm_model::{BrokerId, Offset};
+use klamm_model::{BrokerId, Instant, Offset};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{AppendError, DeleteTicket};
 
@@ -54,64 +54,97 @@ pub fn delete_before<'a>(
     deleted_on: DeletedOn,
 ) -> LocalBoxFuture<'a, Result<(), ErrorCode>> {
     Box::pin(async move {
-        let deadline = shard.clock.now() + DELETION_TIME_MAX;
-        let check = || {
-            if partition.is_deleted() || !partition.driver().is_leader() {
-                return Err(ErrorCode::NotLeaderOrFollower);
-            }
-            match shard.clock.now() < deadline {
-                true => Ok(()),
-                false => Err(ErrorCode::RequestTimedOut),
-            }
+        let deletion = RunningDeletion {
+            shard,
+            partition,
+            deadline: shard.clock.now() + DELETION_TIME_MAX,
         };
         // The caller may have waited since it chose the offset, and another leader may have truncated the log.
-        check()?;
+        deletion.check()?;
         if before > partition.driver().log_end_offset() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-
-        // 1. Decide.
-        let is_logged = is_logged(shard, partition);
-        if is_logged {
-            while partition.driver().agreed_log_start() < before {
-                check()?;
-                propose(shard, partition, before);
-                partition.linger(PAUSE).await;
-            }
-        } else {
-            let deleted = partition
-                .driver_mut()
-                .delete_records(before, shard.clock.wall());
-            make_durable(shard, partition, deleted).await?;
+        match is_logged(shard, partition) {
+            true => deletion.run_with_entry(before, deleted_on).await,
+            false => deletion.run_without_entry(before).await,
         }
+    })
+}
 
-        // 2. Wait for the followers. Without an entry, one that became the leader now would serve the records again.
-        let is_optional = is_logged && deleted_on == DeletedOn::Leaders;
-        let patient_until = shard.clock.now() + READERS_TIME_MAX;
+/// A call of [`delete_before`].
+struct RunningDeletion<'a> {
+    shard: &'a Rc<Shard>,
+    partition: &'a Rc<Partition>,
+    deadline: Instant,
+}
+
+impl RunningDeletion<'_> {
+    async fn run_with_entry(&self, before: Offset, deleted_on: DeletedOn) -> Result<(), ErrorCode> {
+        while self.partition.driver().agreed_log_start() < before {
+            self.check()?;
+            propose(self.shard, self.partition, before);
+            self.partition.linger(PAUSE).await;
+        }
+        let informing = async {
+            while !self.announce_to_lagging()?.is_empty() {
+                tokio::time::sleep(PAUSE).await;
+            }
+            Ok(())
+        };
+        match deleted_on {
+            DeletedOn::AllInSync => informing.await,
+            DeletedOn::Leaders => {
+                // The entry is committed, so the deletion has succeeded however this ends.
+                let _ = tokio::time::timeout(READERS_TIME_MAX, informing).await;
+                Ok(())
+            }
+        }
+    }
+
+    async fn run_without_entry(&self, before: Offset) -> Result<(), ErrorCode> {
+        let wall = self.shard.clock.wall();
+        let deleted = self.partition.driver_mut().delete_records(before, wall);
+        make_durable(self.shard, self.partition, deleted).await?;
+        // A follower that became the leader now would serve the records again.
         loop {
-            let mut awaited = uninformed(shard, partition);
-            awaited.retain(|broker| partition.is_in_sync(*broker));
-            let checked = check();
-            if is_optional && (checked.is_err() || shard.clock.now() >= patient_until) {
+            let lagging = self.announce_to_lagging()?;
+            if lagging.is_empty() {
                 return Ok(());
             }
-            checked?;
-            if awaited.is_empty() {
-                return Ok(());
+            for broker in lagging {
+                tell(self.shard, self.partition, broker).await;
             }
-            // Followers delete only what they know to be committed, or below the high watermark.
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Returns the followers in sync that may not know the new offset. They delete only what they know to be committed,
+    /// or below the high watermark, so they are told both.
+    fn announce_to_lagging(&self) -> Result<Vec<BrokerId>, ErrorCode> {
+        let Self {
+            shard, partition, ..
+        } = self;
+        self.check()?;
+        let mut lagging = uninformed(shard, partition);
+        lagging.retain(|broker| partition.is_in_sync(*broker));
+        if !lagging.is_empty() {
             let now = shard.clock.now();
             partition.drive(|driver, outcomes| driver.announce(now, outcomes));
             shard.handle_pending(partition);
             shard.peers.flush();
-            if !is_logged {
-                for broker in awaited {
-                    tell(shard, partition, broker).await;
-                }
-            }
-            tokio::time::sleep(PAUSE).await;
         }
-    })
+        Ok(lagging)
+    }
+
+    fn check(&self) -> Result<(), ErrorCode> {
+        if self.partition.is_deleted() || !self.partition.driver().is_leader() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        match self.shard.clock.now() < self.deadline {
+            true => Ok(()),
+            false => Err(ErrorCode::RequestTimedOut),
+        }
+    }
 }
 
 /// Starts to delete the records before an offset that retention has chosen, in a partition that is led here.
@@ -119,6 +152,8 @@ pub fn expire_before(shard: &Rc<Shard>, partition: &Rc<Partition>, before: Offse
     if is_logged(shard, partition) {
         return propose(shard, partition, before);
     }
+    // Without an entry, nothing ensures that the records above the high watermark stay in the log.
+    let before = before.min(partition.driver().high_watermark());
     let deleted = partition
         .driver_mut()
         .delete_records(before, shard.clock.wall());

@@ -112,7 +112,8 @@ impl PartitionDriver {
     pub fn earliest_offset(&self) -> Offset {
         let local = self.log.log_start_offset();
         let archive = self.archive.filter(|archive| !archive.is_empty());
-        archive.map_or(local, |archive| archive.start().min(local))
+        let start = archive.map_or(local, |archive| archive.start());
+        start.max(self.inherited_archive_start).min(local)
     }
 
     /// Whether a read at `offset` has to go to the archive. The log serves all records that it still has, even
@@ -144,6 +145,7 @@ impl PartitionDriver {
         let is_uncertain =
             self.log.config().keeps_until_archived && (is_behind || awaits_agreement);
         match self.archive {
+            _ if offset < self.inherited_archive_start => false,
             Some(archive) if archive.contains(offset) => true,
             Some(archive) => is_uncertain && offset >= archive.end(),
             None => is_uncertain,

@@ -99,8 +99,7 @@ impl PartitionDriver {
                 self.epoch = term.leader_epoch();
                 self.epoch_start = start_offset;
                 self.led = self.epoch;
-                self.inherited_start = self.proposed_log_start();
-                self.apply_inherited_start();
+                self.inherit_deletions();
                 self.sending.recent.settle(&self.log);
                 let epoch = self.epoch;
                 self.replica_moved();
@@ -116,11 +115,13 @@ impl PartitionDriver {
             Effect::LostLeadership { term } => {
                 self.epoch = term.leader_epoch();
                 self.inherited_start = Offset::ZERO;
+                self.inherited_archive_start = Offset::ZERO;
                 outcomes.push(Outcome::LostLeadership);
                 self.drop_staged(outcomes);
             }
             Effect::Archive(state) => {
                 self.archive = Some(state);
+                self.inherited_archive_start = Offset::ZERO;
                 outcomes.push(Outcome::ArchiveMoved { state });
             }
             Effect::LogStart(offset) => {

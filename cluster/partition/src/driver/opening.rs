@@ -110,6 +110,7 @@ impl PartitionDriver {
             epoch: replica.term().leader_epoch(),
             epoch_start: Offset::ZERO,
             inherited_start: Offset::ZERO,
+            inherited_archive_start: Offset::ZERO,
             led: LeaderEpoch::UNKNOWN,
             wall: Timestamp::NONE,
             offline: None,

@@ -1,9 +1,8 @@
-//! Deletes the oldest records. Retention deletes only what is committed and, if the topic is archived, in the
-//! archive.
+//! Deletes the oldest records. Retention waits until they are in the archive, if the topic has one.
 //!
 //! The leader [proposes](PartitionDriver::propose_log_start) each new log start offset to its group.
-//! [`apply_retention`](PartitionDriver::apply_retention) and [`delete_records`](PartitionDriver::delete_records) act
-//! on this replica alone. They are for clusters with older brokers, and for followers that are behind.
+//! [`delete_records`](PartitionDriver::delete_records) acts on this replica alone. It is for clusters with older
+//! brokers, and for followers that are behind or whose disks are full.
 
 use klamm_model::{Instant, Offset, Timestamp};
 use klamm_replication::{Event, Replica, ReplicaId};
@@ -69,6 +68,14 @@ impl PartitionDriver {
         self.step(now, Event::RaiseLogStart(before), outcomes);
     }
 
+    /// Call when this replica begins to lead. An earlier leader may have acknowledged each deletion in the log.
+    pub(super) fn inherit_deletions(&mut self) {
+        let archive_start = self.replica.get().and_then(Replica::proposed_archive_start);
+        self.inherited_archive_start = archive_start.unwrap_or(Offset::ZERO);
+        self.inherited_start = self.proposed_log_start();
+        self.apply_inherited_start();
+    }
+
     /// Hides the records that an earlier leader may have deleted, as soon as they would become readable.
     #[inline]
     pub(super) fn apply_inherited_start(&mut self) {
@@ -82,7 +89,7 @@ impl PartitionDriver {
     /// Drops the segments that have only deleted records.
     ///
     /// # Errors
-    /// As for [`apply_retention`](Self::apply_retention).
+    /// The disk is full, or has failed.
     pub fn drop_deleted_segments(
         &mut self,
         wall: Timestamp,
@@ -102,7 +109,7 @@ impl PartitionDriver {
     /// around them stay on the disk.
     ///
     /// # Errors
-    /// As for [`apply_retention`](Self::apply_retention).
+    /// The disk is full, or has failed.
     pub fn forget_old_entries(&mut self) -> Result<(), AppendError> {
         let metas = self.log.metas();
         let Some(kept) = metas.len().checked_sub(METAS_KEPT) else {
@@ -115,19 +122,6 @@ impl PartitionDriver {
         let bound = metas[kept].at_offset.min(archived);
         self.log
             .forget_entries(bound.min(self.watermarks.commit.offset))
-    }
-
-    /// Deletes the oldest segments that have expired
-    /// ([`Log::apply_retention`](klamm_storage::Log::apply_retention)), as far as they are committed
-    /// and, if the topic is archived, in the archive. Only a leader deletes the active segment,
-    /// since all replicas begin the next one at the same offset.
-    pub fn apply_retention(
-        &mut self,
-        wall: Timestamp,
-    ) -> Result<Option<DeleteTicket>, AppendError> {
-        let rolls = self.is_leader() && self.is_at_rest();
-        let bound = self.removable_before();
-        self.log.apply_retention(wall, bound, rolls)
     }
 
     /// Raises the log start offset
@@ -149,7 +143,7 @@ impl PartitionDriver {
     /// Ends the active segment, unless entries are waiting to be written. Returns whether it has.
     ///
     /// # Errors
-    /// As for [`apply_retention`](Self::apply_retention).
+    /// The disk is full, or has failed.
     pub fn end_segment(&mut self, wall: Timestamp) -> Result<bool, AppendError> {
         let is_at_rest = self.is_at_rest();
         if is_at_rest {
@@ -161,7 +155,7 @@ impl PartitionDriver {
     /// Drops all closed segments that are archived, regardless of local retention.
     ///
     /// # Errors
-    /// As for [`apply_retention`](Self::apply_retention).
+    /// The disk is full, or has failed.
     pub fn leave_to_archive(&mut self) -> Result<Option<DeleteTicket>, AppendError> {
         if !self.log.config().keeps_until_archived {
             return Ok(None);
@@ -173,7 +167,7 @@ impl PartitionDriver {
     /// leader ends its active segment for that.
     ///
     /// # Errors
-    /// As for [`apply_retention`](Self::apply_retention).
+    /// The disk is full, or has failed.
     pub fn leave_to_archive_through(
         &mut self,
         offset: Offset,
@@ -196,7 +190,7 @@ impl PartitionDriver {
     /// Drops the closed segments that end at or before `bound`, which must be committed.
     ///
     /// # Errors
-    /// As for [`apply_retention`](Self::apply_retention).
+    /// The disk is full, or has failed.
     pub fn drop_closed_segments(
         &mut self,
         bound: Offset,

@@ -10,7 +10,7 @@ use klamm_model::{
     TopicName, TopicPartition,
 };
 use klamm_storage::log_dir::{LogDirIdentity, LogDirOptions};
-use klamm_storage::{Crash, Disk, Fault, LogDir, MemDisk, OpenLogError};
+use klamm_storage::{Crash, DeleteTicket, Disk, Fault, LogDir, MemDisk, OpenLogError};
 
 use super::*;
 
@@ -31,6 +31,12 @@ mod writes;
 
 const WALL: Timestamp = Timestamp(1_700_000_000_000);
 const NOW: Instant = Instant::START;
+
+/// Deletes the records that have expired, on this replica alone.
+fn expire(driver: &mut PartitionDriver, wall: Timestamp) -> Option<DeleteTicket> {
+    let start = driver.start_after_retention(wall);
+    driver.delete_records(start, wall).unwrap()
+}
 
 /// A log directory on a disk in memory.
 struct Fixture {

@@ -1,7 +1,8 @@
 //! Agreement of the group on its log start offset.
 //!
-//! Records are deleted by an entry of the log, and only once it is committed. So a leader that is cut off deletes
-//! nothing, and no later leader can have missed a deletion.
+//! A deletion is an entry of the log, and is agreed once that is committed. So a leader that is cut off deletes
+//! nothing, and every later leader has the entry. Such a leader may not know that it is committed, and must then treat
+//! it as if it were.
 
 use klamm_model::Offset;
 use klamm_model::raft::{LogEntry, MetaEntry, MetaKind};
@@ -20,6 +21,11 @@ impl Replica {
         self.log_starts.proposed()
     }
 
+    /// The first offset that would remain in the archive, if this log has a deletion that is not known to be committed.
+    pub fn proposed_archive_start(&self) -> Option<Offset> {
+        self.archives.proposed_start()
+    }
+
     /// Whether a follower has reported that the [agreed offset](Self::agreed_log_start) is committed. Only a leader
     /// can tell.
     pub fn knows_log_start(&self, follower: ReplicaId) -> bool {
@@ -34,7 +40,7 @@ impl Replica {
 
     /// Whether an earlier leader may have deleted more records than this replica knows.
     pub(super) fn may_have_missed_deletion(&self) -> bool {
-        self.log_starts.is_changing() || self.archives.is_shrinking()
+        self.log_starts.is_changing() || self.proposed_archive_start().is_some()
     }
 
     /// Proposes a log start offset. Also dropped if the disk has fallen behind.

@@ -60,10 +60,14 @@ impl World<'_> {
         self.shorten_log(at, |driver| match driver.archive() {
             Some(state) if by_plan => {
                 let planned = state.plan().map_or(state.end(), |plan| plan.end);
-                driver.log_mut().apply_retention(wall, planned, false)
+                let start = driver.log().start_after_retention(wall, planned, false);
+                driver.log_mut().delete_records(start, planned)
             }
             _ if is_pressed => driver.leave_to_archive(),
-            _ => driver.apply_retention(wall),
+            _ if driver.is_leader() => {
+                driver.delete_records(driver.start_after_retention(wall), wall)
+            }
+            _ => driver.drop_deleted_segments(wall),
         });
     }
 

@@ -60,16 +60,16 @@ fn all_replicas_learn_of_a_plan_and_of_its_completion() {
 fn retention_keeps_records_until_they_are_archived() {
     let mut group = led(&[config()]);
     group.produce(0, 30);
-    assert!(group.driver(0).apply_retention(WALL).unwrap().is_none());
+    assert!(expire(group.driver(0), WALL).is_none());
     let closed = group.driver(0).log().closed_segment_end(at(0), at(30));
     let end = closed.expect("some segments are closed");
     archive(&mut group, end);
-    let dropped = group.driver(0).apply_retention(WALL).unwrap();
+    let dropped = expire(group.driver(0), WALL);
     dropped.unwrap().run().unwrap();
     let driver = group.driver(0);
     assert_eq!(driver.log_start_offset(), end);
     assert_eq!(driver.earliest_offset(), at(0), "from the archive");
-    assert!(driver.apply_retention(WALL).unwrap().is_none());
+    assert!(expire(driver, WALL).is_none());
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn the_archive_state_survives_a_restart_although_its_entries_were_deleted() {
     group.produce(0, 30);
     archive(&mut group, at(50));
     let known = group.driver(0).archive();
-    let dropped = group.driver(0).apply_retention(WALL).unwrap();
+    let dropped = expire(group.driver(0), WALL);
     dropped.unwrap().run().unwrap();
     let (fixture, driver) = group.nodes.remove(0);
     drop(driver);
@@ -222,4 +222,25 @@ fn the_entries_of_archived_objects_do_not_pile_up() {
     let objects = std::env::var("KLAMM_ARCHIVED_OBJECTS");
     let most = most_metas(objects.map_or(1_500, |count| count.parse().unwrap()), 100);
     assert!(most <= 1_024 + 2 * 100 + 4, "{most}");
+}
+
+#[test]
+fn a_new_leader_that_cannot_commit_offers_no_archived_records_that_are_deleted() {
+    let mut group = Group::of_voters(3);
+    group.format = klamm_replication::frame::Format::Three;
+    group.produce(0, 10);
+    archive(&mut group, at(10));
+    group
+        .driver(0)
+        .propose_log_start(NOW, WALL, at(8), &mut Vec::new());
+    group.exchange();
+    group.announce();
+    group.driver(0).shorten_archive(NOW, at(4), &mut Vec::new());
+    group.exchange();
+    group.loses_entries = true;
+    group.elect(1, 0);
+    let leader = group.driver(1);
+    assert_eq!(leader.archive().map(|state| state.start()), Some(at(0)));
+    assert_eq!(leader.earliest_offset(), at(4));
+    assert!(!leader.may_be_archived(at(3)) && leader.may_be_archived(at(4)));
 }

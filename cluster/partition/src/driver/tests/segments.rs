@@ -59,8 +59,7 @@ fn if_retention_empties_the_log_the_leader_ends_the_segment_first() {
     group.produce(0, 10);
     group.announce();
     let later = Timestamp(WALL.0 + 5_000);
-    assert!(group.driver(1).apply_retention(later).unwrap().is_none());
-    let dropped = group.driver(0).apply_retention(later).unwrap();
+    let dropped = expire(group.driver(0), later);
     dropped.unwrap().run().unwrap();
     let start = group.driver(0).log_start_offset();
     assert_eq!(start, Offset::new(10));

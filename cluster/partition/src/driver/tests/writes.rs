@@ -157,9 +157,7 @@ fn the_active_segment_is_kept_during_a_write() {
     flush(&mut driver);
     driver.stage(batch(2), CLIENT).unwrap();
     let ticket = begin(&mut driver).unwrap();
-    let bound = driver.committed_offset();
-    let deleted = driver.log_mut().apply_retention(WALL, bound, true).unwrap();
-    assert!(deleted.is_none());
+    assert!(expire(&mut driver, WALL).is_none());
     driver.log_mut().roll(WALL).unwrap();
     assert_eq!(driver.log().segment_count(), 1);
     finish(&mut driver, ticket);

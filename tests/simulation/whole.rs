@@ -28,7 +28,6 @@ mod copying;
 mod faults;
 mod forwarding;
 mod full_disk;
-mod half_failures;
 mod host;
 mod links;
 mod lost_voters;
@@ -41,6 +40,7 @@ mod operator;
 mod oracle;
 mod plans;
 mod power_failure;
+mod refusals;
 mod relay_store;
 mod relaying;
 mod reopening;
@@ -59,9 +59,10 @@ mod wrong_clock;
 
 use std::rc::Rc;
 
-use klamm_simulation::{Tally, Trace, any_fails, run_twice};
+use faults::Pace;
+use klamm_simulation::{Random, Tally, Trace, any_fails, run_twice};
 use operator::transitions::{Transition, Transitions};
-use rules::Sabotage;
+use rules::{Rules, Sabotage};
 use scenarios::{SWARM, Scenario, draw, faults};
 use settle::RunResult;
 use world::World;
@@ -115,11 +116,6 @@ fn a_replica_between_leaders_shows_no_outdated_high_watermark() {
 fn a_broker_with_a_full_disk_lets_others_lead_and_votes() {
     let results = Scenario::named("full-disk").run_seeds();
     assert!(results.iter().all(|result| result.acknowledged > 20));
-}
-
-#[test]
-fn a_half_broken_broker_withdraws_and_the_cluster_is_not_healthy() {
-    Scenario::named("half-failure").run_seeds();
 }
 
 #[test]
@@ -240,6 +236,31 @@ fn a_new_leader_of_a_mirror_that_has_refused_a_batch_lets_the_producer_retry_the
     pace.lost_one_in = u64::MAX;
     let run = World::run_with_a_batch_that_a_follower_refuses;
     World::run((rules, pace, random), &Trace::default(), run);
+}
+
+#[test]
+fn a_batch_does_not_overtake_one_that_was_refused_for_lack_of_a_lease() {
+    run_plainly(Rules::plain(3), World::run_with_a_lease_that_returns);
+}
+
+#[test]
+fn an_old_deletion_does_not_keep_other_topics_from_being_created() {
+    run_plainly(Rules::plain(2), World::run_with_an_old_deletion);
+}
+
+#[test]
+fn new_brokers_found_no_second_cluster_during_an_outage_of_theirs() {
+    let mut rules = Rules::plain(6);
+    rules.founders = 3;
+    run_plainly(rules, World::run_with_an_outage_while_brokers_join);
+}
+
+fn run_plainly(rules: Rules, scenario: impl AsyncFnOnce(Rc<World>)) {
+    World::run(
+        (rules, Pace::plain(), Random::new(0)),
+        &Trace::default(),
+        scenario,
+    );
 }
 
 #[test]

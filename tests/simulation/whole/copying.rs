@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };
-use kafka_protocol::messages::{AlterReplicaLogDirsRequest, TopicName};
 use klamm_broker::server::SimulatedBroker;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_data_plane::peer::{AdminRequest, Group};
@@ -16,7 +16,7 @@ use klamm_model::{PartitionIndex, Principal};
 use klamm_storage::Crash;
 use tokio::time::sleep;
 
-use super::clients::{Client, admin};
+use super::clients::{Client, admin, topic_name};
 use super::rules::{DATA, place_of};
 use super::world::World;
 
@@ -64,7 +64,9 @@ impl World {
         let id = replica(follower).expect("it is open").id().clone();
         let to = 1 - shard.log_dirs.number_of(&id);
         let mut client = Client::new(&self, "mover");
-        client.call(follower, 2, &moving_to(LOG_DIRS[to])).await;
+        client
+            .call(follower, 2, &moving_to(DATA, 0, LOG_DIRS[to]))
+            .await;
         let has_moved =
             |_: &Self| shard.log_dirs.number_of(&id) == to && end_of(follower) == end_of(leader);
         assert!(self.wait_for(PATIENCE, has_moved).await, "it does not move");
@@ -77,10 +79,14 @@ impl World {
     }
 }
 
-fn moving_to(path: &'static str) -> AlterReplicaLogDirsRequest {
+pub(super) fn moving_to(
+    topic: &str,
+    partition: i32,
+    path: &'static str,
+) -> AlterReplicaLogDirsRequest {
     let topic = AlterReplicaLogDirTopic::default()
-        .with_name(TopicName(DATA.into()))
-        .with_partitions(vec![0]);
+        .with_name(topic_name(topic))
+        .with_partitions(vec![partition]);
     let dir = AlterReplicaLogDir::default()
         .with_path(path.into())
         .with_topics(vec![topic]);

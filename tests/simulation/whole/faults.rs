@@ -137,15 +137,15 @@ impl World {
         }
     }
 
-    /// Whether a partition of a broker is offline.
+    /// Whether a broker reports a failed disk, or has a partition that is offline.
     pub(super) fn has_failed(&self, place: usize) -> bool {
-        let partitions = self.hosts[place]
-            .broker()
-            .map(|broker| broker.shard().all_partitions());
-        partitions
-            .iter()
-            .flatten()
-            .any(|partition| partition.driver().offline().is_some())
+        self.hosts[place].broker().is_some_and(|broker| {
+            let shard = broker.shard();
+            let mut directories = 0..shard.log_dirs.iter().count();
+            let mut partitions = shard.all_partitions().into_iter();
+            directories.any(|directory| shard.disks.has_failed(directory))
+                || partitions.any(|partition| partition.driver().offline().is_some())
+        })
     }
 
     pub(super) fn kill(self: &Rc<Self>, place: usize) {

@@ -27,6 +27,8 @@ impl<T> TimedFault<T> {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Link {
     pub(super) cut: Option<TimedFault<()>>,
+    /// A firewall refuses connections.
+    pub(super) rejection: Option<TimedFault<()>>,
     pub(super) delay: Option<TimedFault<Duration>>,
     pub(super) bytes_per_second: Option<TimedFault<u64>>,
     busy_until: Option<Instant>,

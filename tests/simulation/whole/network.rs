@@ -152,6 +152,9 @@ impl World {
         while network.is_cut(Some(from), Some(to)) || network.is_cut(Some(to), Some(from)) {
             sleep(RETRANSMISSION).await;
         }
+        if TimedFault::current(network.links.get(from, to).rejection).is_some() {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
         Ok(uncounted(|| self.open(Some(from), to, port))?)
     }
 
@@ -276,6 +279,12 @@ impl World {
 
     pub(super) fn reset_connections(&self, place: usize) {
         self.network.of(place).iter().for_each(|ends| reset(ends));
+    }
+
+    pub(super) fn reset_connections_between(&self, one: usize, other: usize) {
+        let all = self.network.of(one).into_iter();
+        all.filter(|ends| ends.iter().any(|end| end.machine == Some(other)))
+            .for_each(|ends| reset(&ends));
     }
 
     /// Resets a machine's connections with other brokers.

@@ -1,12 +1,10 @@
 //! The table of scenarios that work with any seed. The tests run their first seeds, and `cargo simulate` new ones.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_simulation::{Random, Seeds, Trace};
 
 use super::faults::Pace;
-use super::half_failures::HalfFailure;
 use super::rules::{Rules, Sabotage};
 use super::settle::RunResult;
 use super::swarm::drawing::{self, Selection};
@@ -26,12 +24,11 @@ pub(super) const SWARM: &str = "swarm";
 
 #[rustfmt::skip]
 const SCENARIOS: &[Scenario] = &[
-    Scenario { name: SWARM, ordinary: 2, share: 70, run: swarm },
+    Scenario { name: SWARM, ordinary: 2, share: 71, run: swarm },
     Scenario { name: "faults", ordinary: 20, share: 10, run: |seed, trace| faults(seed, None, trace) },
     Scenario { name: "operated", ordinary: 3, share: 5, run: operator::run },
     Scenario { name: "power-failure", ordinary: 10, share: 3, run: power_failure },
     Scenario { name: "full-disk", ordinary: 3, share: 1, run: full_disk },
-    Scenario { name: "half-failure", ordinary: HalfFailure::ALL.len() as u64, share: 1, run: half_failure },
     Scenario { name: "wrong-archive", ordinary: 3, share: 2, run: wrong_archive },
     Scenario { name: "faulty-store", ordinary: 3, share: 1, run: faulty_store },
     Scenario { name: "lost-voters", ordinary: 6, share: 2, run: lost_voters },
@@ -111,12 +108,6 @@ fn power_failure(seed: u64, trace: &Trace) -> RunResult {
 
 fn full_disk(seed: u64, trace: &Trace) -> RunResult {
     World::run(draw(seed, None), trace, World::run_with_a_full_disk)
-}
-
-fn half_failure(seed: u64, trace: &Trace) -> RunResult {
-    let failure = HalfFailure::ALL[seed as usize % HalfFailure::ALL.len()];
-    let run = async |world: Rc<World>| world.run_with_a_half_failure(failure).await;
-    World::run(draw(seed, None), trace, run)
 }
 
 fn wrong_archive(seed: u64, trace: &Trace) -> RunResult {

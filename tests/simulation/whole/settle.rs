@@ -172,11 +172,15 @@ impl World {
         };
         let image = self.operator.image();
         let is_complete = |group: Group| {
-            let is_single = image
-                .topic_by_id(group.topic_id)
-                .is_some_and(|topic| topic.replication_factor() == 1);
-            replicas(&group) == 3
-                || is_single && self.rules.has_single_replicas && replicas(&group) == 1
+            let topic = image.topic_by_id(group.topic_id);
+            let partition = topic.and_then(|topic| topic.partition(group.partition));
+            let is_single = partition.is_some_and(|partition| partition.replicas.len() == 1);
+            let expected = if is_single && self.rules.has_single_replicas {
+                1
+            } else {
+                3
+            };
+            replicas(&group) == expected
         };
         let mut groups = self.groups().into_iter().filter(|group| *group != METADATA);
         ensure(groups.all(is_complete) && self.is_led(), || {

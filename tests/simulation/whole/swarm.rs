@@ -8,7 +8,7 @@
 //! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`] |
 //! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
-//! | Work ends. | [`watch`], [`ending`] |
+//! | Work ends. | [`watch`], [`lone_faults`], [`ending`] |
 //! | Health agrees with clients. | [`watch`], [`ending`] |
 //!
 //! A new feature adds its actions and its rules for the model, instead of a scenario.
@@ -18,13 +18,14 @@ mod cluster;
 pub(super) mod drawing;
 mod ending;
 mod faults;
+mod lone_faults;
 pub(super) mod model;
 pub(super) mod plan;
 mod schemas;
 mod topics;
 mod troubles;
 mod watch;
-mod workload;
+pub(super) mod workload;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ use std::time::Duration;
 use klamm_simulation::{Random, Trace};
 use tokio::time::{Instant, sleep_until};
 
+use self::actions::Kind;
 use self::plan::{Feature, Plan};
 use self::troubles::Troubles;
 use super::clients::{Client, admin, permissions};
@@ -41,7 +43,7 @@ use super::faults::Pace;
 use super::rules::Rules;
 use super::settle::RunResult;
 use super::world::World;
-use super::{broker_log, relay_store};
+use super::{copying, relay_store};
 
 /// The names of the topics that come and go. There are few, so that they are reused.
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -66,18 +68,12 @@ struct Swarm {
     probes: watch::Probes,
 }
 
-/// Runs a plan. Panics if a check fails, or if a mark that the plan names is not reached.
+/// Runs a plan. Panics if a check fails.
 pub(super) fn run(plan: &Plan, trace: &Trace) -> RunResult {
     let drawn = (rules_of(plan), pace_of(plan), Random::new(plan.timing));
-    let result = World::run(drawn, trace, async |world| {
+    World::run(drawn, trace, async |world| {
         Swarm::found(world, plan.clone()).await.follow_plan().await
-    });
-    let reached = broker_log::reached();
-    for mark in &plan.marks {
-        let is_reached = reached.values().any(|message| message.contains(mark));
-        assert!(is_reached, "the plan no longer reaches its mark: {mark}");
-    }
-    result
+    })
 }
 
 fn rules_of(plan: &Plan) -> Rules {
@@ -90,6 +86,9 @@ fn rules_of(plan: &Plan) -> Rules {
     let is_possible = |name: &str| plan.has(Feature::Relay) || !name.starts_with("klamm.relay");
     for (name, value) in plan.settings.iter().filter(|(name, _)| is_possible(name)) {
         rules.set(name, value);
+    }
+    if plan.has(Feature::TwoDirectories) {
+        rules.set("log.dirs", copying::LOG_DIRS.join(","));
     }
     rules.strict = plan.has(Feature::Strict);
     if rules.strict {
@@ -173,6 +172,9 @@ impl Swarm {
             sleep_until(self.begun + step.at).await;
             world.note(format!("plan: {step}"));
             self.running_steps.update(|count| count + 1);
+            if step.action.kind != Kind::Command {
+                self.note_fault(&step);
+            }
             let swarm = self.clone();
             world.spawn(async move {
                 (step.action.run)(&swarm, &step).await;

@@ -29,6 +29,8 @@ use super::{broker_log, swarm};
 
 /// Number of trace lines to print if a kept plan fails.
 const LINES_SHOWN: usize = 80;
+/// Number of timings within which a kept plan has to reach its marks. Some cases are races.
+const TIMINGS_MAX: u64 = 20;
 
 struct Request(String);
 
@@ -128,16 +130,33 @@ fn kept_plans_pass_and_reach_their_marks() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("simulation/plans");
     let entries = std::fs::read_dir(folder).expect("the folder exists");
     for path in entries.map(|entry| entry.expect("the folder can be read").path()) {
-        let plan = read_plan(&path);
+        let mut plan = read_plan(&path);
         assert!(!plan.marks.is_empty(), "{} names no mark", path.display());
-        let trace = Trace::default();
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| swarm::run(&plan, &trace))) {
-            eprintln!("{}", trace.tail(LINES_SHOWN));
-            eprintln!(
-                "a plan failed: rerun with cargo simulate --plan {}",
-                path.display()
-            );
-            resume_unwind(panic);
-        }
+        let mut timings = plan.timing..plan.timing + TIMINGS_MAX;
+        let meets_its_case = timings.any(|timing| {
+            plan.timing = timing;
+            reaches_its_marks(&plan, &path)
+        });
+        assert!(
+            meets_its_case,
+            "{} no longer reaches its marks",
+            path.display()
+        );
     }
+}
+
+fn reaches_its_marks(plan: &Plan, path: &Path) -> bool {
+    let trace = Trace::default();
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| swarm::run(plan, &trace))) {
+        eprintln!("{}", trace.tail(LINES_SHOWN));
+        eprintln!(
+            "a plan failed: give it the timing {}, and run cargo simulate --plan {}",
+            plan.timing,
+            path.display()
+        );
+        resume_unwind(panic);
+    }
+    let reached = broker_log::reached();
+    let is_reached = |mark: &String| reached.values().any(|message| message.contains(mark));
+    plan.marks.iter().all(is_reached)
 }

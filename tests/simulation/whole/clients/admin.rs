@@ -11,8 +11,8 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, FindCoordinatorRequest,
-    IncrementalAlterConfigsRequest, MetadataRequest,
+    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, DeleteTopicsRequest,
+    FindCoordinatorRequest, IncrementalAlterConfigsRequest, MetadataRequest,
 };
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
@@ -139,8 +139,12 @@ pub(in super::super) async fn create(client: &mut Client, topic: (&str, i32)) {
             .configs
             .push(archived.with_value(Some(text("true"))));
     }
+    create_with(client, &request).await;
+}
+
+async fn create_with(client: &mut Client, request: &CreateTopicsRequest) {
     loop {
-        let response = client.call_any(5, &request).await;
+        let response = client.call_any(5, request).await;
         match response.map(|response| error(response.topics[0].error_code)) {
             Some(ErrorCode::None | ErrorCode::TopicAlreadyExists) => return,
             _ => client.back_off().await,
@@ -176,4 +180,20 @@ fn moving(
         .with_name(topic_name(name))
         .with_partitions(vec![partition]);
     AlterPartitionReassignmentsRequest::default().with_topics(vec![topic])
+}
+
+/// Creates a topic with one partition and one replica.
+pub(in super::super) async fn create_single(client: &mut Client, name: &str) {
+    let mut request = creation((name, 1));
+    request.topics[0].replication_factor = 1;
+    create_with(client, &request).await;
+}
+
+pub(in super::super) async fn delete(client: &mut Client, name: &str) {
+    let request = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(name)]);
+    let response = client.call_any(5, &request).await;
+    assert_eq!(
+        response.expect("the broker runs").responses[0].error_code,
+        0
+    );
 }

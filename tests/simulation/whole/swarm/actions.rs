@@ -89,6 +89,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "elect-leaders", Command 2, [], "" => elect_leaders;
     "reassign", Command 6, [AnyTopic, PARTITION, Brokers], "POST /cluster/reassignments" => reassign;
     "cancel", Command 1, [AnyTopic], "DELETE /cluster/reassignments" => cancel;
+    "move-directory", Command 3, [AnyTopic, PARTITION, Broker], "" => move_directory;
     "duty", Command 3, [Broker, OneOf("duty", &["full", "full", "nothing_new", "follows", "drains"])], "PUT /cluster/brokers/{ID}/duty" => set_duty;
     "balance", Command 1, [], "POST /cluster/balance" => give_order;
     "stop-balancing", Command 1, [], "DELETE /cluster/balance" => give_order;
@@ -100,6 +101,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "halt", LastingFault 2, [Broker, For], "" => halt;
     "isolate", LastingFault 5, [Broker, For], "" => isolate;
     "cut", LastingFault 4, [Broker, Peer, For], "" => cut;
+    "reject", LastingFault 2, [Broker, Peer, For], "" => reject;
     "slow-link", LastingFault 2, [Broker, OneOf("delay", &["50", "200", "700"]), For], "" => slow_link;
     "narrow-link", LastingFault 2, [Broker, OneOf("rate", &["2000", "20000", "125000"]), For], "" => narrow_link;
     "narrow-links", LastingFault 2, [OneOf("rate", &["2500000"]), For], "" => narrow_links;
@@ -119,7 +121,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
 
     DAYS_PASS, Special 0, [OneOf("days", &["1", "3", "8"])], "" => let_days_pass;
     BREAK, Special 0, [Broker, OneOf("how", &["down", "isolated", "hanging"])], "" => break_for_good;
-    FLOOD, Special 0, [OneOf("rate", &["200000", "5000000", "5000000"]), OneOf("for", &["25000"])], "" => flood;
+    FLOOD, Special 0, [OneOf("rate", &["200000", "5000000", "5000000"]), OneOf("for", &["25000"]), OneOf("timeout", &["2000", "30000"])], "" => flood;
 };
 
 /// The beginnings of the paths whose routes change something, but have no action. Each has its reason.

@@ -86,7 +86,15 @@ impl Draft {
     fn draw_features(&mut self) {
         use Feature::*;
 
-        for feature in [Producers, Transactions, Groups, Acls, Registry, Relay] {
+        for feature in [
+            Producers,
+            Transactions,
+            Groups,
+            Acls,
+            Registry,
+            Relay,
+            TwoDirectories,
+        ] {
             if self.selects(3) {
                 self.plan.features.insert(feature);
             }

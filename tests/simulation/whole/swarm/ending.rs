@@ -3,7 +3,6 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use klamm_data_plane::shard::hosting;
 use klamm_metadata::Duty;
 use tokio::time::{Instant, sleep};
 
@@ -35,7 +34,6 @@ impl Swarm {
             self.repair(broken);
         }
         world.heal().await;
-        self.restart_after_disk_faults();
         self.await_work().await;
         self.probes.are_stopped.set(true);
         self.finish_drains().await;
@@ -57,19 +55,8 @@ impl Swarm {
         for place in world.in_use().into_iter().filter(|place| *place != broken) {
             world.heal_host(place);
         }
-        self.restart_after_disk_faults();
         self.await_work().await;
         tracing::debug!("work has ended beside a broken broker");
-    }
-
-    /// After a failed fsync, a broker opens no partition until it is restarted. None of them has to be offline.
-    fn restart_after_disk_faults(&self) {
-        let world = &self.world;
-        for (place, broker) in world.brokers() {
-            if world.hosts[place].has_disk_fault.get() && !hosting::are_all_open(broker.shard()) {
-                world.restart(place);
-            }
-        }
     }
 
     /// Waits until the probes succeed, the commands have their responses, and the clients have finished.

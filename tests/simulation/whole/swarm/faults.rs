@@ -18,7 +18,7 @@ const FOREVER: Duration = Duration::from_secs(3_600);
 const OPERATIONS: u64 = 40;
 
 impl Swarm {
-    fn until(&self, step: &Step) -> Instant {
+    pub(super) fn until(&self, step: &Step) -> Instant {
         self.end().min(Instant::now() + step.time("for"))
     }
 
@@ -120,6 +120,21 @@ impl Swarm {
         let mut link = self.world.network.links.get_mut(from, to);
         let until = link.cut.map_or(until, |cut| cut.until.max(until));
         link.cut = Some(TimedFault { value: (), until });
+    }
+
+    /// A firewall between two brokers refuses their connections. There is only one at a time: a broker that all others
+    /// refuse takes them for down.
+    pub(super) async fn reject(&self, step: &Step) {
+        if self.troubles.rejected.exceeds(Instant::now()) {
+            return;
+        }
+        self.troubles.rejected.extend(self.until(step));
+        let one = self.impair_visibly(step);
+        let other = step.place("to");
+        for (from, to) in [(one, other), (other, one)] {
+            self.world.network.links.get_mut(from, to).rejection = self.lasting(step, ());
+        }
+        self.world.reset_connections_between(one, other);
     }
 
     /// Delays everything that one broker sends to the others.

@@ -33,6 +33,8 @@ pub(super) enum Feature {
     Acls,
     Registry,
     Relay,
+    /// Each broker has two log directories.
+    TwoDirectories,
     /// Records are acknowledged only after a majority has fsynced them.
     Strict,
     DistantBrokers,
@@ -41,13 +43,14 @@ pub(super) enum Feature {
 }
 
 impl Feature {
-    const NAMES: [(Self, &str); 10] = [
+    const NAMES: [(Self, &str); 11] = [
         (Self::Producers, "producers"),
         (Self::Transactions, "transactions"),
         (Self::Groups, "groups"),
         (Self::Acls, "acls"),
         (Self::Registry, "registry"),
         (Self::Relay, "relay"),
+        (Self::TwoDirectories, "two-directories"),
         (Self::Strict, "strict"),
         (Self::DistantBrokers, "distant-brokers"),
         (Self::LossyNetwork, "lossy-network"),
@@ -57,9 +60,9 @@ impl Feature {
 
 #[derive(Clone, Debug, Default)]
 pub(in super::super) struct Plan {
-    /// Texts of log statements that a run has to reach. They show that a kept plan still meets its case.
+    /// Texts of log statements that some run has to reach. They show that a kept plan still meets its case.
     pub(in super::super) marks: Vec<String>,
-    pub(super) timing: u64,
+    pub(in super::super) timing: u64,
     pub(super) brokers: usize,
     /// How long there are faults and commands.
     pub(super) length: Duration,

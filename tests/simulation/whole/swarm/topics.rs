@@ -23,6 +23,7 @@ use klamm_protocol::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use super::super::clients::{Client, error, text, topic_name};
+use super::super::copying::{LOG_DIRS, moving_to};
 use super::Swarm;
 use super::model::Target;
 use super::plan::{Feature, Step};
@@ -278,6 +279,26 @@ impl Swarm {
         self.ask_any(2, &request).await;
     }
 
+    /// Asks a broker to move its replica to its other log directory.
+    pub(super) async fn move_directory(&self, step: &Step) {
+        let place = step.place("broker");
+        let name = step.text("topic");
+        let index = step.number("partition");
+        let mut replicas = self.world.replicas();
+        let found = replicas.find(|(at, replica)| {
+            *at == place && replica.id().topic.as_str() == name && replica.id().partition.0 == index
+        });
+        let broker = self.world.hosts[place].broker();
+        let Some(((_, replica), broker)) = found.zip(broker) else {
+            return;
+        };
+        let other = 1 - broker.shard().log_dirs.number_of(replica.id());
+        // A broker that ends must not be kept alive by this command.
+        drop((replicas, replica, broker));
+        self.ask(place, 2, &moving_to(name, index, LOG_DIRS[other]))
+            .await;
+    }
+
     fn end_deletion(&self, deletion: usize, result: Option<ErrorCode>) {
         let open_for = match is_unknown(result) {
             true => self.end() - Instant::now() + LATENESS,
@@ -391,11 +412,12 @@ impl Swarm {
         let response = client.receive::<R>(place, version, RESPONSE_TIME).await;
         let troubles = &self.troubles;
         let excuses = [&troubles.impaired[place], &troubles.slowed, &troubles.stuck];
-        // Without a majority, the controller lets each change in its queue time out in turn.
-        let lacks_majority = troubles.majority_works_since() > Some(begun);
+        // Without a majority, a request that names no timeout waits for the changes before it.
+        let may_wait = R::KEY == IncrementalAlterConfigsRequest::KEY
+            && troubles.majority_works_since() > Some(begun);
         assert!(
             begun.elapsed() < RESPONSE_TIME
-                || lacks_majority
+                || may_wait
                 || excuses.iter().any(|until| until.exceeds(begun)),
             "a working broker does not respond: {} at {}",
             std::any::type_name::<R>(),

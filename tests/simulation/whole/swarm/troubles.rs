@@ -13,6 +13,9 @@ const RECOVERY: Duration = Duration::from_secs(15);
 /// Time until every broker has noticed a lasting fault. Clocks are compared only every ten seconds.
 const NOTICING: Duration = Duration::from_secs(15);
 
+/// Time until a broken link is noticed, after its ends have become reachable again.
+const NOTICING_AGAIN: Duration = Duration::from_secs(6);
+
 /// The end of the latest fault of one kind; `None` if there was none.
 #[derive(Default)]
 pub(super) struct Until(Cell<Option<Instant>>);
@@ -43,6 +46,10 @@ pub(super) struct Troubles {
     pub(super) slowest_sync: Cell<Duration>,
     /// Faults during which no progress is promised.
     pub(super) stuck: Until,
+    /// Firewalls that refuse connections.
+    pub(super) rejected: Until,
+    /// The number of steps so far that are no commands.
+    pub(super) fault_count: Cell<usize>,
     /// The broker that stays broken after the plan.
     pub(super) broken: Cell<Option<usize>>,
     /// The periods of the faults that `klamm cluster health` has to report.
@@ -57,6 +64,8 @@ impl Troubles {
             narrowed: Until::default(),
             slowest_sync: Cell::default(),
             stuck: Until::default(),
+            rejected: Until::default(),
+            fault_count: Cell::new(0),
             broken: Cell::new(None),
             reportable: RefCell::default(),
         }
@@ -72,8 +81,12 @@ impl Troubles {
     /// Whether health must have failed all the time since `begun`.
     pub(super) fn must_be_reported(&self, begun: Instant) -> bool {
         let periods = self.reportable.borrow();
-        let mut periods = periods.iter();
-        periods.any(|period| period.contains(&begun) && period.contains(&Instant::now()))
+        let now = Instant::now();
+        // One fault can hide another.
+        let has_just_ended =
+            |period: &Range<Instant>| period.end <= now && begun < period.end + NOTICING_AGAIN;
+        let lasts = |period: &Range<Instant>| period.contains(&begun) && period.contains(&now);
+        periods.iter().any(lasts) && !periods.iter().any(has_just_ended)
     }
 
     /// Whether nothing has disturbed the cluster since well before `begun`.

@@ -28,6 +28,8 @@ const STALL_MAX: Duration = Duration::from_secs(20);
 const HICCUP_MAX: Duration = Duration::from_secs(7);
 /// With slow disks, a stall may last for this many more fsyncs.
 const STALL_SYNCS_MAX: u32 = 10;
+/// A slower write shows that a flood exceeds some link or disk.
+const FLOOD_LATENCY_MAX: Duration = Duration::from_secs(2);
 /// How long health may keep passing at the end of such a stall.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
@@ -36,6 +38,8 @@ pub(super) struct Probes {
     served: [Cell<Instant>; PARTITIONS as usize],
     /// The latest time at which health has failed on any broker.
     alarmed: Cell<Instant>,
+    /// The beginning of the latest write of a flood that has succeeded; `None` unless there is a flood.
+    pub(super) flood_served: Cell<Option<Instant>>,
     pub(super) are_stopped: Cell<bool>,
 }
 
@@ -44,7 +48,16 @@ impl Probes {
         Self {
             served: std::array::from_fn(|_| Cell::new(Instant::now())),
             alarmed: Cell::new(Instant::now()),
+            flood_served: Cell::new(None),
             are_stopped: Cell::new(false),
+        }
+    }
+
+    /// Only a quick write counts. A queue that grows lets each write succeed, but later and later.
+    pub(super) fn note_flood_served(&self, begun: Instant) {
+        if begun.elapsed() < FLOOD_LATENCY_MAX {
+            self.flood_served
+                .update(|earlier| earlier.map(|earlier| earlier.max(begun)));
         }
     }
 
@@ -160,7 +173,11 @@ impl Swarm {
             "health passes during a lasting fault: at {}",
             place + 1
         );
-        let stall = self.probes.stall_since().elapsed();
+        // Health knows disks that hang, but not those that are merely slow.
+        let flood = self.probes.flood_served.get();
+        let flood = flood.filter(|served| !self.troubles.slowed.exceeds(*served));
+        let quiet = self.probes.stall_since();
+        let stall = flood.map_or(quiet, |served| served.min(quiet)).elapsed();
         assert!(
             stall < STALL_MAX
                 || self.probes.alarmed.get().elapsed() < SILENCE_MAX

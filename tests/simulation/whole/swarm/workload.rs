@@ -33,14 +33,14 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The leader of a partition, according to some broker.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Leader {
+pub(in super::super) struct Leader {
     pub(super) group: Group,
-    pub(super) place: usize,
+    pub(in super::super) place: usize,
     epoch: i32,
 }
 
 /// Asks any broker for the leaders of a topic's partitions.
-pub(super) async fn locate(client: &mut Client, name: &str) -> Vec<Leader> {
+pub(in super::super) async fn locate(client: &mut Client, name: &str) -> Vec<Leader> {
     let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let request = MetadataRequest::default().with_topics(Some(vec![topic]));
     let Some(response) = client.call_any(12, &request).await else {
@@ -63,7 +63,7 @@ pub(super) async fn locate(client: &mut Client, name: &str) -> Vec<Leader> {
 }
 
 /// Sends a batch once, and returns its offset if it is acknowledged within `limit`.
-pub(super) async fn produce(
+pub(in super::super) async fn produce(
     client: &mut Client,
     name: &str,
     leader: Leader,
@@ -93,8 +93,9 @@ pub(super) async fn produce(
             leader.place + 1,
             error.name()
         ));
+        // Producers repeat a batch that has overtaken an earlier one.
         assert!(
-            error.is_retriable(),
+            error.is_retriable() || error == ErrorCode::OutOfOrderSequenceNumber,
             "a write is refused for good: {}",
             error.name()
         );
@@ -123,8 +124,6 @@ impl Swarm {
     pub(super) async fn flood(self: &Rc<Self>, step: &Step) {
         const TOPIC: &str = "flood";
         const PRODUCERS: u64 = 20;
-        /// Waiting requests must not fill the broker's memory for requests, or other clients would wait, too.
-        const TIMEOUT: Duration = Duration::from_secs(2);
         let world = &self.world;
         let until = self.end().min(Instant::now() + step.time("for"));
         let creating = async {
@@ -139,16 +138,25 @@ impl Swarm {
         batch.append(world.wall(), None, Some(&vec![0; bytes as usize]), &[]);
         let batch = batch.build().to_bytes();
         // Each batch has its own producer, so the load does not depend on the responses.
+        let timeout = step.time("timeout");
+        self.probes.flood_served.set(Some(Instant::now()));
         while Instant::now() < until {
             let mut client = Client::new(world, TOPIC);
             let batch = batch.clone();
+            let swarm = self.clone();
             world.spawn(async move {
-                if let Some(leader) = locate(&mut client, TOPIC).await.pop() {
-                    produce(&mut client, TOPIC, leader, batch, TIMEOUT).await;
+                let begun = Instant::now();
+                if let Some(leader) = locate(&mut client, TOPIC).await.pop()
+                    && produce(&mut client, TOPIC, leader, batch, timeout)
+                        .await
+                        .is_some()
+                {
+                    swarm.probes.note_flood_served(begun);
                 }
             });
             sleep(Duration::from_millis(1_000 / PRODUCERS)).await;
         }
+        self.probes.flood_served.set(None);
     }
 }
 
@@ -321,7 +329,7 @@ fn fetch(leader: Leader, position: i64) -> FetchRequest {
         .with_topics(vec![topic])
 }
 
-/// Commits an offset now and then, and checks that no topic inherits the offset of a deleted one.
+/// Commits an offset now and then, and checks that it vanishes with its topic.
 async fn commit(mut client: Client, name: &str) {
     const GROUP: &str = "tracker";
     let world = client.world.clone();
@@ -350,11 +358,7 @@ async fn commit(mut client: Client, name: &str) {
                 owners.extend(newest.map(|id| (offset, id)));
             }
         }
-        // As in Kafka, the offsets of a name without a topic may linger. No consumer can use them.
-        let is_void = |id: &TopicId| {
-            let model = world.model.borrow();
-            model.is_deletion_confirmed(*id) && model.newest(name) != Some(*id)
-        };
+        let is_void = |id: &TopicId| world.model.borrow().is_deletion_confirmed(*id);
         let void = Vec::from_iter(
             owners
                 .iter()
@@ -365,7 +369,7 @@ async fn commit(mut client: Client, name: &str) {
         match response.as_ref().and_then(offsets::fetched) {
             Some(fetched) => assert!(
                 fetched.iter().all(|offset| !void.contains(offset)),
-                "a new topic inherits an offset: {name} at {}",
+                "an offset outlives its topic: {name} at {}",
                 place + 1
             ),
             None => client.back_off().await,

@@ -1,0 +1,101 @@
+//! Simulations of single cases in which a broker has to refuse something, or must not.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use klamm_model::record_batch::BatchBuilder;
+use klamm_model::{ProducerEpoch, ProducerId};
+use klamm_storage::Crash;
+use tokio::time::{Instant, sleep};
+
+use super::clients::{Client, admin};
+use super::host::Service;
+use super::standing::METADATA;
+use super::swarm::workload::{locate, produce};
+use super::world::World;
+
+/// Time until all topics and leaders exist.
+const BEGINNING: Duration = Duration::from_secs(3);
+/// Longer than a lease.
+const SILENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+impl World {
+    /// A broker without a lease refuses the first batch of a producer. The second one must not overtake it.
+    pub(super) async fn run_with_a_lease_that_returns(self: Rc<Self>) {
+        const TOPIC: &str = "single";
+        self.begin_quietly(BEGINNING).await;
+        self.abort_clients();
+        let mut client = Client::new(&self, "producer");
+        admin::create_single(&mut client, TOPIC).await;
+        let leader = locate(&mut client, TOPIC).await[0];
+        let mut send = async |sequence| {
+            let mut batch =
+                BatchBuilder::new().producer(ProducerId(7_000), ProducerEpoch(0), sequence);
+            batch.append(self.wall(), None, Some(b"value"), &[]);
+            produce(
+                &mut client,
+                TOPIC,
+                leader,
+                batch.build().to_bytes(),
+                TIMEOUT,
+            )
+            .await
+        };
+        self.network.isolated.set(Some(leader.place));
+        sleep(SILENCE).await;
+        assert_eq!(send(0).await, None, "a broker serves without a lease");
+        self.network.heal();
+        let broker = self.hosts[leader.place].broker().expect("it runs");
+        assert!(
+            self.wait_for(SILENCE, |_| broker.shard().has_lease_on_all())
+                .await
+        );
+        assert_eq!(send(1).await, None, "a batch overtakes a refused one");
+        assert_eq!([send(0).await, send(1).await], [Some(0), Some(1)]);
+    }
+
+    /// A restarted controller finds a deletion in its log, while one of two brokers is silent. Other names stay usable.
+    pub(super) async fn run_with_an_old_deletion(self: Rc<Self>) {
+        self.is_healed.set(true);
+        self.in_use()
+            .into_iter()
+            .for_each(|place| self.start(place));
+        sleep(BEGINNING).await;
+        let mut client = Client::new(&self, "operator");
+        admin::create_single(&mut client, "old").await;
+        admin::delete(&mut client, "old").await;
+        let controller = self.leader_of(METADATA).expect("there is one");
+        self.hosts[1 - controller]
+            .halted_until
+            .set(Instant::now() + 20 * SILENCE);
+        self.restart(controller);
+        let creating = admin::create_single(&mut client, "new");
+        let created = tokio::time::timeout(6 * SILENCE, creating).await;
+        created.expect("an old deletion keeps a topic from being created");
+    }
+
+    /// Three new brokers have found the cluster, which then does not answer. They must wait for it.
+    pub(super) async fn run_with_an_outage_while_brokers_join(self: Rc<Self>) {
+        self.begin_quietly(BEGINNING).await;
+        self.abort_clients();
+        let founders = self.in_use();
+        let newcomers = founders.len()..self.hosts.len();
+        // Without a controller, nobody is admitted.
+        founders[1..]
+            .iter()
+            .for_each(|place| self.stop(*place, Crash::Kill));
+        sleep(SILENCE).await;
+        for place in newcomers.clone() {
+            self.hosts[place].service.set(Service::InUse);
+            self.start(place);
+        }
+        sleep(SILENCE).await;
+        self.stop(founders[0], Crash::Kill);
+        sleep(SILENCE).await;
+        assert_eq!(self.brokers().count(), 0, "a second cluster is founded");
+        founders.iter().for_each(|place| self.start(*place));
+        let have_joined = |world: &Self| world.operator.image().broker_count() == newcomers.end;
+        assert!(self.wait_for(4 * SILENCE, have_joined).await);
+    }
+}

@@ -1,8 +1,8 @@
 //! The guards in the sources, each with the code that remains when it is left out.
 //!
 //! A guard's name says what it protects. The table does not contain:
-//! - guards that only keep the product responsive or cheap (pre-vote, back-off): nothing is lost
-//!   without them;
+//! - guards that only make the product quicker or cheaper (pre-vote, back-off): nothing is lost or
+//!   stalls without them;
 //! - guards that are redundant, and that exist because a reader expects them. A leader changes no
 //!   members before it has committed an entry of its term, although a change that may be committed
 //!   counts as in progress and joint majorities overlap. A follower checks that it has all entries
@@ -11,7 +11,7 @@
 
 use crate::simulation::Simulation;
 
-/// A check in the product that prevents a loss.
+/// A check in the product that prevents a loss or an outage.
 pub(crate) struct Guard {
     /// Its name on the command line.
     pub(crate) name: &'static str,
@@ -585,6 +585,94 @@ pub(crate) const GUARDS: &[Guard] = &[
         guard: "!is_removed && !is_same_batch(&last, &header, self.is_compacted)",
         without: "false",
         noticed_by: Simulation::MirrorRules,
+    },
+    Guard {
+        name: "retention-confirmed",
+        loses: "a leader deletes records under a retention limit that has been lifted",
+        file: "broker/src/upkeep/retention.rs",
+        guard: "!confirm_metadata(shard).await",
+        without: "false",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "start-in-log",
+        loses: "deleted records return with a leader that has missed their deletion",
+        file: "broker/data-plane/src/shard/log_starts.rs",
+        guard: "shard.image().level() >= LOG_STARTS_LEVEL",
+        without: "false",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "lease",
+        loses: "a broker that has missed the deletion of a topic goes on serving it",
+        file: "broker/data-plane/src/shard/lease.rs",
+        guard: "self.is_lease_valid() && !self.lease.deleted.borrow().contains(&topic)",
+        without: "true",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "follower-memory",
+        loses: "a follower whose disk is full or hangs keeps all new records in its heap",
+        file: "broker/data-plane/src/shard/flow.rs",
+        guard: "has_room && partition.driver().keeps_up()",
+        without: "true",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "leader-memory",
+        loses: "a leader whose disk hangs keeps all new records in its heap, and other clients wait",
+        file: "broker/data-plane/src/shard/flow.rs",
+        guard: "self.net.budget.is_half_used() && self.keeps_clients_waiting(partition)",
+        without: "false",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "disk-probe",
+        loses: "leaders hand over to brokers whose disks are just as slow",
+        file: "broker/data-plane/src/shard/disk_probes.rs",
+        guard: "self.quick.borrow().contains(&broker)",
+        without: "true",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "election-patience",
+        loses: "with slow disks, each election is ended by the next one",
+        file: "cluster/replication/src/replica.rs",
+        guard: "self.patience.tick()",
+        without: "false",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "credit",
+        loses: "a busy topic stalls all others on a narrow link",
+        file: "broker/data-plane/src/shard/flow.rs",
+        guard: "group == METADATA_GROUP)",
+        without: "true)",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "slow-link-alarm",
+        loses: "health passes while records time out behind a narrow link",
+        file: "broker/maintenance/src/operations/alarms.rs",
+        guard: "texts\n        .into_values()",
+        without: "texts\n        .into_values().take(0)",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "last-resort-placement",
+        loses: "no topic can be created while a broker only follows",
+        file: "cluster/metadata/src/controller.rs",
+        guard: "!placement.fits(factor)",
+        without: "false",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "deletion-ignores-slow-followers",
+        loses: "DeleteRecords times out because the disk of one follower hangs",
+        file: "broker/data-plane/src/shard/log_starts.rs",
+        guard: "tokio::time::timeout(READERS_TIME_MAX, informing)",
+        without: "tokio::time::timeout(DELETION_TIME_MAX, informing)",
+        noticed_by: Simulation::Swarm,
     },
 ];
 

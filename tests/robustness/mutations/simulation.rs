@@ -18,6 +18,8 @@ pub(crate) enum Simulation {
     OneBroker,
     /// Whole clusters, with metadata, groups, transactions and their clients: `tests/simulation/whole`.
     Whole,
+    /// Whole clusters with random features and commands, and the kept plans: `tests/simulation/whole/swarm.rs`.
+    Swarm,
     /// Whole clusters whose brokers join, drain, get lost and are removed:
     /// `tests/simulation/whole/operator.rs`.
     Operated,
@@ -47,9 +49,12 @@ impl Simulation {
     fn target(self) -> &'static [&'static str] {
         match self {
             Self::Replicas | Self::Scripts => &["--workspace", "--test", "replica"],
-            Self::Brokers | Self::OneBroker | Self::Whole | Self::Operated | Self::Mirrors => {
-                &["--workspace", "--test", "simulation"]
-            }
+            Self::Brokers
+            | Self::OneBroker
+            | Self::Whole
+            | Self::Swarm
+            | Self::Operated
+            | Self::Mirrors => &["--workspace", "--test", "simulation"],
             Self::Cuts | Self::Markers => &["--package", "klamm-storage", "--lib"],
             Self::MirrorRules => &["--package", "klamm-mirror", "--lib"],
             Self::Coordinator => &["--workspace", "--test", "coordinator"],
@@ -62,7 +67,7 @@ impl Simulation {
             Self::Replicas => Some("KLAMM_GROUP_SEEDS"),
             Self::Brokers => Some("KLAMM_CLUSTER_SEEDS"),
             Self::OneBroker => Some("KLAMM_SEEDS"),
-            Self::Whole | Self::Operated | Self::Mirrors => Some("KLAMM_WHOLE_SEEDS"),
+            Self::Whole | Self::Swarm | Self::Operated | Self::Mirrors => Some("KLAMM_WHOLE_SEEDS"),
             Self::Cuts | Self::Scripts | Self::Markers | Self::Coordinator | Self::MirrorRules => {
                 None
             }
@@ -82,6 +87,7 @@ impl Simulation {
             Self::Brokers => &["cluster::acknowledged_records"],
             Self::OneBroker => &["no_acknowledged_record_is_lost"],
             Self::Whole => &["whole::clients_see_no_anomaly"],
+            Self::Swarm => &["whole::worker::kept_plans", "whole::the_swarm"],
             Self::Operated => &["whole::brokers_join_drain_and_leave"],
             Self::Mirrors => &["whole::a_mirror"],
             Self::Cuts => &["log::tests::cuts"],

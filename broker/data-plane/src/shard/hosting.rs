@@ -112,7 +112,22 @@ pub fn open_new<'a>(
             MetadataRecord::Partition { topic, index, .. } => Some((*topic, *index)),
             _ => None,
         });
-        open(shard, wanted(shard, image, new)).await
+        let mut wanted = wanted(shard, image, new);
+        // These records may also delete an earlier topic with the same name. That has to be closed first.
+        let is_name_taken = |partition: &mut PartitionToOpen| {
+            let topics = shard.topics.borrow();
+            let open = topics.by_name(partition.id.topic.as_str());
+            open.is_some_and(|open| open.id != partition.topic_id)
+        };
+        let postponed = wanted.extract_if(.., is_name_taken).count();
+        if postponed > 0 {
+            tracing::debug!(
+                postponed,
+                "partitions are opened after their predecessors are closed"
+            );
+            shard.hosting.note_unopened(postponed);
+        }
+        open(shard, wanted).await
     })
 }
 

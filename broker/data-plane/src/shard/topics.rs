@@ -66,6 +66,11 @@ impl Topics {
                 id: partition.topic_id(),
                 partitions: Vec::new(),
             });
+        assert_eq!(
+            topic.id,
+            partition.topic_id(),
+            "a name has one topic at a time"
+        );
         self.names.insert(partition.topic_id(), id.topic.clone());
         let PartitionIndex(index) = id.partition;
         let index = usize::try_from(index).expect("partitions are numbered from 0");

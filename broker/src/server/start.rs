@@ -29,6 +29,7 @@ use klamm_data_plane::partition::holders::{Holders, metadata_replica};
 use klamm_data_plane::peer::encryption::Encryption;
 use klamm_data_plane::peer::{Address, Introduction, Peers};
 use klamm_data_plane::shard::disks::Disks;
+use klamm_data_plane::shard::leadership;
 use klamm_data_plane::shard::{Shard, ShardParts, clocks, hosting};
 use klamm_data_plane::tasks;
 use klamm_data_plane::writer::Writer;
@@ -43,6 +44,7 @@ use klamm_replication::Members;
 use klamm_settings::logging::LogControl;
 use klamm_settings::{BrokerConfig, PeerSecurity};
 use klamm_storage::FirstLog;
+use klamm_storage::LogDirError;
 use klamm_supervisor::push::PushSupervisor;
 use klamm_supervisor::replays::Replays;
 
@@ -245,12 +247,26 @@ impl StartedBroker {
         let broker = &self.broker;
         registering::join_cluster(broker, &self.known_peers).await?;
         health.enter(Phase::Starting);
-        clocks::compare(broker.shard.clone()).await;
-        open_partitions(&broker.shard).await;
+        tokio::select! {
+            biased;
+            opened = self.open_disks() => opened?,
+            never = leadership::avoid_being_controller(&broker.shard) => match never {},
+        }
         broker.handle_events(&mut Vec::new());
         broker.mover.resume();
         lost_cluster::check(&broker.recovery).await;
         old_disks::check(&broker.recovery).await;
+        Ok(())
+    }
+
+    /// The steps of the start that wait for the disks.
+    async fn open_disks(&self) -> Result<(), LogDirError> {
+        let shard = &self.broker.shard;
+        if !shard.hosting.is_unregistered() {
+            self.broker.older_copy.conclude().await?;
+        }
+        clocks::compare(shard.clone()).await;
+        open_partitions(shard).await;
         Ok(())
     }
 }

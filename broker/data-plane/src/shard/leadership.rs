@@ -1,6 +1,7 @@
 //! Hands the leadership of partitions over to other brokers.
 
 use std::cmp::Reverse;
+use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -43,6 +44,34 @@ pub fn hand_over_all(shard: &Rc<Shard>) -> usize {
         shard.hand_over(partition.group(), *successor);
     }
     transferable.len()
+}
+
+/// Lets another broker be the controller, for as long as this is polled. A broker that is opening its partitions applies
+/// no changes, and that takes long after a crash, or for ever if a disk hangs.
+pub async fn avoid_being_controller(shard: &Rc<Shard>) -> Infallible {
+    /// Longer than an ordinary start takes.
+    const PATIENCE: Duration = Duration::from_secs(5);
+    loop {
+        tokio::time::sleep(PATIENCE).await;
+        let metadata = shard.metadata();
+        let Some(successor) = best_successor(shard, &shard.newcomers(), metadata) else {
+            continue;
+        };
+        tracing::info!(
+            "this broker is still opening its partitions, so another one becomes the controller"
+        );
+        if metadata.driver().is_blocked() {
+            resign(shard, metadata);
+        } else {
+            shard.hand_over(metadata.group(), successor);
+        }
+    }
+}
+
+fn resign(shard: &Rc<Shard>, partition: &Rc<Partition>) {
+    let now = shard.clock.now();
+    partition.drive(|driver, outcomes| driver.resign(now, outcomes));
+    shard.handle_pending(partition);
 }
 
 /// The number of partitions led here that another broker could lead.
@@ -118,9 +147,7 @@ pub(crate) fn step_down(
     let is_overdue = hangs && has_caught_up && shard.disks.longest_wait() >= HANDOVER_TIME_MAX;
     // A duty alone is not worth the pause of an election.
     if is_overdue || is_blocked && own.unfitness.is_some() {
-        let now = shard.clock.now();
-        partition.drive(|driver, outcomes| driver.resign(now, outcomes));
-        shard.handle_pending(partition);
+        resign(shard, partition);
         return true;
     }
     has_caught_up && shard.hand_over(group, successor)

@@ -48,9 +48,6 @@ pub(super) async fn join_cluster(
     for other in shard.image().brokers() {
         follow::connect_to(shard, other.id);
     }
-    if !shard.hosting.is_unregistered() {
-        older_copy.conclude().await.map_err(LogDirError::from)?;
-    }
     Ok(())
 }
 

@@ -103,6 +103,11 @@ impl Observer {
             "{}: {id} hides records again",
             place + 1
         );
+        // Retention may delete the records of an earlier leader at the moment at which they become visible.
+        if driver.log_start_offset() > Offset::ZERO && world.rules.compacts {
+            let mut oracle = world.oracle.borrow_mut();
+            oracle.shows_compacted(group, driver.log_start_offset().min(visible));
+        }
         let from = seen.shown.max(driver.log_start_offset());
         let shown = visible.min(end);
         if shown > from

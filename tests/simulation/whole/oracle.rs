@@ -25,6 +25,8 @@ struct ShownBatches {
     /// The checksum of each batch, including its offset and leader epoch.
     batches: BTreeMap<Offset, u32>,
     end: Offset,
+    /// Batches before this offset may have been removed before any replica has shown them.
+    unseen_end: Offset,
 }
 
 impl Oracle {
@@ -43,6 +45,7 @@ impl Oracle {
         let log = self.shown.entry(group).or_insert_with(|| ShownBatches {
             batches: BTreeMap::new(),
             end: Offset::ZERO,
+            unseen_end: Offset::ZERO,
         });
         for batch in batches {
             let offset = batch.base_offset();
@@ -51,18 +54,23 @@ impl Oracle {
                 log.end = batch.next_offset();
                 log.batches.insert(offset, checksum);
             }
+            if offset < log.unseen_end {
+                log.batches.entry(offset).or_insert(checksum);
+            }
             let first = log.batches.get(&offset);
             let first = first.expect("visible offsets have no gaps");
             assert_eq!(*first, checksum, "two batches are shown at {offset}");
         }
     }
 
-    /// Records that a replica shows all offsets before `end`, of which compaction may have removed some.
+    /// Records that a replica shows all offsets before `end`, of which compaction or retention may have removed some.
     pub(super) fn shows_compacted(&mut self, group: Group, end: Offset) {
         self.shows(group, &[]);
-        self.shown
-            .entry(group)
-            .and_modify(|log| log.end = log.end.max(end));
+        let log = self.shown.get_mut(&group).expect("it was just added");
+        if end > log.end {
+            log.end = end;
+            log.unseen_end = end;
+        }
     }
 
     /// The latest epoch in which a group has had a leader.

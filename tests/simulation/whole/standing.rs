@@ -78,6 +78,13 @@ impl World {
         })
     }
 
+    /// Whether each replica has all records that were ever visible.
+    pub(super) fn have_replicas_caught_up(&self) -> bool {
+        let oracle = self.oracle.borrow();
+        self.replicas()
+            .all(|(_, replica)| replica.driver().log_end_offset() >= oracle.end_of(replica.group()))
+    }
+
     /// Whether a reassignment is in progress.
     pub(super) fn reassigns(&self) -> bool {
         let image = self.operator.image();

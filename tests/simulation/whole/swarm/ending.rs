@@ -43,6 +43,10 @@ impl Swarm {
         if self.plan.has(Feature::Registry) {
             self.check_schemas().await;
         }
+        // The log of a flood takes longer to copy than other scenarios allow.
+        world
+            .wait_for(PATIENCE, World::have_replicas_caught_up)
+            .await;
         let result = world.clone().settle().await;
         world.await_health(PATIENCE).await;
         self.check_nothing_is_left().await;
@@ -115,6 +119,10 @@ impl Swarm {
         for index in topic.partition_indexes() {
             // Compaction during a scan can look like a revived record, so only a lasting problem counts.
             while let Err(problem) = self.check_partition(&mut client, name, index.0).await {
+                // A request with an unknown result may delete the topic even now.
+                if world.operator.image().topic_by_id(topic.id).is_none() {
+                    return;
+                }
                 assert!(Instant::now() < deadline, "{problem}: {name}-{}", index.0);
                 sleep(4 * PAUSE).await;
             }

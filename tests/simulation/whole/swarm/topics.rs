@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use super::super::clients::{Client, error, text, topic_name};
 use super::super::copying::{LOG_DIRS, moving_to};
+use super::super::standing::METADATA;
 use super::Swarm;
 use super::model::Target;
 use super::plan::{Feature, Step};
@@ -408,12 +409,14 @@ impl Swarm {
     ) -> Option<R::Response> {
         let mut client = Client::new(&self.world, "operator");
         let begun = Instant::now();
+        let is_forwarded = self.world.leader_of(METADATA) != Some(place);
         client.send(place, version, request);
         let response = client.receive::<R>(place, version, RESPONSE_TIME).await;
         let troubles = &self.troubles;
         let excuses = [&troubles.impaired[place], &troubles.slowed, &troubles.stuck];
-        // Without a majority, a request that names no timeout waits for the changes before it.
-        let may_wait = R::KEY == IncrementalAlterConfigsRequest::KEY
+        // Without a majority, a request that names no timeout waits for the changes before it. So does each request
+        // that is forwarded on the same connection.
+        let may_wait = (R::KEY == IncrementalAlterConfigsRequest::KEY || is_forwarded)
             && troubles.majority_works_since() > Some(begun);
         assert!(
             begun.elapsed() < RESPONSE_TIME

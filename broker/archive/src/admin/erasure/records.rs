@@ -211,6 +211,7 @@ impl<'a> RecordSearch<'a> {
 
     /// Erases the records that [`search`](Self::search) has found from the disks and the archive.
     pub(super) async fn erase(&mut self) -> Result<(), ErasureError> {
+        self.share_log_start().await?;
         let Some(&last) = self.offsets.last() else {
             return Ok(());
         };
@@ -251,6 +252,18 @@ impl<'a> RecordSearch<'a> {
         //    compaction, an erasure does not wait for the delete delay.
         let unused = reviser.finish(written).await?;
         Ok(removing::delete(self.archive, unused).await?)
+    }
+
+    /// Makes the followers delete what this replica has dropped alone, because its disk was short of space or damaged.
+    /// Their disks are not searched, so they must not have more records than this one.
+    async fn share_log_start(&self) -> Result<(), ErasureError> {
+        let start = self.partition.driver().log_start_offset();
+        if start <= self.partition.driver().agreed_log_start() {
+            return Ok(());
+        }
+        let shard = &self.archiver.shard;
+        let deleted = log_starts::delete_before(shard, self.partition, start, DeletedOn::AllInSync);
+        deleted.await.map_err(ErasureError::Disks)
     }
 
     /// Fails if the log begins earlier than the archive. Deleting its segments would lose those records.

@@ -431,7 +431,7 @@ const ARCHIVE_PARTS: &[&str] = &[
     "damage. recreated_topic. credentials. folders. finalizing. switching. compacted. applications.",
     "releases. openapi. generated_requests.",
     "iceberg. glue. recovered_table. rebuild. glue_schemas. glue_serializers.",
-    "erasure. erasure_beside_engine.",
+    "erasure. erasure_beside_engine. deleted_records.",
 ];
 
 const ARCHIVE_IN_PYTHON: &str = "python3 tests/archive directory. releases. openapi. \

@@ -6,6 +6,7 @@
 //! stopped process left behind.
 
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 
 use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::tasks;
@@ -171,7 +172,8 @@ pub(crate) async fn delete(archive: &OpenArchive, keys: Vec<ObjectKey>) -> Resul
     deleted.await
 }
 
-/// Deletes objects once no reader can be using them.
+/// Deletes objects once no reader can be using them. If the replica has gone by then, they are left to the daily search
+/// for unused objects.
 pub(crate) fn delete_later(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
@@ -182,8 +184,13 @@ pub(crate) fn delete_later(
     }
     let archiver = archiver.clone();
     let id = partition.id().clone();
+    let is_gone = partition.gone();
     tasks::spawn(async move {
         tokio::time::sleep(archiver.shard.config().archive.delete_delay).await;
+        // The manifest of a deleted topic may still list the objects, and `undelete` would rely on it.
+        if is_gone.load(Ordering::Relaxed) {
+            return;
+        }
         let Some(archive) = archiver.opened() else {
             return;
         };

@@ -11,6 +11,8 @@
 //!
 //! If most brokers are down, the rest should go on. So it is also enough if *all* brokers have answered that do not
 //! refuse connections. A refusal alone proves too little, because a firewall can send it.
+//!
+//! Drained brokers do not count. They serve no topic, and a cluster that scales down may switch most of its machines off.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +21,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut};
 use futures_util::future::LocalBoxFuture;
+use klamm_metadata::MetadataImage;
 use klamm_model::{BrokerId, Instant, Offset, TopicId};
 
 use super::{Shard, links};
@@ -79,7 +82,8 @@ impl Shard {
         self.is_lease_valid() && self.lease.deleted.borrow().is_empty()
     }
 
-    fn is_lease_valid(&self) -> bool {
+    /// Whether enough brokers answer. If not, this one serves no topic.
+    pub fn is_lease_valid(&self) -> bool {
         // Not a flag that a timer sets: after a pause of the process, requests could be handled before the timer.
         self.lease
             .expires
@@ -106,14 +110,15 @@ impl Shard {
             let answer = answers.get(broker);
             answer.map_or(Instant::START, |answer| answer.asked_at + LEASE_TIME)
         };
-        let ids = image.brokers().map(|broker| broker.id);
-        let others = Vec::from_iter(ids.filter(|id| *id != self.node_id));
+        let mut others = undrained_brokers(&image);
+        others.retain(|id| *id != self.node_id);
+        let broker_count = others.len() + 1;
         let mut expiries = Vec::from_iter(others.iter().map(expiry_of));
         expiries.sort_unstable_by(|earlier, later| later.cmp(earlier));
         let running = others.iter().filter(|id| !self.peers.is_down(**id));
         let by_all_running = running.map(expiry_of).min();
-        let by_half = || expiries[image.broker_count().div_ceil(2) - 2];
-        let is_half_alone = image.broker_count() <= 2;
+        let by_half = || expiries[broker_count.div_ceil(2) - 2];
+        let is_half_alone = broker_count <= 2;
         lease.expires.set(match by_all_running {
             _ if is_half_alone => None,
             Some(by_all_running) => Some(by_all_running.max(by_half())),
@@ -251,12 +256,14 @@ pub fn await_known(shard: &Rc<Shard>, end: Offset) -> LocalBoxFuture<'_, bool> {
         loop {
             let image = shard.image();
             let now = shard.clock.now();
-            let others = Vec::from_iter(image.brokers().filter(|broker| !knows(broker.id)));
-            if others.iter().all(|broker| is_surely_down(shard, broker.id)) {
+            let mut uninformed = image.brokers().filter(|broker| !knows(broker.id));
+            if uninformed.all(|broker| is_surely_down(shard, broker.id)) {
                 return true;
             }
-            let is_enough = 2 * others.len() < image.broker_count()
-                || others.iter().all(|broker| shard.peers.is_down(broker.id));
+            let counted = undrained_brokers(&image);
+            let missing = Vec::from_iter(counted.iter().filter(|id| !knows(**id)));
+            let is_enough = 2 * missing.len() < counted.len()
+                || missing.iter().all(|id| shard.peers.is_down(**id));
             if is_enough && !std::mem::replace(&mut has_majority, true) {
                 deadline = now + LEASE_TIME + MARGIN;
             }
@@ -278,4 +285,14 @@ fn is_surely_down(shard: &Shard, broker: BrokerId) -> bool {
     shard.peers.is_down(broker)
         && unreached >= links::DETECTION_TIME
         && !shard.is_presumed_running(broker)
+}
+
+fn undrained_brokers(image: &MetadataImage) -> Vec<BrokerId> {
+    let has_replica = |id: BrokerId| {
+        let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
+        partitions.any(|partition| partition.replica_on(id).is_some())
+    };
+    let ids = image.brokers().map(|broker| broker.id);
+    ids.filter(|id| !image.duty(*id).drains() || has_replica(*id))
+        .collect()
 }

@@ -18,6 +18,7 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
     let alarms = [
         recovery(shard),
         withheld(shard),
+        lease(shard),
         archive(operations),
         relay(shard),
         clock(shard),
@@ -64,6 +65,11 @@ fn withdrawal(cause: Cause) -> Option<Alarm> {
         // `clock` reports this, with or without a withdrawal.
         Cause::Clock => return None,
     })
+}
+
+fn lease(shard: &Shard) -> Option<Alarm> {
+    let text = "no topic is served, because most brokers are silent: start them, or `klamm cluster remove` those that are gone for good";
+    (!shard.is_lease_valid()).then(|| problem(Code::Network, text.to_owned()))
 }
 
 /// One alarm for each broker to which the link is saturated or slow.

@@ -398,11 +398,6 @@ impl Partition {
         rolled
     }
 
-    /// When the oldest batch of a client has arrived that is not acknowledged yet.
-    pub(crate) fn oldest_waiting_append(&self) -> Option<Instant> {
-        self.acks.oldest_arrival()
-    }
-
     /// Passes the time to the replica, which then does everything that is due.
     pub(crate) fn tick(&self, now: Instant) {
         self.drive(|driver, outcomes| driver.tick(now, outcomes));

@@ -81,7 +81,7 @@ pub(crate) fn handle(call: Call, request: ProduceRequest) {
     if acks == Some(Acks::Zero) {
         call.exempt_time();
     }
-    let pending = PendingProduce::new(&request, call.arrived());
+    let pending = PendingProduce::new(&request);
     let is_bulk = validation::is_bulk(&request) && call.broker.shard.net.workers.exist();
     let mut batches = look_up(&call, request.topics);
     if schemas::are_checked(&batches) {
@@ -193,7 +193,7 @@ fn stage(
 
 /// Sends the same error for every partition.
 fn refuse(call: Call, request: &ProduceRequest, error: ErrorCode) {
-    let pending = PendingProduce::new(request, call.arrived());
+    let pending = PendingProduce::new(request);
     for part in 0..request.partition_count() {
         pending.refused(part, PartitionReply::error(error));
     }

@@ -51,8 +51,9 @@ impl RequestBudget {
         self.used_bytes.get() >= self.limit_bytes
     }
 
+    /// Whether producers should get only one request at a time.
     #[inline]
-    pub(crate) fn is_half_used(&self) -> bool {
+    pub fn is_half_used(&self) -> bool {
         self.used_bytes.get() >= self.limit_bytes / 2
     }
 

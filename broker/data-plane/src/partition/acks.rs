@@ -4,18 +4,13 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use klamm_model::{Instant, LogIndex, Offset};
+use klamm_model::{LogIndex, Offset};
 use klamm_protocol::ErrorCode;
 
 /// Receives the result of an append.
 pub trait AckTarget {
     /// Called once for each append. `part` is the number that the target gave to the append.
     fn acknowledged(self: Rc<Self>, part: usize, result: Result<(), ErrorCode>);
-
-    /// When the request of a client has arrived; `None` for the broker's own appends.
-    fn arrived(&self) -> Option<Instant> {
-        None
-    }
 }
 
 /// All waiting appends of a partition.
@@ -59,16 +54,6 @@ impl Acks {
             AckPoint::Held(entry) => self.until_held.answer(entry, Ok(())),
             AckPoint::Synced(end) => self.until_synced.answer(end, Ok(())),
         }
-    }
-
-    /// When the oldest append of a client has arrived. It counts even if its request has timed out.
-    pub(crate) fn oldest_arrival(&self) -> Option<Instant> {
-        let arrivals = [
-            self.until_written.borrow().first_arrival(),
-            self.until_visible.borrow().first_arrival(),
-            self.until_held.borrow().first_arrival(),
-        ];
-        arrivals.into_iter().flatten().min()
     }
 
     /// The first entry that still has to be written by enough replicas.
@@ -134,10 +119,6 @@ impl<P: Copy + Ord> AckQueue<P> {
                 part,
             },
         );
-    }
-
-    fn first_arrival(&self) -> Option<Instant> {
-        self.entries.iter().find_map(|entry| entry.target.arrived())
     }
 
     fn pop_reached(&mut self, watermark: P) -> Option<Entry<P>> {

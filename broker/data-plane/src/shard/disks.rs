@@ -120,6 +120,11 @@ impl Disks {
         hanging.map(|state| state.path.as_path())
     }
 
+    /// Whether a call to a log directory's disk hangs at this moment.
+    pub(super) fn is_unresponsive(&self, directory: usize) -> bool {
+        self.states[directory].call_ticks.get() >= SHORT_CALL_TICKS_MAX
+    }
+
     /// For how long the oldest write, read or fsync of a log has been running, on any disk.
     pub(super) fn longest_wait(&self) -> Duration {
         let ticks = self.states.iter().map(|state| state.call_ticks.get());

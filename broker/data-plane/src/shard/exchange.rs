@@ -220,7 +220,9 @@ impl Shard {
         let has_records = entries
             .iter()
             .any(|entry| matches!(entry, LogEntry::Records(_)));
-        if has_records && !self.has_room_for_entries(&partition) {
+        if has_records && !self.has_room_for_entries(&partition)
+            || self.could_block_on(&partition, &entries)
+        {
             return;
         }
         let now = self.clock.now();

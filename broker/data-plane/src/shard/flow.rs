@@ -5,15 +5,13 @@
 //! replicas on other disks, so it holds no credit back. Its replicas drop further appends instead, as a network may, and
 //! catch up later.
 //!
-//! Producers are slowed down by the memory for requests, which all clients share. A partition that is
-//! [overloaded](Shard::is_overloaded) therefore refuses batches before they can use it up.
+//! A leader's batches count against the memory for requests, but stay in memory after their requests have timed out. So
+//! a leader [refuses](Shard::has_room_for_batches) further ones if its disk has taken none for that long.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 
-use klamm_metadata::RelayMode;
 use klamm_model::BrokerId;
 use klamm_model::raft::LogEntry;
 use klamm_partition::OutgoingMessage;
@@ -24,11 +22,6 @@ use crate::partition::Partition;
 use crate::partition::holders::METADATA_GROUP;
 use crate::peer::incoming::IncomingConnection;
 use crate::peer::wire::ReturnedCredit;
-
-/// How long appends may wait before their partition counts as overloaded.
-const WAIT_MAX: Duration = Duration::from_secs(2);
-/// The same for appends that wait for the relay. Longer than the highest `klamm.relay.timeout.ms`.
-const RELAYED_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// The receiving side. Of its memory, a half is for the credit of all leaders, and a quarter for entries that wait for a
 /// disk when credit is returned. The rest is for batches that exceed their leader's credit.
@@ -54,20 +47,12 @@ impl Flow {
 // ---- Leaders ----
 
 impl Shard {
-    /// Whether a partition should refuse further batches, because its earlier ones keep waiting for a disk or a link, and
-    /// half of the memory for requests is in use.
+    /// Whether a leader may keep more batches in memory. Requests that are still waiting cannot reach this limit alone:
+    /// [unwritten entries](Self::charge_unwritten_entries) leave them only half of their memory.
     #[inline]
-    pub fn is_overloaded(&self, partition: &Partition) -> bool {
-        self.net.budget.is_half_used() && self.keeps_clients_waiting(partition)
-    }
-
-    fn keeps_clients_waiting(&self, partition: &Partition) -> bool {
-        let wait_max = match partition.relay_mode() {
-            RelayMode::All => RELAYED_WAIT_MAX,
-            _ => WAIT_MAX,
-        };
-        let oldest = partition.oldest_waiting_append();
-        oldest.is_some_and(|arrived| self.clock.now().since(arrived) >= wait_max)
+    pub fn has_room_for_batches(&self, partition: &Partition) -> bool {
+        let of_requests = self.net.budget.limit_bytes() as u64;
+        partition.writer().unwritten_bytes() <= of_requests.max(4 * self.flow.unwritten_bytes_max)
     }
 
     /// Queues a message for the connection to a broker. An append is cut to the credit, and the replica sends the rest
@@ -182,6 +167,22 @@ impl Shard {
         has_room && partition.driver().keeps_up()
     }
 
+    /// Whether these entries may replace others while the disk does not respond. A truncation syncs the disk on this
+    /// thread, so the whole broker would stop. A leader that has resigned because of its disk is likely to need one.
+    #[inline]
+    pub(super) fn could_block_on(&self, partition: &Partition, entries: &[LogEntry]) -> bool {
+        let overlaps = |first: &LogEntry| first.index() <= partition.driver().last_accepted_index();
+        let is_unresponsive = || {
+            let directory = self.log_dirs.written_by(partition.writer());
+            directory.is_some_and(|directory| self.disks.is_unresponsive(directory))
+        };
+        let could_block = entries.first().is_some_and(overlaps) && is_unresponsive();
+        if could_block {
+            tracing::debug!(partition = %partition.id(), "a truncation waits until the disk responds");
+        }
+        could_block
+    }
+
     /// Call when a leader asks for its credit. It is returned after the next turn's writes, together with their replies.
     pub fn take_credit_question(&self, connection: &IncomingConnection, sent_bytes: u64) {
         connection.owe_credit(sent_bytes);
@@ -213,7 +214,7 @@ impl Shard {
     /// Counts unwritten entries against the budget for requests. Entries that wait for less than a tick do not matter.
     pub(super) fn charge_unwritten_entries(&self) {
         if self.disks.is_any_stuck() {
-            // A leader's batches count as requests, but stay in memory after these have timed out.
+            // Otherwise only followers count them.
             let topics = self.topics.borrow();
             topics
                 .partitions()
@@ -224,7 +225,7 @@ impl Shard {
             .writers()
             .map(|writer| writer.unwritten_bytes())
             .sum::<u64>() as usize;
-        // More could stop the reading of all requests for as long as a disk hangs. Half makes its partitions refuse.
+        // More could stop the reading of all requests for as long as a disk hangs.
         let bytes = bytes.min(self.net.budget.limit_bytes().div_ceil(2));
         let before = self.flow.charged_bytes.replace(bytes);
         if bytes != before {

@@ -49,8 +49,7 @@ pub(super) struct Admission {
 const NO_ROOM: &str =
     "the broker's disk is nearly full of records that are not archived yet: try again later";
 
-const OVERLOADED: &str =
-    "the partition's disks or links cannot keep up with its producers: try again later";
+const DISK_HANGS: &str = "the broker's disk does not respond: try again later";
 
 fn refused_at_staging(partition: &Partition, error: &StageError) -> PartitionReply {
     refused_by_log(partition, errors::of_stage(error), error.to_string())
@@ -280,7 +279,7 @@ impl Admission {
         led.map_err(|error| refused_at_staging(partition, &error))?;
         let config = partition.config();
         self.check_replicas(partition)?;
-        self.check_load(partition)?;
+        self.check_memory(partition)?;
         self.check_room(partition, &config)?;
         let validated = self
             .validate(records, verdict, &config)
@@ -372,16 +371,16 @@ impl Admission {
         }
     }
 
-    /// Checks that the batch will not take memory from the clients of other partitions, only to wait.
-    fn check_load(&self, partition: &Partition) -> Result<(), PartitionReply> {
-        if !self.broker.shard.is_overloaded(partition) {
+    /// Checks that not too many batches wait for a hanging disk. A producer without acknowledgements would never repeat
+    /// its batch, and need not be refused: its requests do not time out.
+    fn check_memory(&self, partition: &Partition) -> Result<(), PartitionReply> {
+        if self.broker.shard.has_room_for_batches(partition) || self.acks == Acks::Zero {
             return Ok(());
         }
-        tracing::debug!(partition = %partition.id(), "an overloaded partition refuses a batch");
-        // All clients retry after this error, and know that nothing was appended.
+        tracing::debug!(partition = %partition.id(), "a batch is refused: too many wait for the disk");
         Err(PartitionReply {
-            message: Some(OVERLOADED.to_owned()),
-            ..PartitionReply::error(ErrorCode::NotEnoughReplicas)
+            message: Some(DISK_HANGS.to_owned()),
+            ..PartitionReply::error(ErrorCode::KafkaStorageError)
         })
     }
 

@@ -4,10 +4,11 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_data_plane::net::connection::Hold;
 use klamm_data_plane::partition::acks::AckTarget;
 use klamm_data_plane::purgatory::{DelayedRequest, Ticket};
 use klamm_data_plane::tasks;
-use klamm_model::{Instant, Offset, PartitionIndex, Timestamp, TopicId};
+use klamm_model::{Offset, PartitionIndex, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic};
 
@@ -70,16 +71,17 @@ pub(super) struct PendingProduce {
     /// `acks=0`: the producer wants no response. Its batches still count as in flight until they
     /// are written.
     is_silent: bool,
-    arrived: Instant,
     topics: RefCell<Vec<ProducedTopic>>,
     parts: RefCell<Vec<Part>>,
     waiting: Cell<usize>,
     call: RefCell<Option<Call>>,
     ticket: Cell<Option<Ticket>>,
+    /// Keeps the later requests of the connection waiting until this one is answered.
+    hold: Cell<Option<Hold>>,
 }
 
 impl PendingProduce {
-    pub(super) fn new(request: &ProduceRequest, arrived: Instant) -> Rc<Self> {
+    pub(super) fn new(request: &ProduceRequest) -> Rc<Self> {
         let topics = request.topics.iter().map(|topic| ProducedTopic {
             name: topic.name.clone(),
             topic_id: topic.topic_id,
@@ -95,12 +97,12 @@ impl PendingProduce {
         }
         Rc::new(Self {
             is_silent: request.acks == 0,
-            arrived,
             topics: RefCell::new(topics.collect()),
             waiting: Cell::new(parts.len()),
             parts: RefCell::new(parts),
             call: RefCell::new(None),
             ticket: Cell::new(None),
+            hold: Cell::new(None),
         })
     }
 
@@ -145,6 +147,12 @@ impl PendingProduce {
     /// Sends the response once all parts are done or the client's timeout has passed.
     pub(super) fn await_acknowledgement(self: Rc<Self>, call: Call, timeout_ms: i32) {
         let shard = call.broker.shard.clone();
+        let arrived = call.arrived();
+        // Otherwise a few producers whose batches wait for a slow link could take the memory that all clients share.
+        if shard.net.budget.is_half_used() {
+            tracing::debug!("a producer gets one request at a time");
+            self.hold.set(Some(call.slot.connection().hold()));
+        }
         self.call.replace(Some(call));
         if self.waiting.get() == 0 {
             return self.answer();
@@ -154,7 +162,7 @@ impl PendingProduce {
             return;
         }
         let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
-        let deadline = self.arrived + timeout;
+        let deadline = arrived + timeout;
         self.ticket
             .set(Some(shard.purgatory.insert(deadline, self.clone())));
     }
@@ -171,6 +179,7 @@ impl PendingProduce {
 
     fn answer(self: Rc<Self>) {
         let Some(call) = self.call.take() else { return };
+        drop(self.hold.take());
         if let Some(ticket) = self.ticket.take() {
             call.broker.shard.purgatory.remove(ticket);
         }
@@ -274,10 +283,6 @@ impl AckTarget for PendingProduce {
         if self.waiting.get() == 0 {
             self.answer();
         }
-    }
-
-    fn arrived(&self) -> Option<Instant> {
-        Some(self.arrived)
     }
 }
 

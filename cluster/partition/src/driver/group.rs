@@ -99,6 +99,13 @@ impl PartitionDriver {
         })
     }
 
+    /// The last entry that the replica has accepted, written or not.
+    pub fn last_accepted_index(&self) -> LogIndex {
+        self.replica
+            .get()
+            .map_or(LogIndex::ZERO, |replica| replica.last().index)
+    }
+
     /// Whether a follower should be given more entries. They would only use memory while its disk is full, or while
     /// very many wait for an fsync.
     pub fn keeps_up(&self) -> bool {

@@ -18,6 +18,7 @@ mod cluster;
 pub(super) mod drawing;
 mod ending;
 mod faults;
+mod flood;
 mod lone_faults;
 pub(super) mod model;
 pub(super) mod plan;

@@ -121,6 +121,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
 
     DAYS_PASS, Special 0, [OneOf("days", &["1", "3", "8"])], "" => let_days_pass;
     BREAK, Special 0, [Broker, OneOf("how", &["down", "isolated", "hanging"])], "" => break_for_good;
+    "switch-off-drained", Special 0, [For], "" => switch_off_drained;
     FLOOD, Special 0, [OneOf("rate", &["200000", "5000000", "5000000"]), OneOf("for", &["25000"]), OneOf("timeout", &["2000", "30000"])], "" => flood;
 };
 

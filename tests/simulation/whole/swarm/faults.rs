@@ -3,11 +3,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_data_plane::partition::Partition;
 use klamm_storage::Crash;
 use tokio::time::{Instant, sleep_until};
 
 use super::super::links::TimedFault;
 use super::super::relay_store::{self, Condition};
+use super::super::rules::broker_id;
+use super::super::standing::METADATA;
 use super::Swarm;
 use super::plan::Step;
 
@@ -61,6 +64,7 @@ impl Swarm {
 
     pub(super) async fn halt(&self, step: &Step) {
         // Not reportable: another fault may restart the process, which ends this one.
+        self.troubles.may_hide_others(self.until(step));
         let host = &self.world.hosts[self.impair(step)];
         host.halted_until
             .update(|earlier| earlier.max(self.until(step)));
@@ -91,6 +95,36 @@ impl Swarm {
 
     pub(super) async fn hand_over(&self, step: &Step) {
         self.world.hand_over(self.impair(step));
+    }
+
+    /// Brokers that hold nothing any more fall silent. The others have no excuse for noticing that.
+    pub(super) async fn switch_off_drained(&self, step: &Step) {
+        let world = &self.world;
+        let image = world.operator.image();
+        let is_drained = |place: &usize| {
+            let id = broker_id(*place);
+            let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
+            let votes = |(_, replica): (usize, Rc<Partition>)| {
+                replica.group() == METADATA
+                    && replica
+                        .driver()
+                        .members()
+                        .all_voters()
+                        .any(|voter| replica.broker_of(voter) == Some(id))
+            };
+            image.duty(id).drains()
+                && partitions.all(|partition| partition.replica_on(id).is_none())
+                && !world.replicas().any(votes)
+        };
+        let drained = Vec::from_iter(world.in_use().into_iter().filter(is_drained));
+        // Together they are one fault, like a broker that the others can do without.
+        if let Some(first) = drained.first() {
+            self.troubles.impaired[*first].extend(self.until(step));
+            tracing::debug!("the drained brokers are switched off");
+        }
+        for place in drained {
+            self.isolate_until(place, self.until(step));
+        }
     }
 
     // ---- The network ----

@@ -13,9 +13,6 @@ const RECOVERY: Duration = Duration::from_secs(15);
 /// Time until every broker has noticed a lasting fault. Clocks are compared only every ten seconds.
 const NOTICING: Duration = Duration::from_secs(15);
 
-/// Time until a broken link is noticed, after its ends have become reachable again.
-const NOTICING_AGAIN: Duration = Duration::from_secs(6);
-
 /// The end of the latest fault of one kind; `None` if there was none.
 #[derive(Default)]
 pub(super) struct Until(Cell<Option<Instant>>);
@@ -78,13 +75,18 @@ impl Troubles {
             .push(Instant::now() + NOTICING..until);
     }
 
+    /// Notes a fault that health need not report, and until whose end it may not notice other faults.
+    pub(super) fn may_hide_others(&self, until: Instant) {
+        self.reportable.borrow_mut().push(until..until);
+    }
+
     /// Whether health must have failed all the time since `begun`.
     pub(super) fn must_be_reported(&self, begun: Instant) -> bool {
         let periods = self.reportable.borrow();
         let now = Instant::now();
         // One fault can hide another.
         let has_just_ended =
-            |period: &Range<Instant>| period.end <= now && begun < period.end + NOTICING_AGAIN;
+            |period: &Range<Instant>| period.end <= now && begun < period.end + NOTICING;
         let lasts = |period: &Range<Instant>| period.contains(&begun) && period.contains(&now);
         periods.iter().any(lasts) && !periods.iter().any(has_just_ended)
     }

@@ -17,12 +17,11 @@ use klamm_data_plane::peer::Group;
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{BrokerId, PartitionIndex, RecordBatch, TopicId};
 use klamm_protocol::ErrorCode;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::sleep;
 
-use super::super::clients::{Client, admin, error, offsets, topic_name};
+use super::super::clients::{Client, error, offsets, topic_name};
 use super::super::rules::place_of;
 use super::model::{Content, contents};
-use super::plan::Step;
 use super::{NAMES, Swarm};
 
 const KEYS: u64 = 12;
@@ -70,6 +69,19 @@ pub(in super::super) async fn produce(
     batch: Bytes,
     limit: Duration,
 ) -> Option<i64> {
+    send_batch(client, name, leader, batch, limit);
+    await_acknowledgement(client, name, leader, limit)
+        .await?
+        .ok()
+}
+
+pub(super) fn send_batch(
+    client: &mut Client,
+    name: &str,
+    leader: Leader,
+    batch: Bytes,
+    limit: Duration,
+) {
     let partition = PartitionProduceData::default()
         .with_index(leader.group.partition.0)
         .with_records(Some(batch));
@@ -81,6 +93,15 @@ pub(in super::super) async fn produce(
         .with_timeout_ms(limit.as_millis() as i32)
         .with_topic_data(vec![topic]);
     client.send(leader.place, PRODUCE_VERSION, &request);
+}
+
+/// The offset of the oldest batch that has no response yet, or its error. `None` if there is no response.
+pub(super) async fn await_acknowledgement(
+    client: &mut Client,
+    name: &str,
+    leader: Leader,
+    limit: Duration,
+) -> Option<Result<i64, ErrorCode>> {
     let response = client
         .receive::<ProduceRequest>(leader.place, PRODUCE_VERSION, limit)
         .await?;
@@ -100,7 +121,7 @@ pub(in super::super) async fn produce(
             error.name()
         );
     }
-    error.is_none().then_some(result.base_offset)
+    Some(error.is_none().then_some(result.base_offset).ok_or(error))
 }
 
 impl Swarm {
@@ -118,45 +139,6 @@ impl Swarm {
                 commit(client, name).await
             });
         }
-    }
-
-    /// Offers more bytes to one partition than slow brokers and narrow links can take.
-    pub(super) async fn flood(self: &Rc<Self>, step: &Step) {
-        const TOPIC: &str = "flood";
-        const PRODUCERS: u64 = 20;
-        let world = &self.world;
-        let until = self.end().min(Instant::now() + step.time("for"));
-        let creating = async {
-            admin::create(&mut Client::new(world, TOPIC), (TOPIC, 1)).await;
-            admin::try_to_configure(world, TOPIC, "retention.bytes", "8000000").await
-        };
-        if timeout_at(until, creating).await.is_err() {
-            return;
-        }
-        let mut batch = BatchBuilder::new();
-        let bytes = step.number::<u64>("rate") / PRODUCERS;
-        batch.append(world.wall(), None, Some(&vec![0; bytes as usize]), &[]);
-        let batch = batch.build().to_bytes();
-        // Each batch has its own producer, so the load does not depend on the responses.
-        let timeout = step.time("timeout");
-        self.probes.flood_served.set(Some(Instant::now()));
-        while Instant::now() < until {
-            let mut client = Client::new(world, TOPIC);
-            let batch = batch.clone();
-            let swarm = self.clone();
-            world.spawn(async move {
-                let begun = Instant::now();
-                if let Some(leader) = locate(&mut client, TOPIC).await.pop()
-                    && produce(&mut client, TOPIC, leader, batch, timeout)
-                        .await
-                        .is_some()
-                {
-                    swarm.probes.note_flood_served(begun);
-                }
-            });
-            sleep(Duration::from_millis(1_000 / PRODUCERS)).await;
-        }
-        self.probes.flood_served.set(None);
     }
 }
 

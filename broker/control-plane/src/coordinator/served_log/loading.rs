@@ -112,9 +112,13 @@ impl<M: Machine> ServedLog<M> {
         }
         let (end, visible) = {
             let driver = self.partition.driver();
-            (driver.log_end_offset(), driver.high_watermark())
+            // A coordinator that has resigned in this epoch may have left records that still wait for the disk.
+            (driver.staged_offset(), driver.high_watermark())
         };
         if visible < end {
+            if visible >= self.partition.driver().log_end_offset() {
+                tracing::trace!(partition = %self.partition.id(), "a coordinator waits for unwritten records");
+            }
             return false;
         }
         let is_read = |progress: &mut Progress<M::Loader>| {

@@ -175,7 +175,7 @@ fn wanted_members(
         .iter()
         .any(|member| member.is_draining && is_voter(member));
     let voters = among(&|member| !member.is_draining)
-        .filter(|voters| !is_handover || can_take_over(voters, registered, voters_max))
+        .filter(|voters| !is_handover || can_take_over(current, voters, registered, voters_max))
         .or_else(|| among(&|member| !member.is_draining || is_voter(member)))?;
     let learners = registered.iter().map(|member| member.replica);
     let learners: Vec<_> = learners
@@ -186,13 +186,23 @@ fn wanted_members(
     (wanted != *current).then_some(wanted)
 }
 
-/// Whether these voters can do without those that are draining: a majority of them is healthy, and
-/// no broker that is about to catch up would complete their number.
-fn can_take_over(voters: &[ReplicaId], registered: &[VoterState<'_>], voters_max: usize) -> bool {
+/// Whether these voters can do without those that are draining: a majority of them is healthy,
+/// no broker that is about to catch up would complete their number, and they survive as many failures.
+fn can_take_over(
+    current: &Members,
+    voters: &[ReplicaId],
+    registered: &[VoterState<'_>],
+    voters_max: usize,
+) -> bool {
     let staying = || registered.iter().filter(|member| !member.is_draining);
     let healthy = staying().filter(|member| member.may_vote && voters.contains(&member.replica));
     let possible = odd(voters_max.min(staying().filter(|member| member.is_alive).count()));
-    healthy.count() > voters.len() / 2 && voters.len() >= possible
+    // The replacement is away. Two voters would need each other, whereas the draining one still covers a failure.
+    let is_weaker = voters.len().is_multiple_of(2)
+        && registered.iter().any(|member| {
+            member.is_draining && member.may_vote && current.voters.contains(&member.replica)
+        });
+    healthy.count() > voters.len() / 2 && voters.len() >= possible && !is_weaker
 }
 
 /// The voters among these brokers; `None` if none of them can vote yet.
@@ -414,8 +424,13 @@ mod tests {
         check(&[well(1), away(2), draining(3), well(4)], moved());
         check(&[well(1), well(2), draining(3), late(4)], None);
         check(&[well(1), away(2), draining(3), away(4)], None);
+        check(&[well(1), well(2), draining(3), away(4)], None);
+        let lost = VoterState {
+            is_draining: true,
+            ..away(3)
+        };
         let two = Some(members(&[1, 2], &[3, 4]));
-        check(&[well(1), well(2), draining(3), away(4)], two);
+        check(&[well(1), well(2), lost, away(4)], two);
         check(
             &[well(1), well(2), draining(3)],
             Some(members(&[1], &[2, 3])),

@@ -173,6 +173,8 @@ async fn archive_next_object(
                 .await
             }
             Step::Write => {
+                // A recovery looks for objects from the end of the manifest on, and would stop at a deletion's gap.
+                follow_start(archiver, archive, partition).await?;
                 is_written = write_planned(archiver, archive, partition).await?;
                 is_written
             }
@@ -184,13 +186,31 @@ async fn archive_next_object(
     if removing::is_due(archiver, partition) {
         removing::apply_retention(archiver, archive, partition).await?;
     }
-    if removing::has_removed_objects(partition) {
-        removing::unload_removed_objects(archiver, archive, partition).await?;
-    }
+    follow_start(archiver, archive, partition).await?;
     if wants_publishing(archiver, partition) {
         publish(archiver, archive, partition).await?;
     }
     Ok(is_written)
+}
+
+/// Publishes a new start of the archive at once, and only then lets the objects before it be deleted. The topic may be
+/// deleted in the next moment, and `undelete` relies on the objects in the manifest.
+async fn follow_start(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<(), StepError> {
+    let removed = match removing::has_removed_objects(partition) {
+        true => removing::unload_removed_objects(archiver, archive, partition).await?,
+        false => Vec::new(),
+    };
+    let start = partition.driver().archive().map(|state| state.start());
+    let published = partition.local().published.get();
+    if !removed.is_empty() || published.is_some_and(|published| Some(published.start) < start) {
+        publish(archiver, archive, partition).await?;
+    }
+    removing::delete_later(archiver, partition, removed);
+    Ok(())
 }
 
 /// Writes the planned object, and has the group agree that it exists.

@@ -1,5 +1,6 @@
-"""What DeleteRecords has removed meets erasure and `undelete`."""
+"""Deletions from disks and from the archive meet erasure, `undelete` and moves."""
 
+import json
 import shutil
 import time
 from pathlib import Path
@@ -45,8 +46,8 @@ def test_a_topic_that_was_deleted_right_after_its_first_records_is_restored_read
     for first in (0, 100):
         records.produce(cluster, "orders", range(first, first + 100))
         cluster.wait_until_archived("orders", first + 100)
-    # The manifest is written only every ten seconds, so it keeps what it lists now until the topic is deleted.
-    eventually("the manifest lists both objects", lambda: any(b"200" in head.read_bytes() for head in heads(store)))
+    # The next regular manifest is due only ten seconds after this one, when the topic is gone.
+    eventually("the manifest lists both objects", lambda: manifest_end(store) == 200)
     delete_records(cluster, "orders", 150)
     time.sleep(DELETE_DELAY_SECONDS / 2)
     cluster.klamm("topic", "delete", "orders")
@@ -57,14 +58,33 @@ def test_a_topic_that_was_deleted_right_after_its_first_records_is_restored_read
     assert offsets[-50:] == list(range(150, 200))
 
 
+def test_an_archive_that_is_switched_off_is_deleted_although_its_leader_moves(world):
+    store = world.shared_directory()
+    cluster = world.cluster(store, size=2, klamm_archive_delete_delay_ms=3000 * DELETE_DELAY_SECONDS)
+    cluster.klamm("topic", "create", "orders", "--replication-factor", 1, "-c", "remote.storage.enable=true")
+    records.produce(cluster, "orders", range(200), value=value)
+    eventually("the manifest is written", lambda: manifest_end(store) == 200)
+    admin = release.client(cluster)
+    leader = admin.list_topics("orders", 10).topics["orders"].partitions[0].leader
+    switches = ["remote.storage.enable=false", "remote.log.delete.on.disable=true"]
+    cluster.klamm("config", "set", "topic", "orders", *switches)
+    eventually("the deletion has begun", lambda: manifest_end(store) != 200)
+    cluster.klamm("reassign", "orders", "--to", 2 if leader == 1 else 1)
+    eventually("the objects are gone", lambda: not traces.files_with(["private"], store.directory), 30)
+
+
 def delete_records(cluster, topic, before):
     admin = release.client(cluster)
     for deletion in admin.delete_records([TopicPartition(topic, 0, before)]).values():
         deletion.result()
 
 
-def heads(store):
-    return store.directory.rglob("head*")
+def manifest_end(store):
+    """The offset up to which the manifest of the only partition lists objects."""
+    try:
+        return json.loads(next(store.directory.rglob("head.json")).read_text())["end"]
+    except (StopIteration, FileNotFoundError):
+        return None
 
 
 def disk_of(broker):

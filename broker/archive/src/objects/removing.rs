@@ -6,7 +6,6 @@
 //! stopped process left behind.
 
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
 
 use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::tasks;
@@ -94,22 +93,20 @@ pub(crate) fn has_removed_objects(partition: &ArchivedPartition) -> bool {
     known < start && known.is_some()
 }
 
-/// Unloads the removed objects, and deletes them later.
+/// Unloads the removed objects, and returns their keys.
 pub(crate) async fn unload_removed_objects(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
-) -> Result<(), StepError> {
+) -> Result<Vec<ObjectKey>, StepError> {
     let Some(state) = partition.driver().archive() else {
-        return Ok(());
+        return Ok(Vec::new());
     };
     let Some(objects) = matching_objects(archiver, archive, partition, state).await? else {
-        return Ok(());
+        return Ok(Vec::new());
     };
     let removed = archive.run(async move { objects.remove_below(state.start()).await });
-    let keys = removed.await?.keys(partition.group());
-    delete_later(archiver, partition, keys);
-    Ok(())
+    Ok(removed.await?.keys(partition.group()))
 }
 
 /// Deletes the archive of a partition, which is switched off. Returns `false` if it stays for now.
@@ -172,8 +169,7 @@ pub(crate) async fn delete(archive: &OpenArchive, keys: Vec<ObjectKey>) -> Resul
     deleted.await
 }
 
-/// Deletes objects once no reader can be using them. If the replica has gone by then, they are left to the daily search
-/// for unused objects.
+/// Deletes objects once no reader can be using them.
 pub(crate) fn delete_later(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
@@ -184,13 +180,8 @@ pub(crate) fn delete_later(
     }
     let archiver = archiver.clone();
     let id = partition.id().clone();
-    let is_gone = partition.gone();
     tasks::spawn(async move {
         tokio::time::sleep(archiver.shard.config().archive.delete_delay).await;
-        // The manifest of a deleted topic may still list the objects, and `undelete` would rely on it.
-        if is_gone.load(Ordering::Relaxed) {
-            return;
-        }
         let Some(archive) = archiver.opened() else {
             return;
         };

@@ -97,7 +97,8 @@ fn meets_unknown_topic(call: &Call, request: &OffsetFetchRequest) -> bool {
                 .unknown_topics(group_id, &id_of)
                 .any(is_requested)
         });
-        found == Ok(true)
+        // A coordinator that is loading may have such offsets a moment later.
+        found != Ok(false)
     };
     if call.version() < BATCH_FROM {
         let topics = request.topics.as_ref();

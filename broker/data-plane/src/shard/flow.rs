@@ -20,6 +20,7 @@ use klamm_replication::PeerMessage;
 use super::Shard;
 use crate::partition::Partition;
 use crate::partition::holders::METADATA_GROUP;
+use crate::peer::Unfitness;
 use crate::peer::incoming::IncomingConnection;
 use crate::peer::wire::ReturnedCredit;
 
@@ -167,20 +168,36 @@ impl Shard {
         has_room && partition.driver().keeps_up()
     }
 
-    /// Whether these entries may replace others while the disk does not respond. A truncation syncs the disk on this
-    /// thread, so the whole broker would stop. A leader that has resigned because of its disk is likely to need one.
+    /// Whether these entries may replace others on a disk that hangs. A truncation syncs the disk on this thread, so the
+    /// whole broker would stop. A leader that has resigned because of its disk is likely to need one.
     #[inline]
     pub(super) fn could_block_on(&self, partition: &Partition, entries: &[LogEntry]) -> bool {
         let overlaps = |first: &LogEntry| first.index() <= partition.driver().last_accepted_index();
-        let is_unresponsive = || {
-            let directory = self.log_dirs.written_by(partition.writer());
-            directory.is_some_and(|directory| self.disks.is_unresponsive(directory))
+        entries.first().is_some_and(overlaps) && self.must_not_sync(partition)
+    }
+
+    /// A disk that is only slow is worth the wait if the group has no majority without it.
+    fn must_not_sync(&self, partition: &Partition) -> bool {
+        let Some(directory) = self.log_dirs.written_by(partition.writer()) else {
+            return false;
         };
-        let could_block = entries.first().is_some_and(overlaps) && is_unresponsive();
-        if could_block {
+        let works = |broker: BrokerId| {
+            broker != self.node_id
+                && self.peers.is_alive(broker)
+                && self.peers.unfit(broker, partition.group()).is_none()
+        };
+        let is_dispensable = || {
+            let driver = partition.driver();
+            driver
+                .members()
+                .have_majority(|voter| partition.broker_of(voter).is_some_and(works))
+        };
+        let hangs = self.disks.unfitness(directory) == Some(Unfitness::Hangs);
+        let must_not = self.disks.is_unresponsive(directory) || hangs && is_dispensable();
+        if must_not {
             tracing::debug!(partition = %partition.id(), "a truncation waits until the disk responds");
         }
-        could_block
+        must_not
     }
 
     /// Call when a leader asks for its credit. It is returned after the next turn's writes, together with their replies.

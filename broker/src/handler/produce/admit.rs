@@ -371,10 +371,9 @@ impl Admission {
         }
     }
 
-    /// Checks that not too many batches wait for a hanging disk. A producer without acknowledgements would never repeat
-    /// its batch, and need not be refused: its requests do not time out.
+    /// Checks that not too many batches wait for a hanging disk.
     fn check_memory(&self, partition: &Partition) -> Result<(), PartitionReply> {
-        if self.broker.shard.has_room_for_batches(partition) || self.acks == Acks::Zero {
+        if self.broker.shard.has_room_for_batches(partition) {
             return Ok(());
         }
         tracing::debug!(partition = %partition.id(), "a batch is refused: too many wait for the disk");

@@ -16,6 +16,10 @@ use crate::handler::call::Call;
 use crate::handler::cluster::LeaderHints;
 use crate::handler::succession;
 
+/// The timeout of requests that get no response. Beside a hanging disk, they would otherwise keep their share of the
+/// memory for requests for good.
+const SILENT_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The response for one partition.
 #[derive(Clone, Debug)]
 pub(super) struct PartitionReply {
@@ -157,11 +161,10 @@ impl PendingProduce {
         if self.waiting.get() == 0 {
             return self.answer();
         }
-        if self.is_silent {
-            // No client is waiting, so there is no timeout.
-            return;
-        }
-        let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
+        let timeout = match self.is_silent {
+            true => SILENT_TIMEOUT,
+            false => Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)),
+        };
         let deadline = arrived + timeout;
         self.ticket
             .set(Some(shard.purgatory.insert(deadline, self.clone())));

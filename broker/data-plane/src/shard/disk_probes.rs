@@ -5,6 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -13,6 +14,7 @@ use klamm_protocol::ErrorCode;
 
 use super::Shard;
 use crate::peer::{Answer, Request};
+use crate::tasks;
 
 /// Half of the time after which a disk counts as hanging.
 const TIMEOUT_MIN: Duration = Duration::from_secs(2);
@@ -59,6 +61,14 @@ pub(super) async fn probe_others(shard: &Shard) {
         quick.extend(passed.map(|(broker, _)| broker));
     }
     shard.disk_probes.quick.replace(quick);
+}
+
+/// Keeps a disk busy that has hung. Without leaders it may be idle, and would then seem to have recovered.
+pub(super) fn probe_own(shard: &Rc<Shard>) {
+    if shard.disks.hanging().next().is_some() && !shard.disk_probes.is_running.get() {
+        let shard = shard.clone();
+        tasks::spawn(async move { drop(answer(&shard).await) });
+    }
 }
 
 /// The answer to [`Request::ProbeDisks`].

@@ -128,6 +128,7 @@ pub fn watch(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
         let mut meter = SpaceMeter::default();
         loop {
             meter.measure(&shard).await;
+            disk_probes::probe_own(&shard);
             disk_probes::probe_others(&shard).await;
             review(&shard);
             shard.disks.await_next_review().await;

@@ -129,7 +129,7 @@ impl World {
                 }
                 let is_whole = shard.image().broker_count() > 0
                     && hosting::are_all_open(shard)
-                    && !shard.log_dirs.dir(0).boot().recovering;
+                    && shard.log_dirs.iter().all(|dir| !dir.boot().recovering);
                 if is_whole && !has_failed && !host.has_disk_fault.get() {
                     host.is_lossy.set(false);
                 }

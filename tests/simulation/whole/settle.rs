@@ -148,9 +148,10 @@ impl World {
             ensure(shard.image() == self.operator.image(), || {
                 format!("{number} has another image")
             })?;
-            ensure(!shard.log_dirs.dir(0).boot().recovering, || {
-                format!("{number} is barred from voting forever")
-            })?;
+            ensure(
+                shard.log_dirs.iter().all(|dir| !dir.boot().recovering),
+                || format!("{number} is barred from voting forever"),
+            )?;
         }
         for (place, partition) in self.replicas() {
             let shown = self.oracle.borrow().end_of(partition.group());

@@ -54,8 +54,8 @@ def test_a_topic_that_was_deleted_right_after_its_first_records_is_restored_read
     # Nothing shows that the objects were left alone.
     time.sleep(DELETE_DELAY_SECONDS)
     eventually("the topic is restored", lambda: cluster.try_klamm("undelete", "orders").returncode == 0)
-    offsets = [record.offset() for record in records.consume_all(cluster, "orders")]
-    assert offsets[-50:] == list(range(150, 200))
+    read = records.consume(cluster, "orders", 0, 50, 20, **{"auto.offset.reset": "earliest"})
+    assert [record.offset() for record in read] == list(range(150, 200))
 
 
 def test_an_archive_that_is_switched_off_is_deleted_although_its_leader_moves(world):

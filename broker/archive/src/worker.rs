@@ -174,8 +174,8 @@ async fn archive_next_object(
             }
             Step::Write => {
                 // A recovery looks for objects from the end of the manifest on, and would stop at a deletion's gap.
-                follow_start(archiver, archive, partition).await?;
-                is_written = write_planned(archiver, archive, partition).await?;
+                is_written = follow_start(archiver, archive, partition).await?
+                    && write_planned(archiver, archive, partition).await?;
                 is_written
             }
         };
@@ -186,8 +186,7 @@ async fn archive_next_object(
     if removing::is_due(archiver, partition) {
         removing::apply_retention(archiver, archive, partition).await?;
     }
-    follow_start(archiver, archive, partition).await?;
-    if wants_publishing(archiver, partition) {
+    if follow_start(archiver, archive, partition).await? && wants_publishing(archiver, partition) {
         publish(archiver, archive, partition).await?;
     }
     Ok(is_written)
@@ -195,22 +194,26 @@ async fn archive_next_object(
 
 /// Publishes a new start of the archive at once, and only then lets the objects before it be deleted. The topic may be
 /// deleted in the next moment, and `undelete` relies on the objects in the manifest.
+///
+/// Returns `false` if the manifest still has the old start. The objects then stay, until a leader's listing finds them.
 async fn follow_start(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
-) -> Result<(), StepError> {
+) -> Result<bool, StepError> {
     let removed = match removing::has_removed_objects(partition) {
         true => removing::unload_removed_objects(archiver, archive, partition).await?,
         false => Vec::new(),
     };
     let start = partition.driver().archive().map(|state| state.start());
     let published = partition.local().published.get();
-    if !removed.is_empty() || published.is_some_and(|published| Some(published.start) < start) {
-        publish(archiver, archive, partition).await?;
+    let is_outdated =
+        !removed.is_empty() || published.is_some_and(|published| Some(published.start) < start);
+    if is_outdated && !publish(archiver, archive, partition).await? {
+        return Ok(false);
     }
     removing::delete_later(archiver, partition, removed);
-    Ok(())
+    Ok(true)
 }
 
 /// Writes the planned object, and has the group agree that it exists.
@@ -284,22 +287,23 @@ fn wants_publishing(archiver: &Archiver, partition: &ArchivedPartition) -> bool 
     !is_same && archiver.shard.clock.now().since(published.at) >= PUBLISH_INTERVAL
 }
 
+/// Writes the manifest. Returns `false` if it is not this broker's to write, or the archive has just been changed.
 async fn publish(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
-) -> Result<(), StepError> {
+) -> Result<bool, StepError> {
     // After a handover, the epoch is that of the next leader. A manifest with that epoch would lock it out.
     if !partition.driver().is_leader() {
-        return Ok(());
+        return Ok(false);
     }
     let state = partition.driver().archive();
     let epoch = partition.driver().leader_epoch();
     let Some(state) = state else {
-        return Ok(());
+        return Ok(false);
     };
     let Some(objects) = matching_objects(archiver, archive, partition, state).await? else {
-        return Ok(());
+        return Ok(false);
     };
     let publishing = objects.clone();
     let result = archive
@@ -313,5 +317,5 @@ async fn publish(
         start: state.start(),
         end: state.end(),
     }));
-    Ok(())
+    Ok(true)
 }

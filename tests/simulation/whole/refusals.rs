@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId};
+use klamm_protocol::ErrorCode;
 use klamm_storage::Crash;
 use tokio::time::{Instant, sleep};
 
 use super::clients::{Client, admin};
 use super::host::Service;
 use super::standing::METADATA;
-use super::swarm::workload::{locate, produce};
+use super::swarm::workload::{await_result, locate, send_batch};
 use super::world::World;
 
 /// Time until all topics and leaders exist.
@@ -33,26 +34,26 @@ impl World {
             let mut batch =
                 BatchBuilder::new().producer(ProducerId(7_000), ProducerEpoch(0), sequence);
             batch.append(self.wall(), None, Some(b"value"), &[]);
-            produce(
-                &mut client,
-                TOPIC,
-                leader,
-                batch.build().to_bytes(),
-                TIMEOUT,
-            )
-            .await
+            let batch = batch.build().to_bytes();
+            send_batch(&mut client, TOPIC, leader, batch, TIMEOUT);
+            let result = await_result(&mut client, TOPIC, leader, TIMEOUT).await;
+            result.expect("the broker responds")
         };
         self.network.isolated.set(Some(leader.place));
         sleep(SILENCE).await;
-        assert_eq!(send(0).await, None, "a broker serves without a lease");
+        assert!(send(0).await.is_err(), "a broker serves without a lease");
         self.network.heal();
         let broker = self.hosts[leader.place].broker().expect("it runs");
         assert!(
             self.wait_for(SILENCE, |_| broker.shard().has_lease_on_all())
                 .await
         );
-        assert_eq!(send(1).await, None, "a batch overtakes a refused one");
-        assert_eq!([send(0).await, send(1).await], [Some(0), Some(1)]);
+        assert_eq!(
+            send(1).await,
+            Err(ErrorCode::OutOfOrderSequenceNumber),
+            "a batch overtakes a refused one"
+        );
+        assert_eq!([send(0).await, send(1).await], [Ok(0), Ok(1)]);
     }
 
     /// A restarted controller finds a deletion in its log, while one of two brokers is silent. Other names stay usable.

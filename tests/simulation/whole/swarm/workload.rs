@@ -62,7 +62,7 @@ pub(in super::super) async fn locate(client: &mut Client, name: &str) -> Vec<Lea
 }
 
 /// Sends a batch once, and returns its offset if it is acknowledged within `limit`.
-pub(in super::super) async fn produce(
+pub(super) async fn produce(
     client: &mut Client,
     name: &str,
     leader: Leader,
@@ -75,7 +75,7 @@ pub(in super::super) async fn produce(
         .ok()
 }
 
-pub(super) fn send_batch(
+pub(in super::super) fn send_batch(
     client: &mut Client,
     name: &str,
     leader: Leader,
@@ -95,8 +95,26 @@ pub(super) fn send_batch(
     client.send(leader.place, PRODUCE_VERSION, &request);
 }
 
-/// The offset of the oldest batch that has no response yet, or its error. `None` if there is no response.
+/// Like [`await_result`], for a batch that nothing is wrong with.
 pub(super) async fn await_acknowledgement(
+    client: &mut Client,
+    name: &str,
+    leader: Leader,
+    limit: Duration,
+) -> Option<Result<i64, ErrorCode>> {
+    let result = await_result(client, name, leader, limit).await?;
+    if let Err(error) = result {
+        assert!(
+            error.is_retriable(),
+            "a write is refused for good: {}",
+            error.name()
+        );
+    }
+    Some(result)
+}
+
+/// The offset of the oldest batch that has no response yet, or its error. `None` if there is no response.
+pub(in super::super) async fn await_result(
     client: &mut Client,
     name: &str,
     leader: Leader,
@@ -114,12 +132,6 @@ pub(super) async fn await_acknowledgement(
             leader.place + 1,
             error.name()
         ));
-        // Producers repeat a batch that has overtaken an earlier one.
-        assert!(
-            error.is_retriable() || error == ErrorCode::OutOfOrderSequenceNumber,
-            "a write is refused for good: {}",
-            error.name()
-        );
     }
     Some(error.is_none().then_some(result.base_offset).ok_or(error))
 }

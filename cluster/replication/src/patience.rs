@@ -4,10 +4,11 @@
 //! the election timeout, each election is ended by the next one. So a replica without a leader does not stand:
 //!
 //! 1. while its own term or vote waits for the disk;
-//! 2. for twice that time afterwards, because the other disks may be just as slow;
+//! 2. for twice that time afterwards, because the other disks may be just as slow; after its second vote for four times
+//!    as long, and so on;
 //! 3. for a time that doubles with each of its elections that remain unanswered, because they may be slower.
 //!
-//! With quick disks, the first election is not delayed at all.
+//! With quick disks, the first election is not delayed at all, and a candidate that is refused stands again at once.
 
 use klamm_model::Term;
 
@@ -22,31 +23,49 @@ const DOUBLINGS_MAX: u32 = 6;
 #[derive(Debug, Default)]
 pub(crate) struct Patience {
     ticks_left: usize,
+    /// The votes that have waited for the disk since this replica last knew a leader.
+    slow_votes: usize,
+    /// The term of the last of them.
+    slow_term: Term,
+    /// The wait after that vote, by the second rule.
+    disk_ticks: usize,
     /// The elections in which this replica has stood since it last knew a leader.
     candidacies: u32,
     /// The term of the last of them.
-    term: Term,
+    stood_in: Term,
 }
 
 impl Patience {
     /// Counts a tick during which the replica's term or vote was not durable.
-    pub(crate) fn wait_for_disk(&mut self) {
-        if self.ticks_left < DISK_TICKS_MAX {
-            self.ticks_left += 2;
+    pub(crate) fn wait_for_disk(&mut self, term: Term) {
+        if std::mem::replace(&mut self.slow_term, term) != term {
+            self.slow_votes += 1;
+            self.disk_ticks = 0;
         }
+        self.disk_ticks = DISK_TICKS_MAX.min(self.disk_ticks + 2 * self.slow_votes);
+        self.ticks_left = self.disk_ticks;
     }
 
     /// Called while the replica is a candidate whose vote requests have left. A majority has just granted its
     /// pre-votes, so an outage alone does not make the waits grow.
     pub(crate) fn stands_in(&mut self, term: Term) {
-        if std::mem::replace(&mut self.term, term) != term {
+        if std::mem::replace(&mut self.stood_in, term) != term {
             let factor = 1 << self.candidacies.min(DOUBLINGS_MAX);
             self.ticks_left += (factor - 1) * ELECTION_TICKS;
             self.candidacies += 1;
         }
     }
 
-    /// Called when waiting is pointless: the votes were refused, or messages were lost.
+    /// Called while the replica is a candidate that was refused. The second rule still holds: the deciding vote for
+    /// its rival may be waiting for a disk, and standing again would depose each winner in turn.
+    pub(crate) fn note_refusal(&mut self, term: Term) {
+        self.ticks_left = match term == self.slow_term {
+            true => self.ticks_left.min(self.disk_ticks),
+            false => 0,
+        };
+    }
+
+    /// Called when waiting is pointless, because messages were lost.
     pub(crate) fn give_up(&mut self) {
         self.ticks_left = 0;
     }

@@ -401,14 +401,15 @@ impl Replica {
             self.patience = Patience::default();
             return false;
         }
+        let term = self.consensus.term();
         if !self.persistence.has_journaled(self.persistence.vote()) {
-            self.patience.wait_for_disk();
+            self.patience.wait_for_disk(term);
             return true;
         }
         if self.consensus.is_refused() {
-            self.patience.give_up();
+            self.patience.note_refusal(term);
         } else if self.consensus.is_candidate() {
-            self.patience.stands_in(self.consensus.term());
+            self.patience.stands_in(term);
         }
         self.patience.tick()
     }

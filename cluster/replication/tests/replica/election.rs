@@ -170,16 +170,16 @@ fn two_candidates_that_refuse_each_other_stand_again_soon() {
     assert!(ticks[95] < 20, "{ticks:?}");
 }
 
-/// The time until one of two replicas leads, if their fsyncs take these times and the third replica is down. Panics if
-/// that leader is replaced afterwards.
-fn election_time(seed: u64, fsync_ms: [u64; 2]) -> Duration {
+/// The time until a group of three has a leader, if its fsyncs take these times. A replica without a time is down. Panics
+/// if that leader is replaced afterwards.
+fn election_time(seed: u64, fsync_ms: &[u64]) -> Duration {
     let mut group = Group::seeded(3, seed);
-    group.replicas.truncate(2);
-    let mut running: [Option<(Instant, JournalTicket)>; 2] = [None; 2];
+    group.replicas.truncate(fsync_ms.len());
+    let mut running: Vec<Option<(Instant, JournalTicket)>> = vec![None; fsync_ms.len()];
     let mut elected = None;
     for _ in 0..2_400 {
         group.tick();
-        for nth in [0, 1] {
+        for nth in 0..fsync_ms.len() {
             if let Some((_, ticket)) = running[nth].take_if(|(end, _)| *end <= group.now) {
                 group.handle(nth, Event::JournalSynced(ticket));
             }
@@ -202,7 +202,7 @@ fn election_time(seed: u64, fsync_ms: [u64; 2]) -> Duration {
 
 #[test]
 fn an_election_gets_slower_with_the_disks_but_ends() {
-    let check = |fsync_ms, seconds_max| {
+    let check = |fsync_ms: &[u64], seconds_max| {
         for seed in 0..40 {
             let time = election_time(seed, fsync_ms);
             assert!(
@@ -211,9 +211,13 @@ fn an_election_gets_slower_with_the_disks_but_ends() {
             );
         }
     };
-    check([1, 1], 6);
-    check([2_000, 2_000], 20);
-    check([1, 2_000], 20);
-    check([5_000, 5_000], 45);
-    check([1, 8_000], 90);
+    check(&[1, 1], 6);
+    check(&[2_000, 2_000], 20);
+    check(&[1, 2_000], 20);
+    check(&[5_000, 5_000], 45);
+    check(&[1, 8_000], 90);
+    // If two replicas stand, the vote of the third decides.
+    check(&[1, 1, 1], 6);
+    check(&[2_000, 2_000, 2_000], 20);
+    check(&[2_500, 2_500, 7_500], 30);
 }

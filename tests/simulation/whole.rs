@@ -244,6 +244,17 @@ fn a_batch_does_not_overtake_one_that_was_refused_for_lack_of_a_lease() {
 }
 
 #[test]
+fn requests_without_acknowledgements_do_not_keep_their_memory_beside_a_hanging_disk() {
+    let mut rules = Rules::plain(3);
+    rules.set("klamm.memory.bytes", 64 << 20);
+    rules.set("klamm.log.writer", "offload");
+    run_plainly(
+        rules,
+        World::run_with_unacknowledged_writes_to_a_hanging_disk,
+    );
+}
+
+#[test]
 fn an_old_deletion_does_not_keep_other_topics_from_being_created() {
     run_plainly(Rules::plain(2), World::run_with_an_old_deletion);
 }

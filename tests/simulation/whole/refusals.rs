@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use kafka_protocol::messages::ApiVersionsRequest;
 use klamm_model::record_batch::BatchBuilder;
 use klamm_model::{ProducerEpoch, ProducerId};
 use klamm_protocol::ErrorCode;
@@ -12,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::clients::{Client, admin};
 use super::host::Service;
 use super::standing::METADATA;
-use super::swarm::workload::{await_result, locate, send_batch};
+use super::swarm::workload::{PRODUCE_VERSION, await_result, locate, produce_request, send_batch};
 use super::world::World;
 
 /// Time until all topics and leaders exist.
@@ -54,6 +55,41 @@ impl World {
             "a batch overtakes a refused one"
         );
         assert_eq!([send(0).await, send(1).await], [Ok(0), Ok(1)]);
+    }
+
+    /// Producers with `acks=0` send more to a hanging disk than the broker has memory for requests. No client waits for
+    /// these requests, but they have to end all the same.
+    pub(super) async fn run_with_unacknowledged_writes_to_a_hanging_disk(self: Rc<Self>) {
+        const TOPIC: &str = "single";
+        const PRODUCERS: usize = 160;
+        /// A worker would validate larger requests, and simulated workers hang with the disk.
+        const VALUE_BYTES: usize = 200_000;
+        /// Longer than the time for which a broker keeps such a request.
+        const PATIENCE: Duration = Duration::from_secs(70);
+        self.begin_quietly(BEGINNING).await;
+        self.abort_clients();
+        let mut client = Client::new(&self, "operator");
+        admin::create_single(&mut client, TOPIC).await;
+        let leader = locate(&mut client, TOPIC).await[0];
+        let host = &self.hosts[leader.place];
+        host.disk_stalls_until.set(Instant::now() + 2 * PATIENCE);
+        let mut batch = BatchBuilder::new();
+        batch.append(self.wall(), None, Some(&vec![0; VALUE_BYTES]), &[]);
+        let request = produce_request(TOPIC, leader, batch.build().to_bytes()).with_acks(0);
+        let mut producers = Vec::from_iter((0..PRODUCERS).map(|_| Client::new(&self, "producer")));
+        for producer in &mut producers {
+            producer.send(leader.place, PRODUCE_VERSION, &request);
+        }
+        let question = ApiVersionsRequest::default();
+        // A connection that waits for a request still reads that one.
+        let mut is_served = async || {
+            client.call(leader.place, 0, &question).await;
+            client.call(leader.place, 0, &question).await.is_some()
+        };
+        sleep(SILENCE).await;
+        assert!(!is_served().await, "the memory for requests is not used up");
+        sleep(PATIENCE).await;
+        assert!(is_served().await, "requests keep their memory for good");
     }
 
     /// A restarted controller finds a deletion in its log, while one of two brokers is silent. Other names stay usable.

@@ -25,7 +25,7 @@ use super::model::{Content, contents};
 use super::{NAMES, Swarm};
 
 const KEYS: u64 = 12;
-const PRODUCE_VERSION: i16 = 9;
+pub(in super::super) const PRODUCE_VERSION: i16 = 9;
 /// The first version of Fetch that names topics by their ids.
 const FETCH_VERSION: i16 = 13;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -82,17 +82,25 @@ pub(in super::super) fn send_batch(
     batch: Bytes,
     limit: Duration,
 ) {
+    let request = produce_request(name, leader, batch).with_timeout_ms(limit.as_millis() as i32);
+    client.send(leader.place, PRODUCE_VERSION, &request);
+}
+
+/// A request with `acks=all`.
+pub(in super::super) fn produce_request(
+    name: &str,
+    leader: Leader,
+    batch: Bytes,
+) -> ProduceRequest {
     let partition = PartitionProduceData::default()
         .with_index(leader.group.partition.0)
         .with_records(Some(batch));
     let topic = TopicProduceData::default()
         .with_name(topic_name(name))
         .with_partition_data(vec![partition]);
-    let request = ProduceRequest::default()
+    ProduceRequest::default()
         .with_acks(-1)
-        .with_timeout_ms(limit.as_millis() as i32)
-        .with_topic_data(vec![topic]);
-    client.send(leader.place, PRODUCE_VERSION, &request);
+        .with_topic_data(vec![topic])
 }
 
 /// Like [`await_result`], for a batch that nothing is wrong with.

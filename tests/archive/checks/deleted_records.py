@@ -1,4 +1,4 @@
-"""Deletions from disks and from the archive meet erasure, `undelete` and moves."""
+"""Deletions from disks and from the archive meet erasure, `undelete`, recovery and moves."""
 
 import json
 import shutil
@@ -56,6 +56,27 @@ def test_a_topic_that_was_deleted_right_after_its_first_records_is_restored_read
     eventually("the topic is restored", lambda: cluster.try_klamm("undelete", "orders").returncode == 0)
     read = records.consume(cluster, "orders", 0, 50, 20, **{"auto.offset.reset": "earliest"})
     assert [record.offset() for record in read] == list(range(150, 200))
+
+
+def test_a_recovery_finds_the_objects_behind_records_that_were_deleted_before_they_were_archived(world):
+    store = world.shared_directory()
+    old = world.cluster(store)
+    old.create("orders")
+    records.produce(old, "orders", range(100))
+    # The next regular manifest is due only ten seconds after this one, when the cluster is gone.
+    eventually("the manifest lists the first records", lambda: manifest_end(store) == 100)
+    old.klamm("config", "set", "topic", "orders", "remote.log.copy.disable=true")
+    records.produce(old, "orders", range(100, 200))
+    delete_records(old, "orders", 200)
+    old.klamm("config", "set", "topic", "orders", "remote.log.copy.disable=false")
+    records.produce(old, "orders", range(200, 300))
+    old.wait_until_archived("orders", 300)
+    old.kill()
+
+    new = world.cluster(store)
+    new.klamm("recover")
+    read = records.consume(new, "orders", 0, 100, 20, **{"auto.offset.reset": "earliest"})
+    assert [record.offset() for record in read] == list(range(200, 300))
 
 
 def test_an_archive_that_is_switched_off_is_deleted_although_its_leader_moves(world):

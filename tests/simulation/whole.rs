@@ -244,6 +244,11 @@ fn a_batch_does_not_overtake_one_that_was_refused_for_lack_of_a_lease() {
 }
 
 #[test]
+fn a_leader_that_may_be_replaced_does_not_call_a_batch_out_of_order() {
+    run_plainly(Rules::plain(3), World::run_with_a_gap_at_a_paused_leader);
+}
+
+#[test]
 fn requests_without_acknowledgements_do_not_keep_their_memory_beside_a_hanging_disk() {
     let mut rules = Rules::plain(3);
     rules.set("klamm.memory.bytes", 64 << 20);

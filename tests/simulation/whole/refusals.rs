@@ -13,7 +13,9 @@ use tokio::time::{Instant, sleep};
 use super::clients::{Client, admin};
 use super::host::Service;
 use super::standing::METADATA;
-use super::swarm::workload::{PRODUCE_VERSION, await_result, locate, produce_request, send_batch};
+use super::swarm::workload::{
+    Leader, PRODUCE_VERSION, await_result, locate, produce_request, send_batch,
+};
 use super::world::World;
 
 /// Time until all topics and leaders exist.
@@ -21,6 +23,20 @@ const BEGINNING: Duration = Duration::from_secs(3);
 /// Longer than a lease.
 const SILENCE: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Sends a batch with one record of an idempotent producer, and returns its offset.
+async fn send_in_sequence(
+    client: &mut Client,
+    topic: &str,
+    leader: Leader,
+    sequence: i32,
+) -> Result<i64, ErrorCode> {
+    let mut batch = BatchBuilder::new().producer(ProducerId(7_000), ProducerEpoch(0), sequence);
+    batch.append(client.world.wall(), None, Some(b"value"), &[]);
+    send_batch(client, topic, leader, batch.build().to_bytes(), TIMEOUT);
+    let result = await_result(client, topic, leader, TIMEOUT).await;
+    result.expect("the broker responds")
+}
 
 impl World {
     /// A broker without a lease refuses the first batch of a producer. The second one must not overtake it.
@@ -31,15 +47,8 @@ impl World {
         let mut client = Client::new(&self, "producer");
         admin::create_single(&mut client, TOPIC).await;
         let leader = locate(&mut client, TOPIC).await[0];
-        let mut send = async |sequence| {
-            let mut batch =
-                BatchBuilder::new().producer(ProducerId(7_000), ProducerEpoch(0), sequence);
-            batch.append(self.wall(), None, Some(b"value"), &[]);
-            let batch = batch.build().to_bytes();
-            send_batch(&mut client, TOPIC, leader, batch, TIMEOUT);
-            let result = await_result(&mut client, TOPIC, leader, TIMEOUT).await;
-            result.expect("the broker responds")
-        };
+        let mut send =
+            async |sequence| send_in_sequence(&mut client, TOPIC, leader, sequence).await;
         self.network.isolated.set(Some(leader.place));
         sleep(SILENCE).await;
         assert!(send(0).await.is_err(), "a broker serves without a lease");
@@ -55,6 +64,32 @@ impl World {
             "a batch overtakes a refused one"
         );
         assert_eq!([send(0).await, send(1).await], [Ok(0), Ok(1)]);
+    }
+
+    /// A leader stands still for longer than an election takes, but keeps its lease. A successor may have the batches
+    /// that it lacks.
+    pub(super) async fn run_with_a_gap_at_a_paused_leader(self: Rc<Self>) {
+        const TOPIC: &str = "replicated";
+        const PAUSE: Duration = Duration::from_millis(1_500);
+        self.begin_quietly(BEGINNING).await;
+        self.abort_clients();
+        let mut client = Client::new(&self, "producer");
+        admin::create(&mut client, (TOPIC, 1)).await;
+        let leader = locate(&mut client, TOPIC).await[0];
+        let mut send =
+            async |sequence| send_in_sequence(&mut client, TOPIC, leader, sequence).await;
+        assert_eq!(send(0).await, Ok(0));
+        assert_eq!(send(2).await, Err(ErrorCode::OutOfOrderSequenceNumber));
+        let host = &self.hosts[leader.place];
+        self.network.isolated.set(Some(leader.place));
+        host.halted_until.set(Instant::now() + PAUSE);
+        sleep(PAUSE).await;
+        assert_eq!(send(2).await, Err(ErrorCode::NotLeaderOrFollower));
+        let broker = host.broker().expect("it runs");
+        assert!(
+            broker.shard().has_lease_on_all() && self.led_by(leader.place).contains(&leader.group),
+            "the refusal has another reason"
+        );
     }
 
     /// Producers with `acks=0` send more to a hanging disk than the broker has memory for requests. No client waits for

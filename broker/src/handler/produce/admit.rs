@@ -55,6 +55,17 @@ fn refused_at_staging(partition: &Partition, error: &StageError) -> PartitionRep
     refused_by_log(partition, errors::of_stage(error), error.to_string())
 }
 
+/// Replaces the refusal of a gap in the sequence numbers if a newer leader may have the missing batches. A producer that
+/// believed it would change its epoch and write duplicates, or abort its transaction.
+#[cold]
+fn doubt_gap(shard: &Shard, partition: &Partition, error: StageError) -> StageError {
+    let is_gap = errors::of_stage(&error) == ErrorCode::OutOfOrderSequenceNumber;
+    match is_gap && partition.driver().may_be_replaced(shard.clock.now()) {
+        true => StageError::NotLeader,
+        false => error,
+    }
+}
+
 /// The reply for a batch that the partition does not take. As in Kafka, it has the log start offset,
 /// from which a producer can tell that its records were deleted, unless the error is about the broker
 /// or about the batch as a whole.
@@ -122,7 +133,8 @@ impl AdmittedBatch {
         let batch = self.validated.batch;
         let staged = self
             .shard
-            .append(&self.partition, batch, origin, self.when, target)?;
+            .append(&self.partition, batch, origin, self.when, target)
+            .map_err(|error| doubt_gap(&self.shard, &self.partition, error))?;
         let (base_offset, log_append_time) = match staged {
             StagedBatch::Appended { base_offset, .. } => (base_offset, log_append_time),
             // The same response as for the original.

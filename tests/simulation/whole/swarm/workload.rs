@@ -33,7 +33,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The leader of a partition, according to some broker.
 #[derive(Clone, Copy, Debug)]
 pub(in super::super) struct Leader {
-    pub(super) group: Group,
+    pub(in super::super) group: Group,
     pub(in super::super) place: usize,
     epoch: i32,
 }

@@ -21,6 +21,8 @@ const RETURN: Duration = Duration::from_millis(2_500);
 
 impl World {
     pub(super) async fn run_with_a_full_disk(self: Rc<Self>) -> RunResult {
+        // A broker with a wrong clock counts as no better leader than one with a full disk.
+        self.set_clocks_right();
         self.begin_quietly(BEGINNING).await;
         let full = self.leads_most();
         let led = self.led_by(full);

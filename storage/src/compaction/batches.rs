@@ -27,11 +27,7 @@ impl BatchCompaction {
         aborted: Vec<AbortedTransaction>,
         (now, delete_retention_ms): (Timestamp, i64),
     ) -> Self {
-        let dirty = aborted
-            .iter()
-            .filter(|transaction| transaction.last_offset >= first_dirty)
-            .copied()
-            .collect();
+        let dirty = CleanedTransactions::beginning_at(first_dirty, &aborted);
         Self {
             map: OffsetMap::new(
                 config.dedupe_buffer_bytes,
@@ -39,7 +35,7 @@ impl BatchCompaction {
                 config.hash_seed,
             ),
             first_dirty,
-            transactions: [dirty, aborted].map(CleanedTransactions::new),
+            transactions: [dirty, CleanedTransactions::new(aborted)],
             now,
             delete_retention_ms,
         }

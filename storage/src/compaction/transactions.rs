@@ -39,6 +39,15 @@ impl CleanedTransactions {
         }
     }
 
+    /// For a pass that begins at `start`. It would never see the marker of a transaction that ended before, and would
+    /// take all later records of that producer for aborted.
+    pub(super) fn beginning_at(start: Offset, aborted: &[AbortedTransaction]) -> Self {
+        let unfinished = aborted
+            .iter()
+            .filter(|transaction| transaction.last_offset >= start);
+        Self::new(unfinished.copied().collect())
+    }
+
     /// Processes the next batch. Returns whether it can be dropped: it belongs to an aborted
     /// transaction, or is the marker of a transaction without records.
     pub(super) fn observe(&mut self, batch: &RecordBatch) -> bool {

@@ -125,6 +125,24 @@ fn aborted_records_are_removed_and_their_marker_after_them() {
 }
 
 #[test]
+fn a_committed_tombstone_deletes_its_key_after_an_abort_that_was_compacted_earlier() {
+    let mut world = World::new(LogConfig::default());
+    let log = &mut world.log;
+    write(log, &["a"], 1);
+    append(log, vec![in_transaction(0, &["b"]), marker(ABORT)]).unwrap();
+    close_segment(log);
+    compact(log, &RULE, NOW);
+
+    let mut tombstone = of_producer(1, &[]);
+    tombstone.append(NOW, Some(b"a"), None, &[]);
+    append(log, vec![tombstone.transactional().build(), marker(COMMIT)]).unwrap();
+    close_segment(log);
+    compact(log, &RULE, NOW);
+    // If the old value stayed, it would count again as soon as the tombstone has expired.
+    assert_eq!(read_keyed(log), [(3, "a".to_owned(), None)]);
+}
+
+#[test]
 fn an_aborted_transaction_is_recognized_although_its_marker_is_not_compacted_yet() {
     let mut world = World::new(LogConfig::default());
     let log = &mut world.log;

@@ -2,12 +2,19 @@
 
 use proptest::prelude::*;
 
+use super::producers::{ABORT, COMMIT, in_transaction, marker, of_producer};
 use super::*;
+
+/// The key of all aborted records. The model does not know them.
+const ABORTED: &str = "aborted";
 
 #[derive(Clone, Debug)]
 enum Operation {
     /// The keys of one batch. Odd keys write a tombstone.
     Write(Vec<u8>),
+    /// The same in a transaction that is committed.
+    Commit(Vec<u8>),
+    Abort,
     Lead,
     Close,
     /// Compacts after this many milliseconds.
@@ -19,8 +26,11 @@ enum Operation {
 }
 
 fn operation() -> impl Strategy<Value = Operation> {
+    let keys = || prop::collection::vec(0..12_u8, 1..5);
     prop_oneof![
-        10 => prop::collection::vec(0..12_u8, 1..5).prop_map(Operation::Write),
+        8 => keys().prop_map(Operation::Write),
+        3 => keys().prop_map(Operation::Commit),
+        1 => Just(Operation::Abort),
         1 => Just(Operation::Lead),
         3 => Just(Operation::Close),
         3 => (0..900_u16).prop_map(Operation::Compact),
@@ -43,7 +53,8 @@ struct Model {
 impl Model {
     /// Checks that the newest records exist. Tombstones may be missing.
     fn check(&self, log: &mut Log) {
-        let left = read_keyed(log);
+        let mut left = read_keyed(log);
+        left.retain(|record| record.1 != ABORTED);
         assert!(left.iter().all(|record| self.all.contains(record)));
         assert!(left.is_sorted_by_key(|record| record.0));
         let kept = self.all.iter().filter(|record| record.0 >= self.start);
@@ -54,8 +65,11 @@ impl Model {
             newest
         };
         assert_eq!(values(&left), values(&kept));
-        // The uncompacted part is complete.
+        // The compacted part has each key once.
         let whole = log.cleaned_to().unwrap_or(Offset::ZERO).get();
+        let compacted = &left[..left.partition_point(|record| record.0 < whole)];
+        assert_eq!(newest(compacted).len(), compacted.len(), "{compacted:?}");
+        // The uncompacted part is complete.
         let dirty = |records: &[KeyedRecord]| -> Vec<KeyedRecord> {
             let from = |record: &&KeyedRecord| record.0 >= whole;
             records.iter().filter(from).cloned().collect()
@@ -69,36 +83,43 @@ impl Model {
         is_sound(log);
     }
 
+    /// Adds records with these keys to a batch, and to the model.
+    fn write(&mut self, log: &Log, keys: &[u8], mut batch: BatchBuilder) -> BatchBuilder {
+        for (nth, key) in (0..).zip(keys) {
+            let offset = log.log_end_offset().get() + nth;
+            let deletes = key % 4 == 3 && offset % 2 == 1;
+            let key = format!("k{key}");
+            let value = (!deletes).then(|| value(offset as usize));
+            let bytes = value.as_deref().map(str::as_bytes);
+            batch.append(Timestamp(self.now + nth), Some(key.as_bytes()), bytes, &[]);
+            self.all.push((offset, key, value));
+        }
+        batch
+    }
+
     fn cut(&mut self, end: Offset) {
         self.all.retain(|record| record.0 < end.get());
     }
+}
+
+/// Appends a whole transaction, and syncs it, so that no power loss leaves it open.
+fn transact(log: &mut Log, records: RecordBatch, result: u8) {
+    append(log, vec![records, marker(result)]).unwrap();
+    log.sync().unwrap();
 }
 
 fn apply(mut world: World, model: &mut Model, operation: &Operation) -> World {
     let log = &mut world.log;
     match operation {
         Operation::Write(keys) => {
-            let first = log.log_end_offset().get();
-            let records: Vec<(String, Option<String>)> = (first..)
-                .zip(keys)
-                .map(|(offset, key)| {
-                    let deletes = key % 4 == 3 && offset % 2 == 1;
-                    (
-                        format!("k{key}"),
-                        (!deletes).then(|| value(offset as usize)),
-                    )
-                })
-                .collect();
-            let borrowed: Vec<_> = records
-                .iter()
-                .map(|(key, value)| (key.as_str(), value.as_deref()))
-                .collect();
-            append(log, vec![keyed(model.now, &borrowed)]).unwrap();
-            let written = (first..)
-                .zip(records)
-                .map(|(at, (key, value))| (at, key, value));
-            model.all.extend(written);
+            let batch = model.write(log, keys, BatchBuilder::new());
+            append(log, vec![batch.build()]).unwrap();
         }
+        Operation::Commit(keys) => {
+            let batch = model.write(log, keys, of_producer(0, &[]));
+            transact(log, batch.transactional().build(), COMMIT);
+        }
+        Operation::Abort => transact(log, in_transaction(0, &[ABORTED]), ABORT),
         Operation::Lead => {
             model.term += 1;
             lead(log, model.term).unwrap();

@@ -7,7 +7,7 @@ use crate::{AbortedTransaction, ProducerCheck, StagedProducers};
 
 const PRODUCER: ProducerId = ProducerId(5);
 
-fn of_producer(sequence: i32, keys: &[&str]) -> BatchBuilder {
+pub(super) fn of_producer(sequence: i32, keys: &[&str]) -> BatchBuilder {
     let mut builder = BatchBuilder::new().producer(PRODUCER, ProducerEpoch(0), sequence);
     for key in keys {
         builder.append(NOW, Some(key.as_bytes()), Some(b"v"), &[]);
@@ -15,11 +15,11 @@ fn of_producer(sequence: i32, keys: &[&str]) -> BatchBuilder {
     builder
 }
 
-fn in_transaction(sequence: i32, keys: &[&str]) -> RecordBatch {
+pub(super) fn in_transaction(sequence: i32, keys: &[&str]) -> RecordBatch {
     of_producer(sequence, keys).transactional().build()
 }
 
-fn marker(kind: u8) -> RecordBatch {
+pub(super) fn marker(kind: u8) -> RecordBatch {
     let mut builder = BatchBuilder::new()
         .producer(PRODUCER, ProducerEpoch(0), -1)
         .transactional()
@@ -29,8 +29,8 @@ fn marker(kind: u8) -> RecordBatch {
     builder.build()
 }
 
-const ABORT: u8 = 0;
-const COMMIT: u8 = 1;
+pub(super) const ABORT: u8 = 0;
+pub(super) const COMMIT: u8 = 1;
 
 /// Base offset and number of records of each batch.
 fn batches(log: &mut Log) -> Vec<(i64, i32)> {

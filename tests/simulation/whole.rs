@@ -251,12 +251,19 @@ fn a_leader_that_may_be_replaced_does_not_call_a_batch_out_of_order() {
 #[test]
 fn requests_without_acknowledgements_do_not_keep_their_memory_beside_a_hanging_disk() {
     let mut rules = Rules::plain(3);
-    rules.set("klamm.memory.bytes", 64 << 20);
+    rules.set("klamm.memory.bytes", swarm::MEMORY_BYTES);
     rules.set("klamm.log.writer", "offload");
     run_plainly(
         rules,
         World::run_with_unacknowledged_writes_to_a_hanging_disk,
     );
+}
+
+#[test]
+fn batches_of_requests_that_have_timed_out_do_not_fill_the_heap_beside_a_slow_disk() {
+    let mut rules = Rules::plain(3);
+    rules.set("klamm.memory.bytes", swarm::MEMORY_BYTES);
+    run_plainly(rules, World::run_with_writes_behind_slow_deletions);
 }
 
 #[test]

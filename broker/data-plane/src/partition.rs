@@ -46,7 +46,7 @@ use self::waiters::Waiters;
 pub use self::waiters::{News, Waiter};
 pub use self::work::Work;
 use crate::counters::traffic::TopicTraffic;
-use crate::writer::Writer;
+use crate::writer::{Unwritten, Writer};
 
 /// Condition for acknowledging an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,8 +72,8 @@ pub struct Partition {
     config: RefCell<Rc<TopicConfig>>,
     link: RefCell<Option<Arc<MirrorLink>>>,
     writer: Rc<Writer>,
-    /// This partition's part of the writer's unwritten bytes.
-    unwritten_bytes: Cell<u64>,
+    /// This partition's part of the writer's unwritten entries.
+    unwritten: Cell<Unwritten>,
     traffic: Arc<TopicTraffic>,
     load: Load,
     acks: Acks,
@@ -144,7 +144,7 @@ impl Partition {
             config: RefCell::new(config),
             link: RefCell::default(),
             writer,
-            unwritten_bytes: Cell::new(0),
+            unwritten: Cell::default(),
             traffic,
             load,
             acks: Acks::default(),
@@ -409,7 +409,7 @@ impl Partition {
         let result = work(&mut self.driver.borrow_mut(), &mut outcomes);
         self.take_in(&mut outcomes);
         self.outcomes.replace(outcomes);
-        if self.unwritten_bytes.get() > 0 {
+        if self.unwritten.get().bytes() > 0 {
             self.count_unwritten();
         }
         result
@@ -417,13 +417,16 @@ impl Partition {
 
     /// Call when entries may have to wait for the disk. They are counted again with each step, until all are written.
     pub(crate) fn count_unwritten(&self) {
-        let bytes = if self.is_deleted() {
-            0
-        } else {
-            self.driver().unwritten_bytes()
-        };
-        self.writer
-            .recount_unwritten(self.unwritten_bytes.replace(bytes), bytes);
+        let mut now = Unwritten::default();
+        if !self.is_deleted() {
+            let driver = self.driver();
+            match driver.is_leader() {
+                true => now.leader_bytes = driver.unwritten_bytes(),
+                false => now.follower_bytes = driver.unwritten_bytes(),
+            }
+        }
+        let before = self.unwritten.replace(now);
+        self.writer.recount_unwritten(before, now);
     }
 
     /// Handles outcomes that the driver reports.

@@ -37,6 +37,20 @@ pub struct DiskThreads {
     pub background: Background,
 }
 
+/// The size of entries that wait for a disk. Those of followers have their own limit, so that the producers of this
+/// broker cannot keep it from replicating for others.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Unwritten {
+    pub(crate) leader_bytes: u64,
+    pub(crate) follower_bytes: u64,
+}
+
+impl Unwritten {
+    pub(crate) fn bytes(self) -> u64 {
+        self.leader_bytes + self.follower_bytes
+    }
+}
+
 /// Writes to one log directory.
 #[derive(Debug)]
 pub struct Writer {
@@ -44,7 +58,7 @@ pub struct Writer {
     clock: Clock,
     threads: DiskThreads,
     stalls: RefCell<StallDetector>,
-    unwritten_bytes: Cell<u64>,
+    unwritten: Cell<Unwritten>,
     counters: Arc<Counters>,
 }
 
@@ -61,19 +75,22 @@ impl Writer {
             clock,
             threads,
             stalls: RefCell::default(),
-            unwritten_bytes: Cell::new(0),
+            unwritten: Cell::default(),
             counters,
         }
     }
 
-    /// The size of the entries that the directory's followers have received and not written.
-    pub(crate) fn unwritten_bytes(&self) -> u64 {
-        self.unwritten_bytes.get()
+    /// The entries that wait for this directory's disk, as far as their partitions have counted them.
+    pub(crate) fn unwritten(&self) -> Unwritten {
+        self.unwritten.get()
     }
 
-    /// Replaces one partition's part of [`unwritten_bytes`](Self::unwritten_bytes).
-    pub(crate) fn recount_unwritten(&self, before: u64, now: u64) {
-        self.unwritten_bytes.update(|bytes| bytes - before + now);
+    /// Replaces one partition's part of [`unwritten`](Self::unwritten).
+    pub(crate) fn recount_unwritten(&self, before: Unwritten, now: Unwritten) {
+        self.unwritten.update(|all| Unwritten {
+            leader_bytes: all.leader_bytes - before.leader_bytes + now.leader_bytes,
+            follower_bytes: all.follower_bytes - before.follower_bytes + now.follower_bytes,
+        });
     }
 
     /// The threads for other work on this directory's disk.

@@ -627,6 +627,14 @@ pub(crate) const GUARDS: &[Guard] = &[
         noticed_by: Simulation::Swarm,
     },
     Guard {
+        name: "timed-out-batches",
+        loses: "a leader whose disk is slow keeps the records of requests that have timed out in its heap",
+        file: "broker/data-plane/src/shard/flow.rs",
+        guard: "self.flow.has_timed_out.take()",
+        without: "false",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
         name: "one-request-at-a-time",
         loses: "the waiting requests of a few producers keep all other clients from being read",
         file: "broker/src/handler/produce/pending.rs",

@@ -87,7 +87,11 @@ impl Simulation {
             Self::Brokers => &["cluster::acknowledged_records"],
             Self::OneBroker => &["no_acknowledged_record_is_lost"],
             Self::Whole => &["whole::clients_see_no_anomaly"],
-            Self::Swarm => &["whole::worker::kept_plans", "whole::the_swarm"],
+            Self::Swarm => &[
+                "whole::worker::kept_plans",
+                "whole::the_swarm",
+                "whole::batches_of_requests_that_have_timed_out",
+            ],
             Self::Operated => &["whole::brokers_join_drain_and_leave"],
             Self::Mirrors => &["whole::a_mirror"],
             Self::Cuts => &["log::tests::cuts"],

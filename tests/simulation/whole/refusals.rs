@@ -10,9 +10,11 @@ use klamm_protocol::ErrorCode;
 use klamm_storage::Crash;
 use tokio::time::{Instant, sleep};
 
-use super::clients::{Client, admin};
+use super::clients::{Client, admin, keyed};
 use super::host::Service;
+use super::links::TimedFault;
 use super::standing::METADATA;
+use super::swarm::MEMORY_BYTES;
 use super::swarm::workload::{
     Leader, PRODUCE_VERSION, await_result, locate, produce_request, send_batch,
 };
@@ -125,6 +127,49 @@ impl World {
         assert!(!is_served().await, "the memory for requests is not used up");
         sleep(PATIENCE).await;
         assert!(is_served().await, "requests keep their memory for good");
+    }
+
+    /// Batches wait behind deletions, each of which needs a slow fsync. The disk never counts as hanging, but it falls
+    /// further and further behind, while the producers' requests time out.
+    pub(super) async fn run_with_writes_behind_slow_deletions(self: Rc<Self>) {
+        const TOPIC: &str = "replicated";
+        const ROUNDS: u32 = 60;
+        const ROUND: Duration = Duration::from_millis(500);
+        const BATCHES_PER_ROUND: usize = 10;
+        const VALUE_BYTES: usize = 200_000;
+        self.begin_quietly(BEGINNING).await;
+        self.abort_clients();
+        let mut client = Client::new(&self, "producer");
+        admin::create(&mut client, (TOPIC, 1)).await;
+        keyed::produce(&mut client, TOPIC, ROUNDS as usize).await;
+        let leader = locate(&mut client, TOPIC).await[0];
+        for host in &self.hosts {
+            host.slow_sync.set(Some(TimedFault {
+                value: Duration::from_millis(1_500),
+                until: Instant::now() + 2 * ROUNDS * ROUND,
+            }));
+        }
+        let mut batch = BatchBuilder::new();
+        batch.append(self.wall(), None, Some(&vec![0; VALUE_BYTES]), &[]);
+        let batch = batch.build().to_bytes();
+        let mut operators = Vec::new();
+        let mut is_refused = false;
+        for round in 1..=ROUNDS {
+            let mut operator = Client::new(&self, "operator");
+            operator.send(leader.place, 2, &keyed::deletion(TOPIC, round.into()));
+            operators.push(operator);
+            for _ in 0..BATCHES_PER_ROUND {
+                send_batch(&mut client, TOPIC, leader, batch.clone(), ROUND / 10);
+            }
+            sleep(ROUND).await;
+            for _ in 0..BATCHES_PER_ROUND {
+                let result = await_result(&mut client, TOPIC, leader, TIMEOUT).await;
+                is_refused |= result == Some(Err(ErrorCode::KafkaStorageError));
+            }
+            let heap_bytes = self.hosts[leader.place].heap_bytes();
+            assert!(heap_bytes < MEMORY_BYTES, "a heap exceeds its budget");
+        }
+        assert!(is_refused, "the disk has kept up");
     }
 
     /// A restarted controller finds a deletion in its log, while one of two brokers is silent. Other names stay usable.

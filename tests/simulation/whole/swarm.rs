@@ -49,7 +49,7 @@ use super::{copying, relay_store};
 /// The names of the topics that come and go. There are few, so that they are reused.
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
 /// The smallest budget that a broker accepts.
-const MEMORY_BYTES: usize = 64 << 20;
+pub(super) const MEMORY_BYTES: usize = 64 << 20;
 /// Time until a new cluster is healthy.
 const FOUNDING: Duration = Duration::from_secs(30);
 

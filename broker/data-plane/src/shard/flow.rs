@@ -6,7 +6,7 @@
 //! catch up later.
 //!
 //! A leader's batches count against the memory for requests, but stay in memory after their requests have timed out. So
-//! a leader [refuses](Shard::has_room_for_batches) further ones if its disk has taken none for that long.
+//! a leader [refuses](Shard::has_room_for_batches) further ones while its disk is that far behind.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -31,6 +31,8 @@ pub(super) struct Flow {
     unwritten_bytes_max: u64,
     /// Whether a leader waits for its credit.
     owes_credit: Cell<bool>,
+    /// Whether a producer's request has timed out since the last tick.
+    has_timed_out: Cell<bool>,
     /// The unwritten bytes, as they are charged to the budget for requests.
     charged_bytes: Cell<usize>,
 }
@@ -40,6 +42,7 @@ impl Flow {
         Self {
             unwritten_bytes_max: unwritten_bytes_max as u64,
             owes_credit: Cell::new(false),
+            has_timed_out: Cell::new(false),
             charged_bytes: Cell::new(0),
         }
     }
@@ -53,7 +56,12 @@ impl Shard {
     #[inline]
     pub fn has_room_for_batches(&self, partition: &Partition) -> bool {
         let of_requests = self.net.budget.limit_bytes() as u64;
-        partition.writer().unwritten_bytes() <= of_requests.max(4 * self.flow.unwritten_bytes_max)
+        partition.writer().unwritten().bytes() <= of_requests.max(4 * self.flow.unwritten_bytes_max)
+    }
+
+    /// Call when a producer's request times out. Its batches no longer count as a request, but may still be in memory.
+    pub fn note_produce_timeout(&self) {
+        self.flow.has_timed_out.set(true);
     }
 
     /// Queues a message for the connection to a broker. An append is cut to the credit, and the replica sends the rest
@@ -163,8 +171,8 @@ impl Shard {
     /// Whether a follower may keep more entries in memory.
     pub(super) fn has_room_for_entries(&self, partition: &Partition) -> bool {
         let share = self.flow.unwritten_bytes_max / self.log_dirs.iter().count() as u64;
-        let has_room =
-            partition.writer().unwritten_bytes() < share || partition.group() == METADATA_GROUP;
+        let unwritten = partition.writer().unwritten();
+        let has_room = unwritten.follower_bytes < share || partition.group() == METADATA_GROUP;
         has_room && partition.driver().keeps_up()
     }
 
@@ -219,7 +227,9 @@ impl Shard {
             .writers()
             .enumerate()
             .filter(|(dir, _)| !self.disks.is_stuck(*dir));
-        let behind_bytes: u64 = working.map(|(_, writer)| writer.unwritten_bytes()).sum();
+        let behind_bytes: u64 = working
+            .map(|(_, writer)| writer.unwritten().follower_bytes)
+            .sum();
         if behind_bytes > self.flow.unwritten_bytes_max / 4 {
             return false;
         }
@@ -230,8 +240,8 @@ impl Shard {
 
     /// Counts unwritten entries against the budget for requests. Entries that wait for less than a tick do not matter.
     pub(super) fn charge_unwritten_entries(&self) {
-        if self.disks.is_any_stuck() {
-            // Otherwise only followers count them.
+        if self.flow.has_timed_out.take() || self.disks.is_any_stuck() {
+            // Otherwise only followers count them: a leader's batches count as the requests that wait for them.
             let topics = self.topics.borrow();
             topics
                 .partitions()
@@ -240,7 +250,7 @@ impl Shard {
         let bytes = self
             .log_dirs
             .writers()
-            .map(|writer| writer.unwritten_bytes())
+            .map(|writer| writer.unwritten().bytes())
             .sum::<u64>() as usize;
         // More could stop the reading of all requests for as long as a disk hangs.
         let bytes = bytes.min(self.net.budget.limit_bytes().div_ceil(2));

@@ -49,7 +49,7 @@ pub(super) struct Admission {
 const NO_ROOM: &str =
     "the broker's disk is nearly full of records that are not archived yet: try again later";
 
-const DISK_HANGS: &str = "the broker's disk does not respond: try again later";
+const DISK_IS_BEHIND: &str = "the broker's disk is too slow or does not respond: try again later";
 
 fn refused_at_staging(partition: &Partition, error: &StageError) -> PartitionReply {
     refused_by_log(partition, errors::of_stage(error), error.to_string())
@@ -383,14 +383,14 @@ impl Admission {
         }
     }
 
-    /// Checks that not too many batches wait for a hanging disk.
+    /// Checks that not too many batches wait for a slow or hanging disk.
     fn check_memory(&self, partition: &Partition) -> Result<(), PartitionReply> {
         if self.broker.shard.has_room_for_batches(partition) {
             return Ok(());
         }
         tracing::debug!(partition = %partition.id(), "a batch is refused: too many wait for the disk");
         Err(PartitionReply {
-            message: Some(DISK_HANGS.to_owned()),
+            message: Some(DISK_IS_BEHIND.to_owned()),
             ..PartitionReply::error(ErrorCode::KafkaStorageError)
         })
     }

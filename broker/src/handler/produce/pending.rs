@@ -292,6 +292,9 @@ impl AckTarget for PendingProduce {
 impl DelayedRequest for PendingProduce {
     fn expire(self: Rc<Self>) {
         self.ticket.set(None);
+        if let Some(call) = &*self.call.borrow() {
+            call.broker.shard.note_produce_timeout();
+        }
         let waiting: Vec<usize> = {
             let parts = self.parts.borrow();
             (0..parts.len()).filter(|part| !parts[*part].done).collect()

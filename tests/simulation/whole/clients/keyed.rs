@@ -54,16 +54,21 @@ pub(in super::super) async fn produce(client: &mut Client, topic: &str, count: u
     world.elapsed() - begun
 }
 
-/// Deletes all records of a topic's first partition at its leader. Returns the new log start offset.
-pub(in super::super) async fn delete_all(client: &mut Client, leader: usize, topic: &str) -> i64 {
-    const HIGH_WATERMARK: i64 = -1;
-    let partition = DeleteRecordsPartition::default().with_offset(HIGH_WATERMARK);
+/// A request to delete the records of a topic's first partition before an offset.
+pub(in super::super) fn deletion(topic: &str, before: i64) -> DeleteRecordsRequest {
+    let partition = DeleteRecordsPartition::default().with_offset(before);
     let topic = DeleteRecordsTopic::default()
         .with_name(topic_name(topic))
         .with_partitions(vec![partition]);
-    let request = DeleteRecordsRequest::default()
+    DeleteRecordsRequest::default()
         .with_timeout_ms(30_000)
-        .with_topics(vec![topic]);
+        .with_topics(vec![topic])
+}
+
+/// Deletes all records of a topic's first partition at its leader. Returns the new log start offset.
+pub(in super::super) async fn delete_all(client: &mut Client, leader: usize, topic: &str) -> i64 {
+    const HIGH_WATERMARK: i64 = -1;
+    let request = deletion(topic, HIGH_WATERMARK);
     let response = client
         .call(leader, 2, &request)
         .await

@@ -24,6 +24,7 @@ pub(super) mod model;
 pub(super) mod plan;
 mod schemas;
 mod topics;
+mod transactions;
 mod troubles;
 mod watch;
 pub(super) mod workload;

@@ -1,5 +1,6 @@
 //! Fetches records, and passes them on as Kafka's consumers do.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages::FetchRequest;
@@ -115,7 +116,7 @@ impl Client {
 }
 
 /// The aborted transactions in a response.
-struct AbortedTransactions {
+pub(in super::super) struct AbortedTransactions {
     /// The transactions that have not begun yet, the next one last.
     later: Vec<AbortedTransaction>,
     /// The producers whose records belong to an aborted transaction.
@@ -123,8 +124,8 @@ struct AbortedTransactions {
 }
 
 impl AbortedTransactions {
-    fn new(mut later: Vec<AbortedTransaction>) -> Self {
-        later.reverse();
+    pub(in super::super) fn new(mut later: Vec<AbortedTransaction>) -> Self {
+        later.sort_by_key(|transaction| Reverse(transaction.first_offset));
         Self {
             later,
             producers: BTreeSet::new(),
@@ -132,7 +133,7 @@ impl AbortedTransactions {
     }
 
     /// Whether the application must not see the next batch.
-    fn skips(&mut self, batch: &RecordBatch) -> bool {
+    pub(in super::super) fn skips(&mut self, batch: &RecordBatch) -> bool {
         let last = batch.last_offset().get();
         while let Some(begun) = self.later.pop_if(|next| next.first_offset <= last) {
             self.producers.insert(begun.producer_id.0);

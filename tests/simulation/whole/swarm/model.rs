@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use klamm_data_plane::peer::Group;
 use klamm_metadata::{MetadataImage, ResourceKind};
-use klamm_model::{RecordBatch, Timestamp, TopicId};
+use klamm_model::record_batch::Marker;
+use klamm_model::{ProducerId, RecordBatch, Timestamp, TopicId};
 
 use super::NAMES;
 
@@ -53,7 +54,11 @@ struct Limits {
 #[derive(Default)]
 struct Log {
     records: BTreeMap<i64, VisibleRecord>,
+    /// The offset after the last batch that was ever visible.
+    end: i64,
     bytes: i64,
+    /// The offsets of the records in each producer's open transaction.
+    open_transactions: BTreeMap<ProducerId, Vec<i64>>,
     /// All records before this offset may be lost.
     permitted_start: i64,
     /// The highest start offset that clients have been told in each leader epoch.
@@ -65,6 +70,16 @@ struct VisibleRecord {
     visible_at: Timestamp,
     /// The size of the log up to the end of the record's batch.
     log_bytes: i64,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// The record's transaction has not ended.
+    Open,
+    /// Also for a record without a transaction.
+    Committed,
+    Aborted,
 }
 
 /// What tells a record from all others.
@@ -90,7 +105,7 @@ pub(super) enum Target {
     Records { partition: i32, before: i64 },
 }
 
-/// The records of a batch, by offset.
+/// The records of a batch that is no marker, by offset.
 pub(super) fn contents(batch: &RecordBatch) -> impl Iterator<Item = (i64, Content)> {
     let records = batch.records(1 << 20).expect("sound records");
     records.map(|record| {
@@ -174,20 +189,7 @@ impl Model {
         };
         let log = topic.logs.entry(group.partition.0).or_default();
         for batch in batches {
-            if batch.base_offset().get() >= log.end() {
-                log.bytes += batch.to_bytes().len() as i64;
-            }
-            for (offset, content) in contents(batch) {
-                let first = log.records.entry(offset).or_insert(VisibleRecord {
-                    content,
-                    visible_at: now,
-                    log_bytes: log.bytes,
-                });
-                assert_eq!(
-                    first.content, content,
-                    "two records have one offset: {offset}"
-                );
-            }
+            log.show(batch, now);
         }
     }
 
@@ -278,7 +280,7 @@ impl Model {
         told.map(|(_, start)| *start).max().unwrap_or(0)
     }
 
-    /// Checks all that a client has got for a range of offsets.
+    /// Checks all that a client has got for a range of offsets. It reads only committed records.
     pub(super) fn check_read(
         &self,
         group: Group,
@@ -292,6 +294,11 @@ impl Model {
             .flat_map(|log| log.records.range(range.clone()))
         {
             match read.get(offset) {
+                None if record.state == State::Aborted => {}
+                Some(_) if record.state == State::Aborted => panic!(
+                    "a client reads an aborted record: {}",
+                    self.describe(group, *offset)
+                ),
                 Some(content) => assert_eq!(
                     *content, record.content,
                     "a client reads another record: {offset}"
@@ -311,7 +318,8 @@ impl Model {
         let is_revived = |offset: i64, key: u8| {
             let mut later = log.records.range(offset..);
             later.any(|(at, record)| {
-                record.content.key == key
+                record.state == State::Committed
+                    && record.content.key == key
                     && record.content.number.is_none()
                     && !read.contains_key(at)
             })
@@ -322,9 +330,9 @@ impl Model {
             .map(|(offset, _)| *offset)
     }
 
-    /// The offset after the last record that was ever visible.
+    /// The offset after the last batch that was ever visible.
     pub(super) fn end_of(&self, group: Group) -> i64 {
-        self.log(group).map_or(0, Log::end)
+        self.log(group).map_or(0, |log| log.end)
     }
 
     // ---- Permissions ----
@@ -372,9 +380,13 @@ impl Model {
         // A log also counts the bytes that are not visible yet.
         let is_surplus =
             |limit| later().any(|later| later.log_bytes - record.log_bytes >= limit / 2);
+        let replaces_it = |later: &VisibleRecord| {
+            later.state == State::Committed && later.content.key == record.content.key
+        };
         let is_obsolete = || {
-            record.content.number.is_none()
-                || later().any(|later| later.content.key == record.content.key)
+            record.state == State::Aborted
+                || record.content.number.is_none()
+                || later().any(replaces_it)
         };
         limits.retention_ms.is_some_and(is_old)
             || limits.compacts && is_obsolete()
@@ -405,10 +417,50 @@ impl Model {
 }
 
 impl Log {
-    fn end(&self) -> i64 {
-        self.records
-            .last_key_value()
-            .map_or(0, |(offset, _)| offset + 1)
+    fn show(&mut self, batch: &RecordBatch, now: Timestamp) {
+        let header = batch.header();
+        let is_new = batch.base_offset().get() >= self.end;
+        if is_new {
+            self.end = batch.next_offset().get();
+            self.bytes += batch.to_bytes().len() as i64;
+        }
+        if header.is_control() {
+            if let Some(marker) = Marker::read(batch).filter(|_| is_new) {
+                self.end_transaction(header.producer_id(), marker);
+            }
+            return;
+        }
+        for (offset, content) in contents(batch) {
+            let state = match header.is_transactional() {
+                true => State::Open,
+                false => State::Committed,
+            };
+            if is_new && state == State::Open {
+                let open = self.open_transactions.entry(header.producer_id());
+                open.or_default().push(offset);
+            }
+            let first = self.records.entry(offset).or_insert(VisibleRecord {
+                content,
+                visible_at: now,
+                log_bytes: self.bytes,
+                state,
+            });
+            assert_eq!(
+                first.content, content,
+                "two records have one offset: {offset}"
+            );
+        }
+    }
+
+    fn end_transaction(&mut self, producer: ProducerId, marker: Marker) {
+        let offsets = self.open_transactions.remove(&producer);
+        for offset in offsets.unwrap_or_default() {
+            let record = self.records.get_mut(&offset).expect("it was shown");
+            record.state = match marker.aborts {
+                true => State::Aborted,
+                false => State::Committed,
+            };
+        }
     }
 }
 

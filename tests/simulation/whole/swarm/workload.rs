@@ -1,8 +1,10 @@
-//! The clients of the topics that come and go. For each name, one writes, one reads, and one commits offsets.
+//! The clients of the topics that come and go. For each name, one writes, one reads, and one commits offsets. Another
+//! may write in [transactions](super::transactions).
 //!
 //! They keep what they know about a topic until a request fails, so they also talk to brokers that are cut off.
 
 use std::collections::BTreeMap;
+use std::ops::RangeFrom;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -19,16 +21,19 @@ use klamm_model::{BrokerId, PartitionIndex, RecordBatch, TopicId};
 use klamm_protocol::ErrorCode;
 use tokio::time::sleep;
 
+use super::super::clients::reading::AbortedTransactions;
 use super::super::clients::{Client, error, offsets, topic_name};
 use super::super::rules::place_of;
+use super::super::world::World;
 use super::model::{Content, contents};
-use super::{NAMES, Swarm};
+use super::plan::Feature;
+use super::{NAMES, Swarm, transactions};
 
 const KEYS: u64 = 12;
 pub(in super::super) const PRODUCE_VERSION: i16 = 9;
 /// The first version of Fetch that names topics by their ids.
 const FETCH_VERSION: i16 = 13;
-const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The leader of a partition, according to some broker.
 #[derive(Clone, Copy, Debug)]
@@ -150,8 +155,13 @@ impl Swarm {
         for (nth, name) in (0..).zip(NAMES.into_iter().filter(is_used)) {
             let world = &self.world;
             world.start_client(&format!("writer {name}"), async move |client| {
-                write(client, name, nth).await
+                write(client, name, values_of(2 * nth)).await
             });
+            if self.plan.has(Feature::Transactions) {
+                world.start_client(&format!("transactor {name}"), async move |client| {
+                    transactions::write(client, name, values_of(2 * nth + 1)).await
+                });
+            }
             world.start_client(&format!("scanner {name}"), async move |client| {
                 keep_scanning(client, name).await
             });
@@ -162,11 +172,43 @@ impl Swarm {
     }
 }
 
-/// Writes records with few keys, and some tombstones. No batch is repeated. `nth` makes the values unique.
-async fn write(mut client: Client, name: &str, nth: u64) {
+/// The numbers that only one writer puts into its values.
+fn values_of(writer: u64) -> RangeFrom<u64> {
+    writer << 32..
+}
+
+/// Appends records with few keys, and some tombstones.
+pub(super) fn append_records(
+    world: &World,
+    batch: &mut BatchBuilder,
+    numbers: &mut RangeFrom<u64>,
+) -> Vec<Content> {
+    let mut records = Vec::new();
+    for number in numbers.take(1 + world.below(4) as usize) {
+        let content = Content {
+            key: world.below(KEYS) as u8,
+            // The first record identifies the batch.
+            number: (records.is_empty() || !world.one_in(4)).then_some(number),
+            timestamp: world.wall(),
+        };
+        let value = content
+            .number
+            .map(|number| number.to_be_bytes().repeat(1 + world.below(30) as usize));
+        batch.append(
+            content.timestamp,
+            Some(&[content.key]),
+            value.as_deref(),
+            &[],
+        );
+        records.push(content);
+    }
+    records
+}
+
+/// Writes without a producer id. No batch is repeated.
+async fn write(mut client: Client, name: &str, mut numbers: RangeFrom<u64>) {
     let world = client.world.clone();
     let pause_ms = 50 + world.below(300);
-    let mut numbers = nth << 32..;
     let mut leaders = Vec::new();
     while !client.is_ending() {
         sleep(world.millis(1, 2 * pause_ms)).await;
@@ -176,25 +218,7 @@ async fn write(mut client: Client, name: &str, nth: u64) {
         }
         let leader = world.any_of(&leaders);
         let mut batch = BatchBuilder::new();
-        let mut records = Vec::new();
-        for number in numbers.by_ref().take(1 + world.below(4) as usize) {
-            let content = Content {
-                key: world.below(KEYS) as u8,
-                // The first record identifies the batch.
-                number: (records.is_empty() || !world.one_in(4)).then_some(number),
-                timestamp: world.wall(),
-            };
-            let value = content
-                .number
-                .map(|number| number.to_be_bytes().repeat(1 + world.below(30) as usize));
-            batch.append(
-                content.timestamp,
-                Some(&[content.key]),
-                value.as_deref(),
-                &[],
-            );
-            records.push(content);
-        }
+        let records = append_records(&world, &mut batch, &mut numbers);
         let host = &world.hosts[leader.place];
         let life = host.life.get();
         let Some(offset) = produce(
@@ -247,7 +271,7 @@ pub(super) struct Scan {
     pub(super) end: i64,
 }
 
-/// Reads a partition from its start to its end, and checks each response. `None` if a request fails.
+/// Reads a partition's committed records from its start to its end, and checks each response. `None` if a request fails.
 pub(super) async fn scan(client: &mut Client, name: &str, leader: Leader) -> Option<Scan> {
     let world = client.world.clone();
     let group = leader.group;
@@ -275,16 +299,19 @@ pub(super) async fn scan(client: &mut Client, name: &str, leader: Leader) -> Opt
         );
         let from = position;
         let mut bytes = found.records.unwrap_or_default();
+        let mut aborted = AbortedTransactions::new(found.aborted_transactions.unwrap_or_default());
         while !bytes.is_empty() {
             let batch = RecordBatch::parse(&mut bytes).expect("a whole batch");
-            records.extend(contents(&batch).filter(|(offset, _)| *offset >= from));
+            if !aborted.skips(&batch) {
+                records.extend(contents(&batch).filter(|(offset, _)| *offset >= from));
+            }
             position = batch.next_offset().get();
         }
         let mut model = world.model.borrow_mut();
         model.check_start(group, found.log_start_offset, world.wall());
         model.tell_start(group, leader.epoch, found.log_start_offset);
         model.check_read(group, from..position, &records, world.wall());
-        if position >= found.high_watermark {
+        if position >= found.last_stable_offset {
             return Some(Scan {
                 records,
                 end: position,
@@ -317,6 +344,7 @@ async fn earliest_offset(client: &mut Client, name: &str, leader: Leader) -> Opt
 }
 
 fn fetch(leader: Leader, position: i64) -> FetchRequest {
+    const READ_COMMITTED: i8 = 1;
     let partition = FetchPartition::default()
         .with_partition(leader.group.partition.0)
         .with_current_leader_epoch(leader.epoch)
@@ -327,6 +355,7 @@ fn fetch(leader: Leader, position: i64) -> FetchRequest {
         .with_topic_id(id.try_into().expect("16 bytes"))
         .with_partitions(vec![partition]);
     FetchRequest::default()
+        .with_isolation_level(READ_COMMITTED)
         .with_max_bytes(1 << 20)
         .with_topics(vec![topic])
 }

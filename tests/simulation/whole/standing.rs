@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Group;
+use klamm_data_plane::shard::hosting;
 use klamm_metadata::PartitionImage;
 use klamm_metadata::controller::{METADATA_PARTITION, METADATA_TOPIC_ID};
 
@@ -78,11 +79,16 @@ impl World {
         })
     }
 
-    /// Whether each replica has all records that were ever visible.
+    /// Whether each replica is open, and has all records that were ever visible. A broker may wait for a minute before
+    /// it tries again to open a replica that did not fit on its disk.
     pub(super) fn have_replicas_caught_up(&self) -> bool {
         let oracle = self.oracle.borrow();
-        self.replicas()
-            .all(|(_, replica)| replica.driver().log_end_offset() >= oracle.end_of(replica.group()))
+        let mut brokers = self.brokers();
+        let mut replicas = self.replicas();
+        brokers.all(|(_, broker)| hosting::are_all_open(broker.shard()))
+            && replicas.all(|(_, replica)| {
+                replica.driver().log_end_offset() >= oracle.end_of(replica.group())
+            })
     }
 
     /// Whether a reassignment is in progress.

@@ -127,8 +127,11 @@ impl World {
                 )
             })
         });
+        let partitions = status.await.partitions;
+        // The status includes batches that still wait for the leader's disk.
+        sleep(Duration::from_secs(1)).await;
         let mut stopped = 0;
-        for partition in status.await.partitions {
+        for partition in partitions {
             let here = run.log(partition.partition).await;
             let there = run.source.logs[partition.partition as usize]
                 .borrow()

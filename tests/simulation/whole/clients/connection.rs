@@ -120,6 +120,7 @@ pub(super) fn repeat_late<R: Request + Clone + 'static>(
     let request = request.clone();
     world.spawn(async move {
         sleep(late.millis(0, LATE_MS)).await;
+        late.note(format!("a request arrives again at {}", place + 1));
         let mut connection = Connection::open(&late, place);
         connection.send(version, &request);
         sleep(Duration::from_secs(1)).await;

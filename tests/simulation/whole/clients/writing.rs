@@ -33,6 +33,14 @@ struct Batch {
     records: RecordBatch,
 }
 
+impl Batch {
+    /// Whether this is the producer's first batch for a partition, and `other` a later one.
+    fn is_first_before(&self, other: &Self) -> bool {
+        let sequence = |batch: &Self| batch.records.header().base_sequence();
+        self.partition == other.partition && sequence(self) == 0 && sequence(other) > 0
+    }
+}
+
 /// Whether an error ends a transaction for good.
 pub(super) fn is_final(error: ErrorCode) -> bool {
     matches!(
@@ -116,7 +124,9 @@ impl Writer {
             if let Some(leader) = leaders[&batch.partition] {
                 let request = self.request(&world, batch);
                 client.send(leader.place, version, &request);
-                if self.transaction.is_some() {
+                // A repetition must not overtake the producer's first batch, or a partition would begin with it.
+                let could_overtake = batches.iter().any(|other| other.is_first_before(batch));
+                if self.transaction.is_some() && !could_overtake {
                     repeat_late(&world, leader.place, version, &request);
                 }
                 // Some requests arrive together, others while the earlier ones are in progress.

@@ -68,9 +68,11 @@ const INTENDED: &[IntendedDifference] = &[
         applies: |case| {
             let time = first(&case.klamm.request, "timestamp").as_str();
             let (theirs, ours) = case.offsets();
-            time.is_some_and(|time| time.starts_with('t'))
-                && theirs == -1
-                && case.log_start().is_some_and(|start| ours >= start)
+            let is_past_deleted = match case.log_start() {
+                Some(start) => ours >= start,
+                None => ours >= 0 && case.has_emptied_batch(),
+            };
+            time.is_some_and(|time| time.starts_with('t')) && theirs == -1 && is_past_deleted
         },
     },
     IntendedDifference {
@@ -222,6 +224,12 @@ impl Case<'_> {
         let responses = self.kafka[..self.at].iter().map(|step| &step.response);
         let starts = responses.map(|response| number(response, "lowWatermark"));
         starts.max().filter(|start| *start > 0)
+    }
+
+    /// Whether Kafka has served a batch that compaction has emptied. Such a batch keeps its timestamp.
+    fn has_emptied_batch(&self) -> bool {
+        let mut responses = self.kafka[..self.at].iter().map(|step| &step.response);
+        responses.any(|response| response["responseEndsWithEmptyBatch"] == true)
     }
 
     /// Whether neither response has an error.

@@ -54,13 +54,20 @@ impl World {
     }
 
     /// Checks that the brokers delete all objects, including those of processes that have died.
-    pub(super) async fn check_relay_is_empty(&self) {
+    pub(super) async fn check_relay_is_empty(self: &Rc<Self>) {
         let is_empty = |world: &Self| {
             relay_store::object_count() == 0
                 && world
                     .brokers()
                     .all(|(_, broker)| broker.shard().relay_memory_bytes() == 0)
         };
+        let is_in_use = self
+            .replicas()
+            .any(|(_, replica)| replica.relay_mode() != RelayMode::None);
+        // Brokers that start while no topic has the relay do not touch the store. They sweep when one gets it again.
+        if !is_in_use && !self.wait_for(SWEEPING, is_empty).await {
+            admin::configure(self, DATA, RELAY_SETTING, "spare").await;
+        }
         assert!(
             self.wait_for(SWEEPING, is_empty).await,
             "objects or memory of the relay are left"

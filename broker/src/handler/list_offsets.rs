@@ -301,8 +301,8 @@ fn find(
     match wanted.timestamp {
         LATEST if driver.is_high_watermark_behind() => Err(ErrorCode::OffsetNotAvailable.into()),
         LATEST => Ok(at(upper, driver.leader_epoch())),
-        EARLIEST => Ok(earliest(&driver)),
-        EARLIEST_LOCAL => Ok(begin_at(&driver, driver.log_start_offset())),
+        EARLIEST => Ok(start_at(&driver, driver.earliest_offset())?),
+        EARLIEST_LOCAL => Ok(start_at(&driver, driver.log_start_offset())?),
         LATEST_TIERED => Ok(latest_archived(&driver)),
         EARLIEST_PENDING_UPLOAD => Ok(earliest_unarchived(&partition, &driver)),
         timestamp => {
@@ -328,8 +328,13 @@ fn at(offset: Offset, epoch: LeaderEpoch) -> FoundOffset {
     }
 }
 
-fn earliest(driver: &PartitionDriver) -> FoundOffset {
-    begin_at(driver, driver.earliest_offset())
+/// The first offset of the archive or of the log. It is refused while a new leader knows that it is about to rise: a
+/// consumer that began there would get `OFFSET_OUT_OF_RANGE`, and perhaps skip to the end.
+fn start_at(driver: &PartitionDriver, start: Offset) -> Result<FoundOffset, ErrorCode> {
+    match driver.is_log_start_behind() && !driver.needs_archive(start) {
+        true => Err(ErrorCode::OffsetNotAvailable),
+        false => Ok(begin_at(driver, start)),
+    }
 }
 
 /// The given offset with its leader epoch. Epochs of records that are only in the archive are not

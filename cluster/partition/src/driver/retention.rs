@@ -76,10 +76,16 @@ impl PartitionDriver {
         self.apply_inherited_start();
     }
 
+    /// Whether an earlier leader may have reported a higher log start offset. No record of the log is readable meanwhile.
+    #[inline]
+    pub fn is_log_start_behind(&self) -> bool {
+        self.inherited_start > self.log.log_start_offset()
+    }
+
     /// Hides the records that an earlier leader may have deleted, as soon as they would become readable.
     #[inline]
     pub(super) fn apply_inherited_start(&mut self) {
-        if self.inherited_start > self.log.log_start_offset() {
+        if self.is_log_start_behind() {
             // Records above the high watermark could still be truncated.
             self.log
                 .raise_start(self.inherited_start.min(self.high_watermark()));

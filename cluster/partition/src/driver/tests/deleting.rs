@@ -61,6 +61,34 @@ fn a_new_leader_that_cannot_commit_leads_without_the_deleted_records() {
 }
 
 #[test]
+fn a_new_leader_knows_that_its_start_is_behind_until_the_deleted_records_are_visible() {
+    let mut group = Group::of_voters(3);
+    group.produce(0, 6);
+    let (fixture, leader) = &mut group.nodes[0];
+    leader.stage(batch(4), AppendOrigin::Client).unwrap();
+    turn(leader);
+    leader.propose_log_start(NOW, WALL, Offset::new(10), &mut Vec::new());
+    turn(leader);
+    fixture.sync_journal(leader);
+    let mut messages = leader.take_outgoing();
+    messages.retain(|message| message.envelope.to == id(1));
+    group.deliver(messages);
+    group.isolated = Some(id(0));
+    group.loses_entries = true;
+    group.elect(1, 0);
+    assert!(start(&mut group, 1) < 10);
+    assert!(group.driver(1).is_log_start_behind());
+    group.loses_entries = false;
+    for ticks in 1..100 {
+        let now = NOW + Duration::from_secs(60) + Duration::from_millis(50) * ticks;
+        group.driver(1).tick(now, &mut Vec::new());
+        group.exchange();
+    }
+    assert_eq!(start(&mut group, 1), 10);
+    assert!(!group.driver(1).is_log_start_behind());
+}
+
+#[test]
 fn a_new_replica_that_gets_single_entries_deletes_the_same_records() {
     let mut group = Group::new(&[LogConfig::default(), LogConfig::default()]);
     group.produce(0, 10);

@@ -260,6 +260,14 @@ fn requests_without_acknowledgements_do_not_keep_their_memory_beside_a_hanging_d
 }
 
 #[test]
+fn a_controller_whose_disk_hangs_before_its_registration_is_replaced() {
+    run_plainly(
+        Rules::plain(3),
+        World::run_with_a_controller_that_hangs_at_its_election,
+    );
+}
+
+#[test]
 fn batches_of_requests_that_have_timed_out_do_not_fill_the_heap_beside_a_slow_disk() {
     let mut rules = Rules::plain(3);
     rules.set("klamm.memory.bytes", swarm::MEMORY_BYTES);

@@ -242,6 +242,14 @@ pub(super) struct StartedBroker {
 impl StartedBroker {
     /// Registers with the cluster if it has a controller, reads its metadata, and opens all partitions.
     pub(super) async fn join(&self, health: &Health) -> Result<(), ServeError> {
+        tokio::select! {
+            biased;
+            joined = self.register_and_open(health) => joined,
+            never = leadership::resign_if_a_disk_hangs(&self.broker.shard) => match never {},
+        }
+    }
+
+    async fn register_and_open(&self, health: &Health) -> Result<(), ServeError> {
         let broker = &self.broker;
         registering::join_cluster(broker, &self.known_peers).await?;
         health.enter(Phase::Starting);

@@ -192,6 +192,34 @@ impl World {
         created.expect("an old deletion keeps a topic from being created");
     }
 
+    /// All brokers restart, and the disk of the first controller hangs before that broker is registered.
+    pub(super) async fn run_with_a_controller_that_hangs_at_its_election(self: Rc<Self>) {
+        const PATIENCE: Duration = Duration::from_secs(20);
+        self.begin_quietly(BEGINNING).await;
+        self.abort_clients();
+        for place in self.in_use() {
+            self.stop(place, Crash::Kill);
+        }
+        for place in self.in_use() {
+            self.start(place);
+        }
+        let elected = loop {
+            sleep(Duration::from_millis(1)).await;
+            let mut brokers = self.brokers();
+            let found = brokers.find(|(_, broker)| broker.shard().metadata().driver().is_elected());
+            if let Some((place, _)) = found {
+                break place;
+            }
+        };
+        self.hosts[elected]
+            .disk_stalls_until
+            .set(Instant::now() + 10 * PATIENCE);
+        let mut client = Client::new(&self, "operator");
+        let created =
+            tokio::time::timeout(PATIENCE, admin::create_single(&mut client, "new")).await;
+        created.expect("no other broker becomes the controller");
+    }
+
     /// Three new brokers have found the cluster, which then does not answer. They must wait for it.
     pub(super) async fn run_with_an_outage_while_brokers_join(self: Rc<Self>) {
         self.begin_quietly(BEGINNING).await;

@@ -80,6 +80,13 @@ pub async fn answer(shard: &Shard) -> Answer {
             reason: "an earlier probe has not ended".to_owned(),
         };
     }
+    probe(shard).await;
+    shard.disk_probes.is_running.set(false);
+    Answer::Done
+}
+
+/// Waits for a trial fsync on each disk of this broker.
+pub(super) async fn probe(shard: &Shard) {
     let dirs = shard.log_dirs.shared().into_iter().enumerate();
     let probes = dirs.map(|(number, dir)| {
         let threads = shard.log_dirs.background(number);
@@ -87,6 +94,4 @@ pub async fn answer(shard: &Shard) -> Answer {
         threads.start_disk_work(dir.calls().clone(), move || drop(dir.probe()))
     });
     join_all(probes).await;
-    shard.disk_probes.is_running.set(false);
-    Answer::Done
 }

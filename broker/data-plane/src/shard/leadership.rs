@@ -8,8 +8,8 @@ use std::time::Duration;
 use klamm_model::BrokerId;
 use klamm_storage::GroupId as Group;
 
-use super::Shard;
 use super::withdrawal::Cause;
+use super::{Shard, disk_probes};
 use crate::partition::Partition;
 use crate::peer::{SUCCESSION_TIME, Unfitness};
 
@@ -44,6 +44,29 @@ pub fn hand_over_all(shard: &Rc<Shard>) -> usize {
         shard.hand_over(partition.group(), *successor);
     }
     transferable.len()
+}
+
+/// Resigns as the controller if a disk hangs, for as long as this is polled. A broker does not watch its disks before its
+/// start has ended, and its heartbeats would keep the others from electing another controller.
+pub async fn resign_if_a_disk_hangs(shard: &Rc<Shard>) -> Infallible {
+    /// Longer than an ordinary start takes.
+    const INTERVAL: Duration = Duration::from_secs(2);
+    let mut patience = HANDOVER_TIME_MAX;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if shard.peers.is_alone() || !shard.metadata().driver().is_elected() {
+            continue;
+        }
+        let probed = tokio::time::timeout(patience, disk_probes::probe(shard)).await;
+        if probed.is_err() {
+            tracing::warn!(
+                "a disk hangs while this broker starts, so another one becomes the controller"
+            );
+            resign(shard, shard.metadata());
+            // If all disks are this slow, some broker has to stay long enough.
+            patience *= 2;
+        }
+    }
 }
 
 /// Lets another broker be the controller, for as long as this is polled. A broker that is opening its partitions applies

@@ -93,6 +93,17 @@ fn remember_siblings(dirs: &[Arc<LogDir>]) -> Result<(), LogDirError> {
         .try_for_each(|dir| dir.remember_siblings(&siblings))
 }
 
+/// The outcome of [`LogDirs::delete_logs`] for one partition.
+#[derive(Debug)]
+pub struct LogDeletion {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The topic to which its log belongs.
+    pub topic_id: TopicId,
+    /// The ticket that deletes the files.
+    pub result: Result<DeleteLogTicket, OpenLogError>,
+}
+
 impl LogDirs {
     /// Returns the identity of the first directory that is not new; `None` if all are new.
     pub fn owner_of(
@@ -383,7 +394,7 @@ impl LogDirs {
         &self,
         background: &Background,
         partitions: Vec<(TopicPartition, TopicId)>,
-    ) -> Vec<(TopicPartition, Result<DeleteLogTicket, OpenLogError>)> {
+    ) -> Vec<LogDeletion> {
         let mut by_dir = vec![Vec::new(); self.dirs.len()];
         for (partition, topic_id) in partitions {
             if let Some(number) = self.forget(&partition) {
@@ -398,8 +409,12 @@ impl LogDirs {
             background.start_work(move || {
                 let _running = running;
                 let results = dir.delete_logs(&partitions);
-                let names = partitions.into_iter().map(|(partition, _)| partition);
-                names.zip(results).collect::<Vec<_>>()
+                let deletion = |((partition, topic_id), result)| LogDeletion {
+                    partition,
+                    topic_id,
+                    result,
+                };
+                Vec::from_iter(partitions.into_iter().zip(results).map(deletion))
             })
         };
         // The disk of another directory may hang.
@@ -409,6 +424,13 @@ impl LogDirs {
         let mut deleted = Vec::new();
         for deletion in deleting {
             deleted.extend(deletion.await);
+        }
+        // A directory that is left keeps its name taken, or another disk could get a second one with that name.
+        for failed in deleted.iter().filter(|deletion| deletion.result.is_err()) {
+            let has_it = |dir: &LogDir| dir.topic_id_of(&failed.partition) == Some(failed.topic_id);
+            if let Some(number) = self.iter().position(has_it) {
+                self.set_place(&failed.partition, number);
+            }
         }
         deleted
     }

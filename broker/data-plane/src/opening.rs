@@ -177,8 +177,8 @@ impl Opener<'_> {
     /// Replaces a discarded log with a new one, which the leader will fill.
     async fn replace_log(&self, wanted: &PartitionToOpen) -> Result<Log, OpenPartitionError> {
         let discarded = vec![(wanted.id.clone(), wanted.topic_id)];
-        for (_, files) in self.dirs.delete_logs(self.background, discarded).await {
-            let files = files?;
+        for deletion in self.dirs.delete_logs(self.background, discarded).await {
+            let files = deletion.result?;
             let removed = self.background.run(move || files.run()).await;
             removed.map_err(OpenLogError::from)?;
         }

@@ -306,7 +306,7 @@ pub(super) async fn remove_logs(
     });
     let shard = &recovery.shard;
     let deleted = shard.log_dirs.delete_logs(&shard.background, leftovers);
-    let deleted = deleted.await.into_iter().map(|(_, files)| files);
+    let deleted = deleted.await.into_iter().map(|deletion| deletion.result);
     let files = deleted.collect::<Result<_, _>>()?;
     shard.remove_files(Duration::ZERO, files);
     Ok(())

@@ -39,6 +39,8 @@ pub struct HostingState {
     replacing: RefCell<BTreeSet<TopicPartition>>,
     /// Whether some partitions could not be opened.
     unopened: Cell<bool>,
+    /// The logs that could not be deleted. Their names stay taken until another attempt succeeds.
+    undeleted: RefCell<Vec<(TopicPartition, TopicId)>>,
     is_unregistered: Cell<bool>,
 }
 
@@ -149,11 +151,12 @@ pub fn open(
     })
 }
 
-/// Retries every partition that could not be opened, for example because the disk was full. Returns
-/// whether all are open now.
+/// Retries every partition that could not be opened or deleted, for example because the disk was full. Returns
+/// whether none is left.
 pub fn open_missing(shard: &Rc<Shard>) -> LocalBoxFuture<'_, bool> {
     Box::pin(async move {
         let _unchanged = shard.hosting.lock().await;
+        delete_again(shard).await;
         let wanted = missing(shard);
         let count = wanted.len();
         let opened = open(shard, wanted).await;
@@ -162,8 +165,23 @@ pub fn open_missing(shard: &Rc<Shard>) -> LocalBoxFuture<'_, bool> {
             tracing::info!(partition = %partition.id(), "partition opened");
             shard.host(partition);
         }
-        unopened == 0
+        unopened == 0 && shard.hosting.undeleted.borrow().is_empty()
     })
+}
+
+/// Repeats the deletions that have failed. The caller holds the [lock](HostingState::lock).
+async fn delete_again(shard: &Rc<Shard>) {
+    let mut removed = RemovedLogs::default();
+    for (partition, topic_id) in shard.hosting.undeleted.take() {
+        // The replica may have returned to this broker, and a log with this name may be that of another topic.
+        let is_needed = wanted_now(shard, &partition, topic_id).is_some();
+        let on_disk = shard.log_dirs.partitions_of(&partition.topic, topic_id);
+        if on_disk.contains(&partition) && !is_needed && !shard.hosting.is_replacing(&partition) {
+            tracing::debug!(%partition, "a deletion of files is repeated");
+            removed.add(&partition, topic_id, Duration::ZERO);
+        }
+    }
+    delete_files(shard, removed).await;
 }
 
 /// Whether all replicas that the metadata assigns to this broker are open.
@@ -403,10 +421,16 @@ pub fn delete_files(shard: &Rc<Shard>, removed: RemovedLogs) -> LocalBoxFuture<'
     Box::pin(async move {
         for (delay, logs) in removed.0 {
             let mut tickets = Vec::with_capacity(logs.len());
-            for (partition, deleted) in shard.log_dirs.delete_logs(&shard.background, logs).await {
-                match deleted {
+            for deletion in shard.log_dirs.delete_logs(&shard.background, logs).await {
+                let partition = deletion.partition;
+                match deletion.result {
                     Ok(ticket) => tickets.push(ticket),
-                    Err(error) => tracing::error!(%partition, %error, "files cannot be deleted"),
+                    Err(error) => {
+                        tracing::error!(%partition, %error, "files cannot be deleted");
+                        let mut undeleted = shard.hosting.undeleted.borrow_mut();
+                        undeleted.push((partition, deletion.topic_id));
+                        shard.hosting.note_unopened(1);
+                    }
                 }
             }
             shard.remove_files(delay, tickets);

@@ -11,6 +11,7 @@ mod imports;
 mod irregular_packages;
 mod lenient;
 mod link;
+mod maps;
 mod misprints;
 mod names;
 mod normalize;

@@ -8,7 +8,7 @@ use prost_reflect::{DescriptorPool, ReflectMessage as _};
 use super::builtin::{self, DESCRIPTOR_FILE, POOL, SMALLEST_POOL};
 use super::imports::Import;
 use super::names::Names;
-use super::{File, descriptor, lenient, print, root_of, text, visit};
+use super::{File, descriptor, lenient, maps, print, root_of, text, visit};
 use crate::problem::{Path, Problem};
 
 /// The forms of one file.
@@ -89,7 +89,8 @@ impl Linker {
                 .expect("each pool has it")
                 .encode_to_vec());
         }
-        let linkable = lenient::linkable(file.clone(), &self.names);
+        let mut linkable = lenient::linkable(file.clone(), &self.names);
+        maps::check(&mut linkable)?;
         let removed_part = File {
             syntax: file.syntax.clone().filter(|_| linkable.syntax.is_none()),
             ..File::default()

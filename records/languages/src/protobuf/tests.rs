@@ -109,6 +109,25 @@ fn a_built_in_file_can_be_a_schema_itself() {
 }
 
 #[test]
+fn a_malformed_map_in_an_option_is_refused() {
+    let text =
+        "import 'google/protobuf/descriptor.proto'; message O { map<int32, int32> named = 1; }
+        extend google.protobuf.MessageOptions { optional O o = 5000; }
+        message M { option (o) = { named { key: 1 value: 2 } }; }";
+    let mut bytes = BASE64_STANDARD
+        .decode(PROTOBUF.print(text, Format::Serialized))
+        .unwrap();
+    // The key's name, and then the tag and the value of its number.
+    let key = b"\x03key\x18\x01";
+    let position = bytes.windows(key.len()).position(|bytes| bytes == key);
+    bytes[position.unwrap() + key.len() - 1] = 3;
+    PROTOBUF.check_invalid(
+        &BASE64_STANDARD.encode(bytes),
+        "#: the map entry O.NamedEntry",
+    );
+}
+
+#[test]
 fn a_nested_message_keeps_its_position_behind_a_map() {
     let text = proto3("map<int32, int32> a = 1; message N {}");
     // This is the order of `protoc`, so Python's client writes the position 1 for N.

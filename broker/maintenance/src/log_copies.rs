@@ -19,7 +19,7 @@ use klamm_data_plane::peer::wire::Purpose;
 use klamm_data_plane::peer::{Address, Group, Request, socket};
 use klamm_data_plane::shard::{Shard, hosting};
 use klamm_data_plane::tasks;
-use klamm_model::TopicPartition;
+use klamm_model::{BrokerId, TopicPartition};
 use klamm_replication::ReplicaId;
 use klamm_storage::{CopyError, DiskError, LogCopy};
 use tokio::sync::Semaphore;
@@ -193,9 +193,8 @@ impl Copies {
         from: ReplicaId,
         size_bytes_max: u64,
     ) -> Result<LogCopy, CopyingError> {
-        let broker = partition.broker_of(from);
-        let peers = &self.shard.peers;
-        let connection = broker.and_then(|id| peers.further_connection(id, Purpose::Bulk));
+        let broker = partition.broker_of(from).ok_or(CopyingError::NoSource)?;
+        let connection = self.shard.peers.further_connection(broker, Purpose::Bulk);
         let (address, greeting) = connection.ok_or(CopyingError::NoSource)?;
         let encryption = self.shard.peers.encryption();
         let connected = socket::connect(&address, &greeting, encryption).await;
@@ -205,16 +204,28 @@ impl Copies {
             tracing::debug!(partition = %partition.id(), "the partition was deleted before its copy began");
             return Err(PullError::Cancelled.into());
         }
-        let request = self.prepare_pull(address, partition, size_bytes_max);
+        let request = self.prepare_pull(broker, address, partition, size_bytes_max);
         Ok(pull(&request, channel).await?)
     }
 
-    fn prepare_pull(&self, source: Address, partition: &Partition, size_bytes_max: u64) -> Pull {
+    fn prepare_pull(
+        &self,
+        broker: BrokerId,
+        source: Address,
+        partition: &Partition,
+        size_bytes_max: u64,
+    ) -> Pull {
+        let shard = self.shard.clone();
+        let group = partition.group();
+        let has_other_leader = move || {
+            let leader = shard.peers.leader(group);
+            leader.is_some_and(|leader| leader.broker != broker)
+        };
         Pull {
             source,
             dir: self.shard.log_dirs.shared_dir_of(partition.id()),
             partition: partition.id().clone(),
-            group: partition.group(),
+            group,
             priority: bulk::priority(&self.shard, partition),
             size_bytes_max,
             throttle: self.shard.follower_throttle(partition),
@@ -224,6 +235,7 @@ impl Copies {
                 .clone(),
             counters: self.shard.counters().clone(),
             cancelled: partition.gone(),
+            has_other_leader: Rc::new(has_other_leader),
         }
     }
 

@@ -25,6 +25,9 @@ use super::wire::{CopyRequest, PART_BYTES, REPLY_BYTES_MAX, Reply};
 
 /// Timeout for a reply. The source may have to read its disk first, and may be throttled.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for a reply if another broker leads by now. The source's disk may hang, and then the group has no majority
+/// without this copy.
+const FORMER_LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The copy is finished if the source has added no more than this since the last manifest.
 const REMAINING_BYTES_MAX: u64 = 16 << 20;
 /// Limit for the manifests of one copy, in case the source grows faster than it can be copied. The
@@ -49,6 +52,8 @@ pub(crate) struct Pull {
     pub(crate) counters: Arc<Counters>,
     /// Set when the copy is no longer needed.
     pub(crate) cancelled: Arc<AtomicBool>,
+    /// Whether another broker than the source leads the partition.
+    pub(crate) has_other_leader: Rc<dyn Fn() -> bool>,
 }
 
 impl Pull {
@@ -114,6 +119,7 @@ pub(crate) async fn pull(pull: &Pull, channel: Channel) -> Result<LogCopy, PullE
     let mut source = Source {
         exchange: Exchange::new(channel, REPLY_BYTES_MAX, REPLY_TIMEOUT).with_workers(&worker),
         group: pull.group,
+        has_other_leader: pull.has_other_leader.clone(),
         worker: worker.clone(),
     };
     let manifest = source.manifest().await?;
@@ -232,13 +238,28 @@ impl Destination {
 struct Source {
     exchange: Exchange,
     group: Group,
+    has_other_leader: Rc<dyn Fn() -> bool>,
     worker: Rc<Workers>,
 }
 
 impl Source {
     async fn ask(&mut self, request: &CopyRequest) -> Result<Reply, LinkError> {
         self.exchange.send([request.encode(self.group)]).await?;
-        let reply = self.exchange.receive().await?;
+        let has_other_leader = &self.has_other_leader;
+        let giving_up = async {
+            loop {
+                tokio::time::sleep(FORMER_LEADER_TIMEOUT).await;
+                if has_other_leader() {
+                    tracing::debug!("a copy from a silent former leader is given up");
+                    return LinkError::ClosedHere("it does not reply, and no longer leads");
+                }
+            }
+        };
+        let reply = tokio::select! {
+            biased;
+            reply = self.exchange.receive() => reply?,
+            error = giving_up => return Err(error),
+        };
         // Decoding checks the checksum of a part.
         Ok(self.worker.start(move || Reply::decode(reply)).await?)
     }

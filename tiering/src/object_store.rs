@@ -140,7 +140,8 @@ pub trait ObjectStore: fmt::Debug + Send + Sync {
     /// does not.
     fn head<'a>(&'a self, key: &'a ObjectKey) -> Completion<'a, ObjectHead>;
 
-    /// Up to `count_max` objects whose keys start with `prefix` and sort after `after`, in order.
+    /// Up to `count_max` objects whose keys start with `prefix` and sort after `after`, in order. Fewer
+    /// only if there are no more.
     fn list<'a>(
         &'a self,
         prefix: &'a str,

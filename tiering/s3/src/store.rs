@@ -213,21 +213,31 @@ impl Bucket {
         count_max: usize,
     ) -> Result<Vec<ListedObject>, StoreError> {
         let mut found = Vec::new();
-        let mut after = after.map(|key| self.name_of(key.as_str()));
+        let start_after = after.map(|key| self.name_of(key.as_str()));
+        let mut token = None;
         while found.len() < count_max {
             let page_max = (count_max - found.len()).min(PAGE_MAX);
             let list = self.client.list_objects_v2().bucket(&self.name);
-            let list = list.prefix(self.name_of(prefix)).set_start_after(after);
+            let list = list.prefix(self.name_of(prefix));
+            let list = match &token {
+                None => list.set_start_after(start_after.clone()),
+                Some(token) => list.continuation_token(token),
+            };
             let page = list.max_keys(page_max as i32).send().await;
             let page = page.map_err(|error| self.about_all().refused(&error))?;
             let objects = page.contents().iter();
             found.extend(objects.filter_map(|object| self.listed(object)));
-            // Continue after the last key instead of using the continuation token, so that there is
-            // only one way to continue.
-            after = page.contents().last().and_then(|last| last.key.clone());
-            if page.is_truncated() != Some(true) || after.is_none() {
+            // Only this flag ends a listing. Where delete markers pile up, S3 sends short and empty pages.
+            if page.is_truncated() != Some(true) {
                 break;
             }
+            let next_token = page.next_continuation_token;
+            if next_token.as_deref().is_none_or(str::is_empty) || next_token == token {
+                return Err(StoreError::Unavailable {
+                    reason: format!("the store cannot continue a listing prefix={prefix}"),
+                });
+            }
+            token = next_token;
         }
         Ok(found)
     }

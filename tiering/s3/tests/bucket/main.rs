@@ -14,8 +14,10 @@ mod recorder;
 
 mod abandoned_uploads;
 mod headers;
+mod listings;
 mod lost_answers;
 mod refusals;
+mod statuses;
 mod tls;
 mod unsuitable_stores;
 

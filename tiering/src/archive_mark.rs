@@ -4,8 +4,9 @@
 //! same location by mistake, they would notice only when they find unexpected objects.
 
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::document::{Document, json_object, read_document};
 use crate::layout::{LAYOUT_VERSION, mark_key};
 use crate::object_store::{ObjectStore, StoreError};
 use crate::partition_archive::create;
@@ -206,8 +207,11 @@ fn encode(mark: &ArchiveMark) -> Bytes {
 }
 
 async fn read(store: &dyn ObjectStore) -> Result<ArchiveMark, ArchiveMarkError> {
-    let bytes = store.get_range(&mark_key(), 0..MARK_BYTES_MAX).await?;
-    let found: Value = serde_json::from_slice(&bytes).map_err(|_| ArchiveMarkError::Unreadable)?;
+    let found = match read_document(store, &mark_key(), MARK_BYTES_MAX, json_object).await? {
+        Document::Found(found) => found,
+        Document::Absent => return Err(StoreError::NotFound(mark_key()).into()),
+        Document::Damaged => return Err(ArchiveMarkError::Unreadable),
+    };
     match (found["version"].as_u64(), found["cluster_id"].as_str()) {
         (Some(version), _) if version > LAYOUT_VERSION => Err(ArchiveMarkError::Newer { version }),
         (Some(1..), Some(cluster_id)) => Ok(ArchiveMark {

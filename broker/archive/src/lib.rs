@@ -31,7 +31,7 @@ pub use self::clients::bucket::{BucketOpener, OpeningBucket};
 pub use self::clients::glue::{GlueError, GlueSchemas};
 pub use self::clients::http_client;
 pub use self::objects::{deleting, lookup, next, pressure, reading, reconciling};
-pub use self::state::{Archiver, OpenArchive, completeness, job};
+pub use self::state::{Archiver, ListTrouble, OpenArchive, completeness, job};
 pub use self::store::{location, opening};
 
 /// The folders in the first log directory that hold only copies of what the archive has.

@@ -15,6 +15,6 @@ pub(crate) mod table_state;
 pub(crate) mod task_runner;
 pub(crate) mod task_status;
 
-pub use self::archiver::Archiver;
+pub use self::archiver::{Archiver, ListTrouble};
 pub(crate) use self::local_state::ArchivedPartition;
 pub use self::open_archive::OpenArchive;

@@ -14,15 +14,15 @@ use std::sync::Arc;
 
 use klamm_admin_api::recovery::ArchiveLocation;
 use klamm_archive::opening::{described, start_archive};
-use klamm_archive::{OpenArchive, location};
+use klamm_archive::{ListTrouble, OpenArchive, location};
 use klamm_control_plane::controller;
 use klamm_data_plane::shard::lost_cluster::{Obstacle, has_begun, obstacle};
 use klamm_metadata::{Decision, MetadataRecord, SNAPSHOTS_LEVEL};
 use klamm_model::TopicId;
-use klamm_tiering::{ObjectStore, layout, raise_generation};
+use klamm_tiering::{Document, ObjectStore, raise_generation};
 use serde_json::Value;
 
-use super::{Recovery, RecoveryError, old_disks, snapshot};
+use super::{Recovery, RecoveryError, documents, old_disks};
 
 /// Writes the claim if this is the controller, and the claim is missing or due to be renewed.
 pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &OpenArchive) {
@@ -58,11 +58,9 @@ pub(super) async fn check_list_not_newer(
         });
         barrier.await.map_err(RecoveryError::Metadata)?;
     }
-    recovery.archiver.is_list_newer.set(is_list_newer());
-    if is_list_newer() {
-        return Err(RecoveryError::NewerList);
-    }
-    Ok(())
+    let trouble = is_list_newer().then_some(ListTrouble::Newer);
+    recovery.archiver.list_trouble.set(trouble);
+    trouble.map_or(Ok(()), |trouble| Err(trouble.into()))
 }
 
 /// Raises the generation before a changed topic list is written. Does nothing without a claim, which
@@ -185,7 +183,16 @@ pub(super) async fn keep_disks(
 
     // 2. The operator must also accept the loss of partitions that only a newer topic list has.
     let (store, _) = start_archive(archiver, place).await?;
-    let list = snapshot::read_object(archiver, &store, layout::topics_key()).await?;
+    let reading = documents::read_topic_list(store.clone());
+    let list = match archiver.run(reading).await? {
+        Document::Found(list) => list,
+        Document::Absent => Value::Null,
+        // Replacing it deletes no topic, because it names none.
+        Document::Damaged => {
+            recovery.snapshots.replaces_damaged_list.set(true);
+            Value::Null
+        }
+    };
     let list_generation = generation_of(recovery, &list).unwrap_or(0);
     if Some(list_generation) > image.archive_generation()
         && !accepts_loss

@@ -9,18 +9,13 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use klamm_archive::OpenArchive;
 use klamm_model::{PartitionIndex, Timestamp, TopicId};
 use klamm_storage::GroupId;
 use klamm_tiering::{ObjectStore, StoreError, layout, list_keys};
 use serde_json::Value;
 
-use super::Recovery;
-use super::snapshot::{VERSION, put};
-
-/// Maximum number of bytes to read from a marker.
-const MARKER_BYTES_MAX: u64 = 16 << 20;
+use super::{Recovery, documents};
 
 /// Writes a deletion marker for each of `candidates` that no longer exists. The candidates have the format
 /// of the topic list's entries.
@@ -41,16 +36,11 @@ pub(super) async fn write_markers(
         if !marked.insert(id) {
             continue;
         }
-        topic["version"] = VERSION.into();
         if topic["deleted"].is_null() {
             topic["deleted"] = now.millis().into();
         }
-        let store = archive.store.clone();
-        let marker = Bytes::from(format!("{topic}\n"));
         // A topic that was restored and deleted again may still have its first marker.
-        archive
-            .run(async move { put(&*store, &layout::deleted_key(id), marker).await })
-            .await?;
+        documents::write(archive, layout::deleted_key(id), topic).await?;
     }
     Ok(())
 }
@@ -101,15 +91,16 @@ async fn remove_expired(
 /// The markers of deleted topics, by topic id.
 pub(super) async fn markers(store: &dyn ObjectStore) -> Result<Vec<(TopicId, Value)>, StoreError> {
     let mut markers = Vec::new();
-    for key in list_keys(store, layout::DELETED_PREFIX, |_| true).await? {
-        let bytes = store.get_range(&key, 0..MARKER_BYTES_MAX).await?;
-        let marker: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        let id = marker["id"].as_str().and_then(TopicId::parse);
-        match id {
+    let mut documents = documents::read_all(store, layout::DELETED_PREFIX).await?;
+    for (key, marker) in documents.found {
+        match marker["id"].as_str().and_then(TopicId::parse) {
             Some(id) => markers.push((id, marker)),
-            None => tracing::warn!(%key,
-                "the marker of a deleted topic is damaged: the topic is neither restored nor removed"),
+            None => documents.damaged.push(key),
         }
+    }
+    for key in documents.damaged {
+        tracing::warn!(%key,
+            "the marker of a deleted topic is damaged: the topic is neither restored nor removed");
     }
     Ok(markers)
 }

@@ -25,6 +25,7 @@
 mod acls;
 mod claim;
 mod deleted;
+mod documents;
 mod groups;
 mod history;
 pub mod lost_cluster;
@@ -53,7 +54,8 @@ use klamm_admin_api::recovery::{ArchiveLocation, DeletedTopics, RecoveryReport};
 use klamm_admin_api::to_json;
 use klamm_archive::job::{self, Job, JobStartError};
 use klamm_archive::opening::{OpenError, described, open_store};
-use klamm_archive::{Archiver, OpenArchive};
+use klamm_archive::table::TableError;
+use klamm_archive::{Archiver, ListTrouble, OpenArchive};
 use klamm_control_plane::controller::requests::skip_used_producer_ids;
 use klamm_control_plane::controller::{Controller, PRODUCER_IDS_SKIPPED};
 use klamm_control_plane::coordinator::Coordinators;
@@ -116,11 +118,6 @@ const UNDO_TIMEOUT: Duration = Duration::from_secs(5);
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 const OPEN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The advice for the operator while the archive's topic list is [newer](claim) than the metadata.
-pub const NEWER_LIST: &str = "the archive has later topics or settings than this cluster, whose disks \
-    are a backup or a copy: start with empty disks and run `klamm recover`, give a copy \
-    klamm.archive.url=none, or overwrite them with `klamm recover --keep-disks`";
-
 /// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
 enum RecoveryError {
@@ -157,8 +154,8 @@ enum RecoveryError {
         "the archive has records or partitions that the disks lack: --accept-loss gives them up partitions={0}"
     )]
     WouldLose(usize),
-    #[error("{NEWER_LIST}")]
-    NewerList,
+    #[error(transparent)]
+    List(#[from] ListTrouble),
     #[error("the old log cannot be set aside: {0}")]
     Disk(#[from] DiskError),
     #[error("klamm.archive.url is not set on this broker")]
@@ -171,6 +168,8 @@ enum RecoveryError {
     Mark(#[from] ArchiveMarkError),
     #[error(transparent)]
     Archive(#[from] ArchiveError),
+    #[error(transparent)]
+    Table(#[from] TableError),
     #[error("a log cannot be created: {0}")]
     Log(#[from] CopyError),
     #[error("files of an interrupted recovery cannot be removed: {0}")]
@@ -418,7 +417,7 @@ async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> 
         if check_archive(&*store, &cluster_id).await.is_err() {
             return Ok(BTreeMap::new());
         }
-        let topics = listed_topics(&*store).await?;
+        let topics = listed_topics(store.clone()).await?;
         give_back_archive(&*store, &cluster_id).await?;
         Ok::<_, RecoveryError>(topics)
     });

@@ -20,11 +20,10 @@ use klamm_archive::opening::{OpenError, described};
 use klamm_data_plane::shard::lost_cluster::{ForeignArchive, Obstacle, has_begun, obstacle};
 use klamm_model::Backoff;
 use klamm_settings::LostClusterPolicy;
-use klamm_tiering::{ObjectStore, StoreError, archive_mark, layout, list_keys};
+use klamm_tiering::{Document, ObjectStore, archive_mark, layout, list_keys};
 use serde_json::{Value, json};
 
-use super::Recovery;
-use super::snapshot::TOPICS_BYTES_MAX;
+use super::{Recovery, documents};
 
 /// Maximum time that clients wait for their first response while the archive is checked.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -134,16 +133,12 @@ async fn find_foreign_archive(
     } else {
         return Ok(None);
     };
-    let topics = match store
-        .get_range(&layout::topics_key(), 0..TOPICS_BYTES_MAX)
-        .await
-    {
-        Ok(topics) => topics,
-        Err(StoreError::NotFound(_)) => return Ok(None),
-        Err(error) => return Err(error.into()),
+    let topic_list = match documents::read_topic_list(store.clone()).await? {
+        Document::Found(list) => list,
+        Document::Absent => return Ok(None),
+        // A damaged list does not count as empty, so the cluster waits. The recovery reports the damage.
+        Document::Damaged => Value::Null,
     };
-    // A damaged list does not count as empty, so the cluster waits. The recovery reports the damage.
-    let topic_list: Value = serde_json::from_slice(&topics).unwrap_or_default();
     let deleted = list_keys(&*store, layout::DELETED_PREFIX, |_| true).await?;
     let found = ForeignArchive {
         cluster_id: owner,

@@ -19,7 +19,7 @@ use klamm_model::{LeaderEpoch, PartitionIndex};
 use klamm_storage::GroupId;
 use klamm_table::{PlanNote, TableFileName};
 use klamm_tiering::tasks::spawn_in;
-use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
+use klamm_tiering::{Document, ObjectKey, ObjectName, ObjectStore, StoreError, layout};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -49,12 +49,14 @@ struct KeptPlan {
     file_count: usize,
 }
 
-/// Finds the end of each partition's table. This includes disabled tables, which may be enabled again.
+/// Finds the end of each partition's table. This includes disabled tables, which may be enabled again. Returns
+/// warnings about ends that are unknown.
 pub(super) async fn find_rows(
     store: &Arc<dyn ObjectStore>,
     topics: &mut [SurveyedTopic],
     defaults: &TopicConfig,
-) -> Result<(), RecoveryError> {
+) -> Result<Vec<String>, RecoveryError> {
+    let mut warnings = Vec::new();
     let permits = Arc::new(Semaphore::new(CONCURRENT_LOOKUPS_MAX));
     let mut lookups = JoinSet::new();
     for (number, topic) in topics.iter().enumerate() {
@@ -73,7 +75,7 @@ pub(super) async fn find_rows(
         let topic = &mut topics[number];
         let mut partition_plans = partition_plans?;
         if defaults.with(&topic.configs).table.is_iceberg {
-            find_iceberg_ends(&**store, topic).await?;
+            warnings.extend(find_iceberg_ends(&**store, topic).await?);
             let is_counted = |index: i32| {
                 topic
                     .partitions
@@ -86,29 +88,42 @@ pub(super) async fn find_rows(
             find_table_end(&**store, topic, index, plans).await?;
         }
     }
-    Ok(())
+    // The lookups end in any order.
+    warnings.sort();
+    Ok(warnings)
 }
 
-/// Sets the end of each partition's Iceberg table from the row counts in the archive.
+/// Sets the end of each partition's Iceberg table from the row counts in the archive. Returns a warning for each
+/// partition whose counts are damaged: they must not prevent the recovery of its records.
 async fn find_iceberg_ends(
     store: &dyn ObjectStore,
     topic: &mut SurveyedTopic,
-) -> Result<(), StoreError> {
+) -> Result<Vec<String>, StoreError> {
+    let mut warnings = Vec::new();
     for (index, partition) in (0..).zip(&mut topic.partitions) {
         let group = GroupId {
             topic_id: topic.id,
             partition: PartitionIndex(index),
         };
-        if let Some(end) = counts::counted_end(store, group).await? {
-            partition.skip_to(end);
-            partition.rows = Some(TableProgress {
-                end,
-                plans: RECOVERED_PLANS,
-                epoch: LeaderEpoch(0),
-            });
+        match counts::counted_end(store, group).await? {
+            Document::Found(end) => {
+                partition.skip_to(end);
+                partition.rows = Some(TableProgress {
+                    end,
+                    plans: RECOVERED_PLANS,
+                    epoch: LeaderEpoch(0),
+                });
+            }
+            Document::Absent => {}
+            Document::Damaged => warnings.push(format!(
+                "{} is damaged, so it is unknown where the table of {}-{index} ends: new records may get the offsets of \
+                 lost ones whose rows are in the table",
+                layout::counts_key(group.topic_id, group.partition),
+                topic.name,
+            )),
         }
     }
-    Ok(())
+    Ok(warnings)
 }
 
 /// Sets the end of a partition's table from its last plan, and decides about the files of an interrupted
@@ -135,7 +150,8 @@ async fn find_table_end(
         let file_count = last.get().own.len();
         // An earlier recovery may have decided to keep the files. Since then, the archive contains
         // a gap in the place of the lost records.
-        let is_kept = cut_plans::noted(store, group, &plan).await? == Some(file_count as u64);
+        let noted = cut_plans::noted(store, group, &plan).await?;
+        let is_kept = noted == Document::Found(file_count as u64);
         if !is_kept && !is_plan_complete(store, &last.get().own).await? {
             if partition.has_records_from(plan.base()) {
                 topic.unfinished.moved.extend(last.remove().into_all());
@@ -200,8 +216,7 @@ impl UnfinishedFiles {
             cut_plans::note(store, kept.group, &kept.plan, kept.file_count).await?;
         }
         for file in self.moved {
-            let new_key = orphans::move_to_lost(store, &file).await;
-            let new_key = new_key.map_err(|error| RecoveryError::Open(error.to_string()))?;
+            let new_key = orphans::move_to_lost(store, &file).await?;
             tracing::warn!(%file, moved_to = %new_key,
                 "moved a file of an interrupted plan out of its table: archived records become rows \
                  again, but rows of lost records are only in this file");

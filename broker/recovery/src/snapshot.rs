@@ -10,10 +10,9 @@ use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
 use klamm_archive::completeness::Moment;
 use klamm_archive::table::record_prefixes;
-use klamm_archive::{Archiver, OpenArchive, worker};
+use klamm_archive::{ListTrouble, OpenArchive, worker};
 use klamm_control_plane::coordinator::{offsets_partition, topic_ids};
 use klamm_coordinator::GroupOffsets;
 use klamm_coordinator::request::OffsetFetch;
@@ -21,23 +20,14 @@ use klamm_data_plane::opening::topic_config;
 use klamm_data_plane::tasks;
 use klamm_metadata::{MetadataImage, ResourceKind, TopicImage};
 use klamm_model::{Instant, Timestamp, TopicId, TopicPartition};
-use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
+use klamm_tiering::{Document, ObjectKey, StoreError, layout};
 use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
 
 use super::history::History;
 use super::offsets::SHARE_GROUP_TAG;
 use super::{Recovery, RecoveryError};
-use super::{claim, deleted, mirrors, settings};
-
-/// Version of the objects written by this module.
-pub(super) const VERSION: u64 = 1;
-
-/// Maximum number of bytes to read from the list of topics.
-pub(super) const TOPICS_BYTES_MAX: u64 = 256 << 20;
-
-/// Maximum number of attempts to replace an object while other brokers replace it, too.
-const ATTEMPTS_MAX: usize = 3;
+use super::{claim, deleted, documents, mirrors, settings};
 
 /// How often to check for changed topics. Groups change constantly, so they are written less often.
 const TOPICS_INTERVAL: Duration = Duration::from_secs(10);
@@ -63,6 +53,8 @@ pub(super) struct Snapshots {
     history: RefCell<Option<History>>,
     /// Topics that were deleted since the list of topics was last written.
     deleted: RefCell<Vec<Value>>,
+    /// Whether the operator has declared the disks right, so that a damaged topic list may be replaced once.
+    pub(super) replaces_damaged_list: Cell<bool>,
     /// Held while deletion markers are written, and while deleted topics are removed or restored.
     pub(super) deletion_lock: Mutex<()>,
 }
@@ -184,7 +176,7 @@ async fn write_topics(
         // The new controller writes them.
         snapshots.topics.take();
         snapshots.deleted.take();
-        recovery.archiver.is_list_newer.set(false);
+        recovery.archiver.list_trouble.take();
         return Ok(());
     }
     // An outdated image may lack topics, which would then be marked as deleted.
@@ -224,8 +216,7 @@ async fn replace_list(
     now: Timestamp,
 ) -> Result<(), RecoveryError> {
     let snapshots = &recovery.snapshots;
-    let key = layout::topics_key();
-    let old_list = read_object(&recovery.archiver, &archive.store, key.clone()).await?;
+    let old_list = read_replaceable_list(recovery, archive).await?;
     let content = topic_list(recovery);
     let is_changed = ["topics", "settings"]
         .iter()
@@ -253,9 +244,29 @@ async fn replace_list(
     let mut new_list = content.clone();
     new_list["cluster_id"] = recovery.shard.cluster_id().into();
     new_list["generation"] = generation.into();
-    write_object(archive, key, new_list, now).await?;
+    documents::write_with_time(archive, layout::topics_key(), new_list, now).await?;
     snapshots.topics.replace(content);
+    snapshots.replaces_damaged_list.set(false);
     Ok(())
+}
+
+/// Reads the topic list that is about to be replaced; null if there is none.
+async fn read_replaceable_list(
+    recovery: &Recovery,
+    archive: &OpenArchive,
+) -> Result<Value, RecoveryError> {
+    let reading = documents::read_topic_list(archive.store.clone());
+    match archive.run(reading).await? {
+        Document::Found(list) => Ok(list),
+        Document::Absent => Ok(Value::Null),
+        Document::Damaged if recovery.snapshots.replaces_damaged_list.get() => Ok(Value::Null),
+        // Its generation is unknown, so these disks may be a backup that lacks some of its topics.
+        Document::Damaged => {
+            let trouble = ListTrouble::Damaged;
+            recovery.archiver.list_trouble.set(Some(trouble));
+            Err(trouble.into())
+        }
+    }
 }
 
 /// Records the prefixes that tables had when the topics were last listed, if they have changed. The
@@ -291,21 +302,6 @@ async fn record_earlier_prefixes(
     Ok(())
 }
 
-/// Reads a snapshot object. Returns null if it does not exist, or is not valid JSON.
-pub(super) async fn read_object(
-    archiver: &Archiver,
-    store: &Arc<dyn ObjectStore>,
-    key: ObjectKey,
-) -> Result<Value, StoreError> {
-    let store = store.clone();
-    let read = archiver.run(async move { store.get_range(&key, 0..TOPICS_BYTES_MAX).await });
-    match read.await {
-        Ok(bytes) => Ok(serde_json::from_slice(&bytes).unwrap_or_default()),
-        Err(StoreError::NotFound(_)) => Ok(Value::Null),
-        Err(error) => Err(error),
-    }
-}
-
 async fn write_groups(
     recovery: &Rc<Recovery>,
     archive: &Rc<OpenArchive>,
@@ -320,7 +316,7 @@ async fn write_groups(
     let key = layout::groups_key(recovery.shard.node_id);
     let mut history = match snapshots.history.take() {
         Some(history) => history,
-        None => History::read(&read_object(&recovery.archiver, &archive.store, key.clone()).await?),
+        None => read_history(archive, key.clone()).await?,
     };
     let is_coordinated = |group: &str| {
         let partition = offsets_partition(&recovery.shard, group);
@@ -330,10 +326,27 @@ async fn write_groups(
     let content = history.object_with(&groups.offsets);
     snapshots.history.replace(Some(history));
     if *snapshots.groups.borrow() != content {
-        write_object(archive, key, content.clone(), at).await?;
+        documents::write_with_time(archive, key, content.clone(), at).await?;
         snapshots.groups.replace(content);
     }
     Ok(())
+}
+
+async fn read_history(archive: &OpenArchive, key: ObjectKey) -> Result<History, StoreError> {
+    let store = archive.store.clone();
+    archive
+        .run(async move {
+            Ok(match documents::read(&*store, &key).await? {
+                Document::Found(object) => History::read(&object),
+                Document::Absent => History::default(),
+                Document::Damaged => {
+                    tracing::warn!(%key, "the saved offsets of groups are damaged, and are replaced: a recovery may let \
+                        these groups repeat more work");
+                    History::default()
+                }
+            })
+        })
+        .await
 }
 
 /// Writes the time up to which each partition led here is archived. Writes even if nothing has
@@ -368,7 +381,7 @@ async fn write_progress(
     }
     let key = layout::progress_key(recovery.shard.node_id);
     let progress = json!({ "partitions": progress });
-    write_object(archive, key, progress, recovery.shard.checked_wall()).await
+    documents::write_with_time(archive, key, progress, recovery.shard.checked_wall()).await
 }
 
 /// The entries of the topic list: all topics except the internal ones.
@@ -471,42 +484,4 @@ fn coordinated_groups(recovery: &Recovery) -> Option<CoordinatedGroups> {
         offsets: by_group,
         partitions: recovery.coordinators.active_partitions(),
     })
-}
-
-/// Writes a snapshot object, with the format version and the time added to its content.
-async fn write_object(
-    archive: &OpenArchive,
-    key: ObjectKey,
-    mut content: Value,
-    now: Timestamp,
-) -> Result<(), StoreError> {
-    content["version"] = VERSION.into();
-    content["written"] = now.millis().into();
-    let store = archive.store.clone();
-    let body = Bytes::from(format!("{content}\n"));
-    archive
-        .run(async move { put(&*store, &key, body).await })
-        .await
-}
-
-/// Creates or overwrites an object. [`ObjectStore`] only offers conditional writes, so this retries if
-/// another broker writes between the lookup and the write.
-pub(super) async fn put(
-    store: &dyn ObjectStore,
-    key: &ObjectKey,
-    body: Bytes,
-) -> Result<(), StoreError> {
-    let mut attempts = 0;
-    loop {
-        let written = match store.head(key).await {
-            Ok(existing) => store.put_if_match(key, &existing.tag, body.clone()).await,
-            Err(StoreError::NotFound(_)) => store.put_if_absent(key, Arc::new(body.clone())).await,
-            Err(error) => Err(error),
-        };
-        attempts += 1;
-        match written {
-            Err(StoreError::ConditionFailed(_)) if attempts < ATTEMPTS_MAX => {}
-            written => return written.map(drop),
-        }
-    }
 }

@@ -13,24 +13,21 @@ use klamm_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, Topic
 use klamm_storage::GroupId;
 use klamm_tiering::tasks::spawn_in;
 use klamm_tiering::{
-    ArchiveOwner, ObjectKey, ObjectStore, PLACEHOLDER_OFFSETS_MAX, PartitionArchive, Survivor,
-    founder_of_archive, layout, list_keys,
+    ArchiveOwner, Document, ObjectKey, ObjectStore, PLACEHOLDER_OFFSETS_MAX, PartitionArchive,
+    StoreError, Survivor, founder_of_archive, layout,
 };
 use serde_json::{Map, Value};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::documents::{self, VERSION};
 use super::history::{History, Position};
 use super::rows::{UnfinishedFiles, find_rows};
-use super::snapshot::VERSION;
 use super::{DeletedTopicSelector, RecoveryError};
 use super::{deleted, offsets, push};
 
 /// Maximum number of partitions to look up in the store at the same time.
 pub(super) const CONCURRENT_LOOKUPS_MAX: usize = 32;
-
-/// Maximum number of bytes to read from an object.
-const BYTES_MAX: u64 = 1 << 30;
 
 /// Everything that can be restored from an archive.
 pub(super) struct Survey {
@@ -186,11 +183,10 @@ pub(super) async fn survey(
 ) -> Result<Survey, RecoveryError> {
     // 1. Read the topic list, and find the end of each partition's archive.
     let founder = founder_of_archive(&*store).await?;
-    let key = layout::topics_key();
-    let mut topic_list = read(&*store, &key).await?;
+    let mut topic_list = read_topic_list(store.clone()).await?;
     let entries = topic_list["topics"].as_array().into_iter().flatten();
     let topics: Option<Vec<_>> = entries.map(|entry| parse_topic(entry, &defaults)).collect();
-    let mut topics = topics.ok_or_else(|| RecoveryError::Snapshot(format!("{key} is damaged")))?;
+    let mut topics = topics.ok_or_else(damaged_topic_list)?;
     find_records(&store, &founder, &mut topics).await?;
 
     // 2. Read the group offsets and the progress that each broker has saved.
@@ -204,7 +200,7 @@ pub(super) async fn survey(
     let lost_progress = progress.damaged.iter().map(|key| {
         format!("{key} is damaged: groups may repeat more work, and new records may get the offsets of lost ones")
     });
-    let warnings = lost_groups.chain(lost_progress).collect();
+    let mut warnings = Vec::from_iter(lost_groups.chain(lost_progress));
     let topic_ids = topics.iter().map(|topic| topic.id.to_string()).collect();
     let saved = SavedGroups {
         subscription_starts: push::subscription_starts(
@@ -220,7 +216,7 @@ pub(super) async fn survey(
     skip_committed_offsets(&saved.latest, &mut topics);
     let safe_until = apply_progress(&progress, &mut topics, &defaults);
     topics.iter_mut().for_each(SurveyedTopic::continue_mirror);
-    find_rows(&store, &mut topics, &defaults).await?;
+    warnings.extend(find_rows(&store, &mut topics, &defaults).await?);
 
     // 4. Choose the groups' offsets. This comes last, because a partition without archived records starts
     //    at the offset that step 3 has found.
@@ -246,9 +242,9 @@ pub(super) async fn survey(
 
 /// Reads the ids and names of the topics that the archive lists.
 pub(super) async fn listed_topics(
-    store: &dyn ObjectStore,
+    store: Arc<dyn ObjectStore>,
 ) -> Result<BTreeMap<TopicId, TopicName>, RecoveryError> {
-    let topic_list = read(store, &layout::topics_key()).await?;
+    let topic_list = read_topic_list(store).await?;
     let listed = topic_list["topics"].as_array().into_iter().flatten();
     let topics = listed.filter_map(|topic| {
         let name = TopicName::new(topic["name"].as_str()?).ok()?;
@@ -302,7 +298,7 @@ pub(super) async fn survey_deleted(
         link: None,
         ..topics.swap_remove(chosen)
     };
-    find_rows(store, std::slice::from_mut(&mut topic), defaults).await?;
+    let warnings = find_rows(store, std::slice::from_mut(&mut topic), defaults).await?;
     Ok(Survey {
         written: topic.deleted.map_or(0, Timestamp::millis),
         topics: vec![topic],
@@ -312,19 +308,23 @@ pub(super) async fn survey_deleted(
         positions: BTreeMap::new(),
         safe_until: None,
         next_producer_id: 0,
-        warnings: Vec::new(),
+        warnings,
     })
 }
 
-async fn read(store: &dyn ObjectStore, key: &ObjectKey) -> Result<Value, RecoveryError> {
-    let bytes = store.get_range(key, 0..BYTES_MAX).await?;
-    let value: Value = serde_json::from_slice(&bytes)
-        .map_err(|error| RecoveryError::Snapshot(format!("{key}: {error}")))?;
-    check_version(key, value)
+async fn read_topic_list(store: Arc<dyn ObjectStore>) -> Result<Value, RecoveryError> {
+    match documents::read_topic_list(store).await? {
+        Document::Found(list) => check_version(&layout::topics_key(), list),
+        Document::Absent => Err(StoreError::NotFound(layout::topics_key()).into()),
+        Document::Damaged => Err(damaged_topic_list()),
+    }
+}
+
+fn damaged_topic_list() -> RecoveryError {
+    RecoveryError::Snapshot(format!("{} is damaged", layout::topics_key()))
 }
 
 /// The objects of one kind that the brokers have written, one each.
-#[derive(Default)]
 struct BrokerObjects {
     objects: Vec<Value>,
     damaged: Vec<ObjectKey>,
@@ -333,17 +333,13 @@ struct BrokerObjects {
 /// Reads the objects with a prefix. Damaged ones are only listed, because they must not prevent the
 /// recovery of intact records.
 async fn read_all(store: &dyn ObjectStore, prefix: &str) -> Result<BrokerObjects, RecoveryError> {
-    let mut read = BrokerObjects::default();
-    for key in list_keys(store, prefix, |_| true).await? {
-        let bytes = store.get_range(&key, 0..BYTES_MAX).await?;
-        match serde_json::from_slice::<Value>(&bytes) {
-            Ok(value) if value["version"].is_u64() => {
-                read.objects.push(check_version(&key, value)?)
-            }
-            _ => read.damaged.push(key),
-        }
-    }
-    Ok(read)
+    let documents = documents::read_all(store, prefix).await?;
+    let found = documents.found.into_iter();
+    let objects = found.map(|(key, object)| check_version(&key, object));
+    Ok(BrokerObjects {
+        objects: objects.collect::<Result<_, _>>()?,
+        damaged: documents.damaged,
+    })
 }
 
 fn check_version(key: &ObjectKey, value: Value) -> Result<Value, RecoveryError> {

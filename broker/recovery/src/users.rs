@@ -14,11 +14,10 @@ use klamm_metadata::{Decision, MetadataRecord};
 use klamm_model::ScramMechanism;
 use klamm_protocol::ErrorCode;
 use klamm_settings::LostClusterPolicy;
-use klamm_tiering::layout;
+use klamm_tiering::Document;
 use serde_json::Value;
 
-use super::Recovery;
-use super::snapshot::TOPICS_BYTES_MAX;
+use super::{Recovery, RecoveryError, documents};
 
 /// How long the founding of a cluster waits for the archive.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -93,16 +92,22 @@ pub fn of_lost_cluster(recovery: &Recovery) -> LocalBoxFuture<'_, Option<Vec<Met
             return None;
         }
         let reading = async {
-            let store = archiver.connect().await.ok()??;
-            let read = async move {
-                store
-                    .get_range(&layout::topics_key(), 0..TOPICS_BYTES_MAX)
-                    .await
+            let Some(store) = archiver.connect().await? else {
+                return Ok(Document::Absent);
             };
-            archiver.run(read).await.ok()
+            Ok::<_, RecoveryError>(archiver.run(documents::read_topic_list(store)).await?)
         };
-        let bytes = tokio::time::timeout(READ_TIMEOUT, reading).await.ok()??;
-        let topic_list: Value = serde_json::from_slice(&bytes).ok()?;
+        let topic_list = match tokio::time::timeout(READ_TIMEOUT, reading).await {
+            Ok(Ok(Document::Found(topic_list))) => topic_list,
+            Ok(Ok(Document::Absent)) => return None,
+            // An outage of the archive must not keep a cluster from being founded. A recovery adds the users later.
+            Ok(Ok(Document::Damaged) | Err(_)) | Err(_) => {
+                tracing::warn!(
+                    "the archive may have users, but cannot be read: this new cluster starts without them"
+                );
+                return None;
+            }
+        };
         let users = read(&recovery.shard, &topic_list["settings"]["users"])?;
         tracing::info!("the first users of this new cluster are those in the archive");
         Some(users)

@@ -199,6 +199,23 @@ fn a_backup_gets_later_partitions_and_says_how_to_get_a_topic_that_was_replaced(
 }
 
 #[test]
+fn a_damaged_list_of_topics_is_replaced_only_by_order() {
+    let site = Site::new();
+    let broker = site.start(&[]);
+    broker.client().create_topic("orders", &ARCHIVED);
+    await_listed(&site, "orders");
+    let list = site.copies.join("archive/cluster/topics.json");
+    std::fs::write(&list, "{\"topi").expect("it can be written");
+
+    broker.client().create_topic("invoices", &ARCHIVED);
+    await_problem(&broker, "list of topics is damaged");
+    assert_eq!(std::fs::read(&list).expect("it exists"), b"{\"topi");
+    klamm(&broker, &["recover", "--keep-disks"]).expect("it is ordered");
+    await_listed(&site, "invoices");
+    klamm(&broker, &["cluster", "health", "--wait", "30s"]).expect("the problem is gone");
+}
+
+#[test]
 fn a_copy_beside_its_original_leaves_the_archive_alone() {
     let site = Site::new();
     let twin = TempDir::new();

@@ -125,3 +125,36 @@ fn a_prefix_that_was_not_recorded_when_its_files_were_written_is_recorded_when_i
         (world.query(false, COUNTS) == ["20|20"]).then_some(())
     });
 }
+
+#[test]
+fn a_damaged_note_of_a_prefix_fails_erasure_and_verification_until_it_is_restored() {
+    let archive = TempDir::new();
+    let url = format!("dir:{}", archive.path().display());
+    let world = World::start(&[("klamm.archive.url", &url)]);
+    let first = ("klamm.table.prefix", "first/!{timestamp:yyyy}/");
+    let topic = [&TABLE[..], &[first]].concat();
+    assert_eq!(world.client().try_create_topic("orders", 1, &topic).0, 0);
+    produce(&world, 0..10);
+    world.wait_for_rows("orders", 10);
+    let note = find_all(&archive.path().join("cluster/prefixes"), ".json").remove(0);
+    world.klamm(&["config", "set", "topic", "orders", MOVED]);
+    produce(&world, 10..20);
+    world.wait_for_rows("orders", 20);
+    let offsets = archive.path().join("offsets.csv");
+    std::fs::write(&offsets, "kafka_partition,kafka_offset\n0,7\n").expect("it can be written");
+    let offsets = offsets.to_str().expect("it is text");
+    let erase = ["erase", "orders", "--yes", "--offsets", offsets];
+
+    let intact = std::fs::read_to_string(&note).expect("it exists");
+    for damaged in [
+        &intact[..intact.len() - 5],
+        &intact.replace("first", "worst"),
+    ] {
+        std::fs::write(&note, damaged).expect("it can be written");
+        assert_damaged(&world, "the note of a prefix is damaged");
+        assert!(!world.try_klamm(&erase).status.success());
+    }
+    std::fs::write(&note, intact + "\n").expect("it can be written");
+    world.klamm(&erase);
+    assert_eq!(world.query(false, COUNTS), ["19|19"]);
+}

@@ -48,8 +48,8 @@ pub struct Archiver {
     pub(crate) reopening: Notify,
     /// The last order to let the archive follow the disks.
     pub(crate) keep_disks_order: Cell<Option<KeepDisksOrder>>,
-    /// Whether this broker is the controller, and has found a later list of topics than its own.
-    pub is_list_newer: Cell<bool>,
+    /// Why this broker, if it is the controller, does not replace the list of topics.
+    pub list_trouble: Cell<Option<ListTrouble>>,
     /// Why the last attempt to open the archive failed.
     pub trouble: RefCell<Option<String>>,
     /// Local state of the archived partitions that have a replica here.
@@ -78,6 +78,24 @@ pub struct Archiver {
     pub rebuild: Job,
     /// One compaction at a time, because each needs memory for the keys of its partition.
     pub(crate) compaction_permits: Semaphore,
+}
+
+/// Why the archive's list of topics is not replaced until an operator decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ListTrouble {
+    /// A later run or a copy of the cluster has written the list.
+    #[error(
+        "the archive has later topics or settings than this cluster, whose disks are a backup or a copy: start with empty \
+         disks and run `klamm recover`, give a copy klamm.archive.url=none, or overwrite them with `klamm recover \
+         --keep-disks`"
+    )]
+    Newer,
+    /// It is unknown who has written the list.
+    #[error(
+        "the archive's list of topics is damaged, so the cluster could not be recovered: unless these disks are a backup or \
+         a copy, write it again with `klamm recover --keep-disks`"
+    )]
+    Damaged,
 }
 
 impl Archiver {
@@ -109,7 +127,7 @@ impl Archiver {
             is_opening: Cell::new(false),
             reopening: Notify::new(),
             keep_disks_order: Cell::default(),
-            is_list_newer: Cell::new(false),
+            list_trouble: Cell::default(),
             trouble: RefCell::default(),
             upload_permits: Semaphore::new(memory.archive_uploads()),
             table_permits: Semaphore::new(MemoryBudget::TABLE_WRITERS),

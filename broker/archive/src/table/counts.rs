@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use klamm_model::Offset;
 use klamm_storage::GroupId;
 use klamm_table::TableCounts;
-use klamm_tiering::{ObjectStore, ObjectTag, StoreError, layout};
+use klamm_tiering::{Document, ObjectStore, ObjectTag, StoreError, layout, read_document};
 
 use crate::state::table_progress::table_end_offset;
 use crate::state::table_state::StoredCounts;
@@ -51,37 +51,34 @@ pub(super) async fn load(
     read(archive, partition).await.map(drop)
 }
 
-/// The end of the last plan that the store has counted, if any.
-pub(super) async fn stored_end(
+/// Whether the store has counted a plan beyond `end`, or may have.
+pub(super) async fn may_reach_beyond(
     archive: &OpenArchive,
     partition: &ArchivedPartition,
-) -> Result<Option<Offset>, StoreError> {
+    end: Offset,
+) -> Result<bool, StoreError> {
     if cached(partition).is_none() {
         load(archive, partition).await?;
     }
-    Ok(cached(partition).and_then(|stored| Some(stored.counts?.end)))
+    Ok(cached(partition).is_none_or(|stored| match stored.counts {
+        Some(counts) => counts.end > end,
+        // An object without counts is damaged.
+        None => stored.tag.is_some(),
+    }))
 }
 
-/// Like [`stored_end`], for a partition without a replica.
+/// The end of the last plan that the store has counted, for a partition without a replica.
 ///
 /// # Errors
 /// The store does not answer.
 pub fn counted_end(
     store: &dyn ObjectStore,
     group: GroupId,
-) -> BoxFuture<'_, Result<Option<Offset>, StoreError>> {
+) -> BoxFuture<'_, Result<Document<Offset>, StoreError>> {
     Box::pin(async move {
-        match store
-            .get_range(
-                &layout::counts_key(group.topic_id, group.partition),
-                0..BYTES_MAX,
-            )
-            .await
-        {
-            Ok(text) => Ok(TableCounts::parse(&text).map(|counts| counts.end)),
-            Err(StoreError::NotFound(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
+        let key = layout::counts_key(group.topic_id, group.partition);
+        let parse = |text: &[u8]| Some(TableCounts::parse(text)?.end);
+        read_document(store, &key, BYTES_MAX, parse).await
     })
 }
 
@@ -154,11 +151,14 @@ async fn read(
     let found = archive.run(async move {
         // Read the tag first: if the object changes after that, replacing it fails.
         let tag = store.head(&key).await?.tag;
-        Ok((tag, store.get_range(&key, 0..BYTES_MAX).await?))
+        let counts = read_document(&*store, &key, BYTES_MAX, TableCounts::parse).await?;
+        Ok((tag, counts))
     });
     let (tag, counts) = match found.await {
-        Ok((tag, text)) => (Some(tag), TableCounts::parse(&text)),
-        Err(StoreError::NotFound(_)) => (None, None),
+        Ok((tag, Document::Found(counts))) => (Some(tag), Some(counts)),
+        // The next plan replaces them by counts that say that they are incomplete.
+        Ok((tag, Document::Damaged)) => (Some(tag), None),
+        Ok((_, Document::Absent)) | Err(StoreError::NotFound(_)) => (None, None),
         Err(error) => return Err(error),
     };
     let stored = StoredCounts { epoch, tag, counts };

@@ -7,8 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use klamm_storage::GroupId;
-use klamm_tiering::{ObjectName, ObjectStore, StoreError, layout};
-use serde_json::{Value, json};
+use klamm_tiering::{
+    Document, ObjectName, ObjectStore, StoreError, json_object, layout, read_document,
+};
+use serde_json::json;
 
 /// Maximum number of bytes to read from a note.
 const NOTE_BYTES_MAX: u64 = 64 << 10;
@@ -34,7 +36,7 @@ pub fn note<'a>(
     })
 }
 
-/// Returns the noted number of files; `None` if there is no note.
+/// Reads the noted number of files. Only an intact note can excuse missing ones.
 ///
 /// # Errors
 ///
@@ -43,16 +45,10 @@ pub fn noted<'a>(
     store: &'a dyn ObjectStore,
     group: GroupId,
     plan: &'a ObjectName,
-) -> BoxFuture<'a, Result<Option<u64>, StoreError>> {
+) -> BoxFuture<'a, Result<Document<u64>, StoreError>> {
     Box::pin(async move {
         let key = layout::cut_plan_key(group, plan);
-        match store.get_range(&key, 0..NOTE_BYTES_MAX).await {
-            Ok(note) => {
-                let note: Value = serde_json::from_slice(&note).unwrap_or_default();
-                Ok(note["files"].as_u64())
-            }
-            Err(StoreError::NotFound(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
+        let parse = |note: &[u8]| json_object(note)?["files"].as_u64();
+        read_document(store, &key, NOTE_BYTES_MAX, parse).await
     })
 }

@@ -10,6 +10,7 @@ use klamm_model::archive::TablePart;
 use klamm_table::{Audit, PlanNote};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
 
+use super::error::TableError;
 use super::plans::{FILE_BYTES_MAX, plans_of};
 use crate::state::{ArchivedPartition, OpenArchive};
 
@@ -18,7 +19,7 @@ pub(super) async fn files(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
     plan: ObjectName,
-) -> Result<Vec<ObjectKey>, StoreError> {
+) -> Result<Vec<ObjectKey>, TableError> {
     let mut plans = plans_of(archive, Some(partition)).await?;
     let mut plans = plans.remove(&partition.id().partition).unwrap_or_default();
     Ok(plans.remove(&plan).unwrap_or_default().own)

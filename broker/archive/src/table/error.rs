@@ -75,6 +75,12 @@ pub enum TableError {
     /// The object that lists the table's columns cannot be parsed.
     #[error("columns of the table cannot be read key={0} {1}")]
     Columns(ObjectKey, InvalidTableSchema),
+    /// The object that names a prefix of the table is damaged, so not all of its files can be found.
+    #[error(
+        "the note of a prefix is damaged, so some files of the table cannot be found: restore the note, or delete it if \
+         that prefix has no files key={0}"
+    )]
+    DamagedPrefixNote(ObjectKey),
     /// The table's prefix contains files of another topic, whose rows would appear in this table.
     #[error(
         "klamm.table.prefix or klamm.table.error.prefix leads to rows of a deleted topic: set another prefix, or remove the rows key={0}"

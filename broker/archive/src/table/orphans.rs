@@ -30,7 +30,7 @@ pub(super) async fn remove(
     let epoch = partition.driver().leader_epoch();
     let table_end = table_end_offset(&partition.driver());
     // The counts save a listing of the whole table.
-    if counts::stored_end(archive, partition).await? <= Some(table_end) {
+    if !counts::may_reach_beyond(archive, partition, table_end).await? {
         return Ok(true);
     }
     let mut plans = plans_of(archive, Some(partition)).await?;

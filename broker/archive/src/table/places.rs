@@ -10,7 +10,9 @@ use klamm_lake::Side;
 use klamm_metadata::TableSettings;
 use klamm_model::{Timestamp, TopicId, TopicName};
 use klamm_table::{Prefix, TableConfig};
-use klamm_tiering::{ObjectStore, StoreError, layout, list_keys};
+use klamm_tiering::{
+    Document, ObjectStore, StoreError, json_object, layout, list_keys, read_document,
+};
 use serde_json::{Value, json};
 
 use super::error::TableError;
@@ -59,8 +61,7 @@ fn parse(side: Side, prefix: &str) -> Option<Prefix> {
 }
 
 /// Parses a note; `None` if it belongs to the other side, or has an unknown prefix.
-fn read(side: Side, note: &[u8]) -> Option<Prefix> {
-    let note: Value = serde_json::from_slice(note).ok()?;
+fn read(side: Side, note: &Value) -> Option<Prefix> {
     let prefix = note["prefix"].as_str()?;
     (note["of"] == side.name())
         .then(|| parse(side, prefix))
@@ -121,7 +122,7 @@ pub(super) async fn roots(
     topic: &TopicName,
     topic_id: TopicId,
     settings: &TableSettings,
-) -> Result<[Vec<String>; 2], StoreError> {
+) -> Result<[Vec<String>; 2], TableError> {
     let notes = notes(store, topic_id).await?;
     Ok(Side::ALL.map(|side| {
         let noted = notes.iter().filter_map(|note| read(side, note));
@@ -137,7 +138,7 @@ pub(super) async fn roots(
 pub(crate) async fn all_roots(
     archive: &OpenArchive,
     partition: &ArchivedPartition,
-) -> Result<Vec<String>, StoreError> {
+) -> Result<Vec<String>, TableError> {
     roots_of(
         archive,
         partition.id().topic.clone(),
@@ -153,7 +154,7 @@ pub(crate) async fn roots_of(
     topic: TopicName,
     topic_id: TopicId,
     settings: TableSettings,
-) -> Result<Vec<String>, StoreError> {
+) -> Result<Vec<String>, TableError> {
     let store = archive.store.clone();
     let [rows, errors] = archive
         .run(async move { roots(&*store, &topic, topic_id, &settings).await })
@@ -164,10 +165,20 @@ pub(crate) async fn roots_of(
         .collect())
 }
 
-async fn notes(store: &dyn ObjectStore, topic_id: TopicId) -> Result<Vec<Bytes>, StoreError> {
+/// Reads the notes of a topic. A damaged one is an error, because its prefix may have any number of rows.
+async fn notes(store: &dyn ObjectStore, topic_id: TopicId) -> Result<Vec<Value>, TableError> {
     let mut notes = Vec::new();
     for key in list_keys(store, &layout::prefixes_of(topic_id), |_| true).await? {
-        notes.push(store.get_range(&key, 0..NOTE_BYTES_MAX).await?);
+        let parse = |note: &[u8]| {
+            // The key has the note's checksum. An editor may have added a line break to a note that was restored.
+            let is_intact = layout::prefix_key(topic_id, note.trim_ascii_end()) == key;
+            json_object(note).filter(|_| is_intact)
+        };
+        match read_document(store, &key, NOTE_BYTES_MAX, parse).await? {
+            Document::Found(note) => notes.push(note),
+            Document::Absent => {}
+            Document::Damaged => return Err(TableError::DamagedPrefixNote(key)),
+        }
     }
     Ok(notes)
 }

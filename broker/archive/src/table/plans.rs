@@ -7,8 +7,9 @@ use futures_util::future::BoxFuture;
 use klamm_metadata::TableSettings;
 use klamm_model::{PartitionIndex, TopicId, TopicName};
 use klamm_table::TableFileName;
-use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError, layout, list_keys};
+use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, layout, list_keys};
 
+use super::error::TableError;
 use super::places::{self, outermost};
 use crate::state::{ArchivedPartition, OpenArchive};
 
@@ -46,7 +47,7 @@ impl PlanFiles {
 pub(crate) async fn plans_of(
     archive: &OpenArchive,
     partition: Option<&Rc<ArchivedPartition>>,
-) -> Result<BTreeMap<PartitionIndex, Plans>, StoreError> {
+) -> Result<BTreeMap<PartitionIndex, Plans>, TableError> {
     let Some(partition) = partition else {
         return Ok(BTreeMap::new());
     };
@@ -63,13 +64,13 @@ pub(crate) async fn plans_of(
 ///
 /// # Errors
 ///
-/// If the store cannot list them.
+/// If the store cannot list them, or the note of a prefix is damaged.
 pub fn plans<'a>(
     store: &'a dyn ObjectStore,
     topic: &'a TopicName,
     topic_id: TopicId,
     settings: &'a TableSettings,
-) -> BoxFuture<'a, Result<BTreeMap<PartitionIndex, Plans>, StoreError>> {
+) -> BoxFuture<'a, Result<BTreeMap<PartitionIndex, Plans>, TableError>> {
     Box::pin(async move {
         let [rows, errors] = places::roots(store, topic, topic_id, settings).await?;
         let id = topic_id.to_string();

@@ -8,7 +8,6 @@ use klamm_data_plane::shard::withdrawal::Cause;
 use klamm_data_plane::shard::{Shard, lost_cluster};
 use klamm_model::BrokerId;
 use klamm_operations::{Alarm, Code, words};
-use klamm_recovery::NEWER_LIST;
 
 use super::Operations;
 
@@ -137,8 +136,8 @@ fn archive(operations: &Operations) -> Option<Alarm> {
         let text = format!("the archive cannot be used, so records stay on the disks: {trouble}");
         return Some(problem(Code::Archive, text));
     }
-    if archiver.is_list_newer.get() {
-        return Some(problem(Code::Archive, NEWER_LIST.to_owned()));
+    if let Some(trouble) = archiver.list_trouble.get() {
+        return Some(problem(Code::Archive, trouble.to_string()));
     }
     let failing = status::failing(archiver);
     let text = format!(

@@ -8,7 +8,7 @@ use klamm_storage::AbortedTransaction;
 use klamm_storage::GroupId;
 use klamm_table::{Audit, PlanNote, is_whole};
 use klamm_tiering::{
-    ArchiveReader, ObjectKey, ObjectName, ObjectStore, PartitionArchive, StoreError,
+    ArchiveReader, Document, ObjectKey, ObjectName, ObjectStore, PartitionArchive, StoreError,
 };
 
 use super::error::{VerificationError, describe_denial};
@@ -132,7 +132,9 @@ async fn read_table(
         if let Some(note) = note {
             audit += note.audit;
             let count = files.own.len() as u64;
-            if note.files != count && cut_plans::noted(store, group, &plan).await? != Some(count) {
+            if note.files != count
+                && cut_plans::noted(store, group, &plan).await? != Document::Found(count)
+            {
                 damages.push(missing(plan.base()));
             }
         }

@@ -3,7 +3,8 @@
 
 use crate::requests::CORRUPT_MESSAGE;
 use crate::tables::interrupted::ProxiedBroker;
-use crate::tables::recovery::{find_all, produce};
+use crate::tables::recovery::{find_all, produce, wait_until_archived};
+use crate::tables::world::TABLE;
 
 #[test]
 fn a_denied_object_is_reported_to_consumers_and_operators() {
@@ -49,4 +50,27 @@ fn a_denied_object_is_reported_to_consumers_and_operators() {
     assert_eq!(misspelt.status.code(), Some(1));
     let said = String::from_utf8_lossy(&misspelt.stderr);
     assert!(said.contains("there is no topic ordres"), "{said}");
+}
+
+#[test]
+fn a_table_with_a_missing_file_does_not_pass_because_a_read_fails() {
+    let store = ProxiedBroker::start(&[]);
+    let world = &store.world;
+    assert_eq!(world.client().try_create_topic("orders", 1, &TABLE).0, 0);
+    for end in [10, 20, 30] {
+        produce(world, end - 10..end);
+        world.wait_for_rows("orders", end);
+        wait_until_archived(world, end);
+    }
+    let archive = store.bucket.path().join("logs/klamm");
+    let files = find_all(&archive.join("tables"), ".parquet");
+    std::fs::remove_file(&files[1]).expect("it exists");
+
+    // The object is read once to check it, and again to compare it with the table.
+    let objects = find_all(&archive.join("log"), ".log");
+    let name = objects[1].file_name().expect("a file").to_string_lossy();
+    store.proxy.deny_after(1, &["GET ", &name]);
+    let verified = world.try_klamm(&["archive", "verify", "orders"]);
+    assert!(store.proxy.lost() > 0);
+    assert_eq!(verified.status.code(), Some(1));
 }

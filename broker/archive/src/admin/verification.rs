@@ -149,10 +149,13 @@ async fn verify_partition(
         let store = archive.store.clone();
         let reader = reader.clone();
         let group = partition.group();
-        let pieces = found.pieces;
-        let verified =
-            archive.run(async move { verify_table(&*store, &reader, group, table, &pieces).await });
-        let table = verified.await?;
+        let verified = archive.run(async move {
+            let table = verify_table(&*store, &reader, group, table, &found).await;
+            (found, table)
+        });
+        let (objects, table) = verified.await;
+        let table = table?;
+        found = objects;
         audit = Some(table.audit);
         found.damages.extend(table.damages);
     }

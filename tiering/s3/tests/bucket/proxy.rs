@@ -14,6 +14,8 @@ use tokio::net::{TcpListener, TcpStream};
 #[derive(Debug, Default)]
 struct Loss {
     texts: Vec<String>,
+    /// Matching responses that pass before the first is lost.
+    spared: usize,
     left: usize,
     every: usize,
     met: usize,
@@ -71,6 +73,13 @@ impl Proxy {
     pub(crate) fn deny_next(&self, count: usize, texts: &[&str]) {
         self.set(count, 1, texts);
         self.loss.lock().instead = Some(DENIAL);
+    }
+
+    /// Lets `spared` matching requests pass, and denies all later ones.
+    #[allow(dead_code, reason = "not every test needs it")]
+    pub(crate) fn deny_after(&self, spared: usize, texts: &[&str]) {
+        self.deny(texts);
+        self.loss.lock().spared = spared;
     }
 
     fn set(&self, left: usize, every: usize, texts: &[&str]) {
@@ -152,7 +161,7 @@ impl Loss {
     fn takes(&mut self, line: &str) -> bool {
         let is_met = self.left > 0 && self.texts.iter().all(|text| line.contains(text));
         self.met += usize::from(is_met);
-        let is_meant = is_met && self.met.is_multiple_of(self.every);
+        let is_meant = is_met && self.met > self.spared && self.met.is_multiple_of(self.every);
         self.left -= usize::from(is_meant);
         is_meant
     }

@@ -2,7 +2,7 @@
 
 use klamm_tiering::{ArchiveReadError, ObjectStore, StoreError};
 
-use crate::objects::reading;
+use crate::objects::reading::{self, ReadError};
 use crate::table::TableError;
 
 /// Why a verification ended early.
@@ -15,6 +15,8 @@ pub(super) enum VerificationError {
     NotArchived(String),
     #[error(transparent)]
     Records(#[from] ArchiveReadError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]

@@ -12,8 +12,8 @@ use klamm_tiering::{
 };
 
 use super::error::{VerificationError, describe_denial};
-use super::objects::READ_BYTES;
-use crate::objects::reading;
+use super::objects::{ObjectFindings, READ_BYTES};
+use crate::objects::reading::{self, ReadError};
 use crate::table::iceberg::verifying::ListedRows;
 use crate::table::{self, Plans, cut_plans};
 
@@ -58,7 +58,7 @@ pub(super) async fn verify_table(
     reader: &Arc<ArchiveReader>,
     group: GroupId,
     PartitionTable { end, files }: PartitionTable,
-    pieces: &[Arc<PartitionArchive>],
+    objects: &ObjectFindings,
 ) -> Result<TableFindings, VerificationError> {
     let (mut table, listed) = match files {
         TableFiles::Folders(plans) => (read_table(store, group, plans, end).await?, None),
@@ -66,10 +66,15 @@ pub(super) async fn verify_table(
     };
     let is_row = |batch: &RecordBatch| listed.as_ref().is_some_and(|rows| rows.has(batch));
     for hole in std::mem::take(&mut table.holes) {
-        for objects in pieces {
-            let Range { start, end } = objects.range();
+        for piece in &objects.pieces {
+            let Range { start, end } = piece.range();
             let archived = hole.start.max(start)..hole.end.min(end);
-            if let Some(offset) = find_missing_row(reader, objects, archived, is_row).await {
+            let first_missing = match find_missing_row(reader, piece, archived, is_row).await {
+                // Damaged objects hide the answer. Their report fails the verification, and is more useful.
+                Err(_) if !objects.damages.is_empty() => None,
+                found => found?,
+            };
+            if let Some(offset) = first_missing {
                 match &listed {
                     Some(rows) => {
                         table.note_difference(rows, "rows are missing from the table", offset)
@@ -157,20 +162,17 @@ async fn read_table(
     })
 }
 
-/// Finds the first record in a range of the archive that belongs in a table, and is not there. Also
-/// returns `None` if damaged objects hide the answer; those are reported already.
+/// Finds the first record in a range of the archive that belongs in a table, and is not there.
 async fn find_missing_row(
     reader: &Arc<ArchiveReader>,
     objects: &PartitionArchive,
     range: Range<Offset>,
     is_in_table: impl Fn(&RecordBatch) -> bool,
-) -> Option<Offset> {
+) -> Result<Option<Offset>, VerificationError> {
     if range.is_empty() {
-        return None;
+        return Ok(None);
     }
-    let aborted = reading::aborted(reader, objects, range.clone())
-        .await
-        .ok()?;
+    let aborted = reading::aborted(reader, objects, range.clone()).await?;
     let aborted: Vec<_> = aborted.iter().map(AbortedTransaction::range).collect();
     let is_missing = |batch: &RecordBatch| {
         let is_aborted = aborted
@@ -181,16 +183,21 @@ async fn find_missing_row(
     };
     let mut at = range.start;
     while at < range.end {
-        let object = objects.find(at).await.ok()??;
-        let read = reader.read(objects.group(), &object, at, READ_BYTES).await;
-        let read = read.ok()?;
-        let batches = table::batches(read.records, at).ok()?;
+        let Some(object) = objects.find(at).await.map_err(ReadError::from)? else {
+            // Retention has removed the object since the verification began.
+            at = objects.range().start.max(at.plus(1));
+            continue;
+        };
+        let read = reader
+            .read(objects.group(), &object, at, READ_BYTES)
+            .await?;
+        let batches = table::batches(read.records, at)?;
         if let Some(batch) = batches.into_iter().find(is_missing) {
-            return Some(batch.base_offset());
+            return Ok(Some(batch.base_offset()));
         }
         at = read.next_offset;
     }
-    None
+    Ok(None)
 }
 
 enum FileCheck {

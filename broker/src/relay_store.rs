@@ -20,7 +20,9 @@ use klamm_data_plane::{entropy, tasks};
 use klamm_model::TopicId;
 use klamm_relay::{Frames, ObjectNumber, Pointer, SectionKey, SectionPlace};
 use klamm_settings::{ArchivePlace, RelayConfig};
-use klamm_tiering::{InvalidObjectKey, ObjectKey, ObjectStore, StoreError};
+use klamm_tiering::{
+    DeletionReason, InvalidObjectKey, ObjectKey, ObjectStore, StoreError, delete_object,
+};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
@@ -178,9 +180,8 @@ async fn open(
         return Err(RelayError::KeepsVersions(url));
     }
     // Last, because a bucket with versioning would keep a marker for each attempt.
-    store
-        .delete(&ObjectKey::new(&format!("{prefix}never-written"))?)
-        .await?;
+    let never_written = ObjectKey::new(&format!("{prefix}never-written"))?;
+    delete_object(&*store, &never_written, DeletionReason::Temporary).await?;
     Ok(store)
 }
 
@@ -226,7 +227,9 @@ impl RelayStore for RelayObjects {
     fn delete(self: Rc<Self>, object: ObjectNumber) {
         let key = self.key(self.incarnation, object);
         tasks::spawn(async move {
-            let deleting = self.run(|store| async move { Ok(store.delete(&key?).await?) });
+            let deleting = self.run(|store| async move {
+                Ok(delete_object(&*store, &key?, DeletionReason::Temporary).await?)
+            });
             if let Err(error) = deleting.await {
                 tracing::debug!(error, "an object of the relay is left to the next sweep");
             }

@@ -149,7 +149,7 @@ pub trait ObjectStore: fmt::Debug + Send + Sync {
         count_max: usize,
     ) -> Completion<'a, Vec<ListedObject>>;
 
-    /// Deletes the object. Succeeds if it does not exist.
+    /// Deletes the object. Succeeds if it does not exist. Call it through [`delete_object`](crate::delete_object).
     fn delete<'a>(&'a self, key: &'a ObjectKey) -> Completion<'a, ()>;
 
     /// Aborts uploads under `prefix` that started at least `older_than` ago and were never

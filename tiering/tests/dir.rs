@@ -1,6 +1,7 @@
 //! Runs the tests for all object stores on directories.
 #![forbid(unsafe_code)]
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
+#![expect(clippy::disallowed_methods, reason = "tests delete objects directly")]
 
 #[path = "suite/suite.rs"]
 mod suite;

@@ -7,6 +7,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_model::{Instant, Offset};
 use klamm_partition::PartitionDriver;
 use klamm_settings::SCHEMAS_TOPIC;
+use klamm_tiering::DeletionReason;
 
 use crate::objects::agreement::{agree, agree_on_start, wait_until_settled};
 use crate::objects::copying::{self, CopyError};
@@ -212,7 +213,7 @@ async fn follow_start(
     if is_outdated && !publish(archiver, archive, partition).await? {
         return Ok(false);
     }
-    removing::delete_later(archiver, partition, removed);
+    removing::delete_later(archiver, partition, removed, DeletionReason::BelowStart);
     Ok(true)
 }
 

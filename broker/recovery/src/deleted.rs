@@ -12,7 +12,9 @@ use std::time::Duration;
 use klamm_archive::OpenArchive;
 use klamm_model::{PartitionIndex, Timestamp, TopicId};
 use klamm_storage::GroupId;
-use klamm_tiering::{ObjectStore, StoreError, layout, list_keys};
+use klamm_tiering::{
+    DeletionReason, ObjectStore, StoreError, delete_object, delete_objects, layout, list_keys,
+};
 use serde_json::Value;
 
 use super::{Recovery, documents};
@@ -74,16 +76,15 @@ async fn remove_expired(
     for (id, marker) in markers(store).await? {
         let deleted_at = Timestamp(marker["deleted"].as_i64().unwrap_or(i64::MAX));
         let is_expired = now.millis().saturating_sub(deleted_at.millis()) >= millis(retention);
-        if !existing_topics.contains(&id) {
-            if !is_expired {
-                continue;
-            }
+        let key = layout::deleted_key(id);
+        if existing_topics.contains(&id) {
+            delete_object(store, &key, DeletionReason::TopicRestored).await?;
+        } else if is_expired {
             remove_objects(store, id, marker["partitions"].as_i64().unwrap_or(0)).await?;
+            // The marker goes last, so that the next sweep finishes an interrupted removal.
+            delete_object(store, &key, DeletionReason::TopicDeleted).await?;
             removed.push(marker["name"].as_str().unwrap_or_default().to_owned());
         }
-        // The marker goes last, so that the next sweep finishes an interrupted removal. A topic that exists
-        // again was restored, and only loses its marker.
-        store.delete(&layout::deleted_key(id)).await?;
     }
     Ok(removed)
 }
@@ -121,9 +122,8 @@ async fn remove_objects(
             layout::objects_prefix(group),
             layout::manifest_prefix(group),
         ] {
-            for key in list_keys(store, &prefix, |_| true).await? {
-                store.delete(&key).await?;
-            }
+            let keys = list_keys(store, &prefix, |_| true).await?;
+            delete_objects(store, &keys, DeletionReason::TopicDeleted).await?;
         }
     }
     Ok(())

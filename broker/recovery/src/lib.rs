@@ -68,8 +68,8 @@ use klamm_model::{BrokerId, ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{CopyError, DiskError, OpenLogError};
 use klamm_tiering::{
-    ArchiveError, ArchiveMarkError, ObjectStore, StoreError, check_archive, give_back_archive,
-    layout, take_over_archive,
+    ArchiveError, ArchiveMarkError, DeletionReason, ObjectStore, StoreError, check_archive,
+    delete_objects, give_back_archive, layout, take_over_archive,
 };
 use serde_json::Value;
 
@@ -527,10 +527,7 @@ async fn undelete(
         let keys: Vec<_> = topics.map(|topic| layout::deleted_key(topic.id)).collect();
         let store = archive.store.clone();
         let removing = archive.run(async move {
-            for key in keys {
-                store.delete(&key).await?;
-            }
-            Ok::<_, StoreError>(())
+            delete_objects(&*store, &keys, DeletionReason::TopicRestored).await
         });
         removing.await?;
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_model::TopicId;
-use klamm_tiering::{ObjectKey, ObjectStore, list_keys};
+use klamm_tiering::{DeletionReason, ObjectKey, ObjectStore, delete_objects, list_keys};
 
 use super::{RelayError, RelayObjects};
 
@@ -49,10 +49,7 @@ async fn sweep(
     let mut keys = list_keys(&*store, &prefix, |_| true).await?;
     keys.retain(|key| is_relay_object(key, &prefix));
     tokio::time::sleep(timeout).await;
-    for key in keys {
-        store.delete(&key).await?;
-    }
-    Ok(())
+    Ok(delete_objects(&*store, &keys, DeletionReason::Temporary).await?)
 }
 
 /// Whether the relay has chosen this key. The location may be the archive's, where users choose the prefixes of tables.

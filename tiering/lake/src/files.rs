@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_model::Timestamp;
 use klamm_tiering::tasks::spawn_in;
-use klamm_tiering::{ListedObject, ObjectKey, ObjectStore, StoreError, list_each};
+use klamm_tiering::{
+    DeletionReason, ListedObject, ObjectKey, ObjectStore, StoreError, delete_object, list_each,
+};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::ParquetMetaData;
 use tokio::task::JoinSet;
@@ -122,8 +124,14 @@ impl Files {
         map_concurrently(items, |item| work(self.clone(), item)).await
     }
 
-    pub(crate) async fn delete_all(&self, keys: Vec<ObjectKey>) -> Result<(), LakeError> {
-        let delete = |files: Self, key| async move { Ok(files.store.delete(&key).await?) };
+    /// Deletes objects concurrently.
+    pub(crate) async fn delete_all(
+        &self,
+        keys: Vec<ObjectKey>,
+        reason: DeletionReason,
+    ) -> Result<(), LakeError> {
+        let delete =
+            |files: Self, key| async move { Ok(delete_object(&*files.store, &key, reason).await?) };
         self.map_concurrently(keys, delete).await.map(drop)
     }
 

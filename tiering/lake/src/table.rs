@@ -18,7 +18,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_tiering::ObjectKey;
+use klamm_tiering::{DeletionReason, ObjectKey};
 use parking_lot::Mutex;
 
 pub(crate) use self::append::{Append, Condition};
@@ -240,7 +240,7 @@ impl Table {
             let surplus = superseded.len().saturating_sub(SUPERSEDED_KEPT);
             superseded.drain(..surplus).collect()
         };
-        self.files.delete_all(due).await
+        self.files.delete_all(due, DeletionReason::Replaced).await
     }
 
     /// Describes files in the archive from their footers.

@@ -11,6 +11,7 @@ use klamm_model::{LeaderEpoch, Offset};
 use super::requests::{hole_error, list, list_of};
 use super::{ArchiveError, PartitionArchive, PublishError};
 use crate::archived_object::ArchivedObject;
+use crate::deletion::{DeletionReason, delete_objects};
 use crate::layout::{self, ObjectName};
 use crate::object_store::ObjectKey;
 
@@ -122,9 +123,7 @@ impl PartitionArchive {
 
         // 3. Delete these lists before publishing, because new lists may need the same keys. A reader that
         //    misses a list falls back to a listing.
-        for key in &stale_lists {
-            self.store.delete(key).await?;
-        }
+        delete_objects(&*self.store, &stale_lists, DeletionReason::Replaced).await?;
 
         // 4. Update the view and the manifest. Only then may the caller delete the unused objects.
         objects.retain(|object| Some(object.base()) >= kept_end);

@@ -12,7 +12,8 @@ use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_model::{Offset, RecordBatch, Timestamp};
 use klamm_storage::{BatchCompaction, CleanerConfig};
 use klamm_tiering::{
-    ArchivedObject, BatchFilter, PartitionArchive, Revision, RewriteError, SegmentIndex,
+    ArchivedObject, BatchFilter, DeletionReason, PartitionArchive, Revision, RewriteError,
+    SegmentIndex,
 };
 
 use super::removing;
@@ -141,7 +142,8 @@ async fn compact(
             return Ok(());
         }
         tracing::debug!(partition = %partition.id(), %end, objects = written.len(), "archive compacted");
-        removing::delete_later(archiver, partition, reviser.finish(written).await?);
+        let unused = reviser.finish(written).await?;
+        removing::delete_later(archiver, partition, unused, DeletionReason::Replaced);
         after.end = end;
         after.at = now;
         let goal = before.goal.unwrap_or(compactable_end);

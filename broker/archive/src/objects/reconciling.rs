@@ -11,7 +11,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_model::LeaderEpoch;
 use klamm_model::archive::ArchiveState;
 use klamm_partition::PartitionDriver;
-use klamm_tiering::{ArchiveError, PartitionArchive, layout};
+use klamm_tiering::{ArchiveError, DeletionReason, PartitionArchive, delete_object, layout};
 
 use super::agreement::agree;
 use super::step_error::{Difference, StepError};
@@ -101,7 +101,8 @@ pub(crate) async fn matching_objects(
         Difference::Newer(_) => {
             let store = archive.store.clone();
             let key = layout::head_key(partition.group());
-            let deleted = archive.run(async move { store.delete(&key).await });
+            let deleted = archive
+                .run(async move { delete_object(&*store, &key, DeletionReason::GivenUp).await });
             deleted.await.map_err(ArchiveError::from)?;
         }
     }

@@ -11,7 +11,10 @@ use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::tasks;
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
-use klamm_tiering::{ArchiveError, ObjectKey, RetentionLimits, StoreError, layout, list_keys};
+use klamm_tiering::{
+    ArchiveError, DeletionReason, ObjectKey, RetentionLimits, StoreError, delete_object,
+    delete_objects, layout, list_keys,
+};
 
 use super::agreement::{agree, agree_on_start};
 use super::reconciling::matching_objects;
@@ -71,7 +74,7 @@ pub(crate) async fn apply_retention(
         let left = archive
             .run(async move { objects.left_behind().await })
             .await?;
-        delete_later(archiver, partition, left);
+        delete_later(archiver, partition, left, DeletionReason::BelowStart);
     }
     local.reviewed.set(Some(archiver.shard.clock.now()));
     Ok(())
@@ -127,7 +130,7 @@ pub(crate) async fn clear(
         // The head goes first: one that ends later than the group's state would mean that the disks are a
         // backup. Without a head, the objects are found with a listing.
         let head = layout::head_key(group);
-        store.delete(&head).await?;
+        delete_object(&*store, &head, DeletionReason::SwitchedOff).await?;
         let mut keys = list_keys(&*store, &layout::manifest_prefix(group), |_| true).await?;
         keys.retain(|key| *key != head);
         keys.extend(list_keys(&*store, &layout::objects_prefix(group), |_| true).await?);
@@ -142,7 +145,7 @@ pub(crate) async fn clear(
     .await;
     if is_agreed {
         partition.local().unload();
-        delete_later(archiver, partition, keys);
+        delete_later(archiver, partition, keys, DeletionReason::SwitchedOff);
     }
     Ok(is_agreed)
 }
@@ -158,14 +161,13 @@ fn limits(config: &TopicConfig, now: Timestamp, bytes_beyond: u64) -> RetentionL
 }
 
 /// Deletes objects in this order.
-pub(crate) async fn delete(archive: &OpenArchive, keys: Vec<ObjectKey>) -> Result<(), StoreError> {
+pub(crate) async fn delete(
+    archive: &OpenArchive,
+    keys: Vec<ObjectKey>,
+    reason: DeletionReason,
+) -> Result<(), StoreError> {
     let store = archive.store.clone();
-    let deleted = archive.run(async move {
-        for key in keys {
-            store.delete(&key).await?;
-        }
-        Ok(())
-    });
+    let deleted = archive.run(async move { delete_objects(&*store, &keys, reason).await });
     deleted.await
 }
 
@@ -174,6 +176,7 @@ pub(crate) fn delete_later(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
     keys: Vec<ObjectKey>,
+    reason: DeletionReason,
 ) {
     if keys.is_empty() {
         return;
@@ -186,7 +189,7 @@ pub(crate) fn delete_later(
             return;
         };
         let count = keys.len();
-        match delete(&archive, keys).await {
+        match delete(&archive, keys, reason).await {
             Ok(()) => tracing::debug!(partition = %id, count, "deleted from the archive"),
             Err(error) => tracing::warn!(partition = %id, %error,
                 "objects that the archive no longer needs cannot be deleted; this is tried again tomorrow"),

@@ -114,6 +114,7 @@ impl ObjectStore for CountingStore {
         )
     }
 
+    #[expect(clippy::disallowed_methods, reason = "it passes a deletion on")]
     fn delete<'a>(&'a self, key: &'a ObjectKey) -> Completion<'a, ()> {
         self.count(Verb::Delete, key.as_str(), self.store.delete(key))
     }

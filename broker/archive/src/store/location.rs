@@ -21,7 +21,10 @@ use klamm_data_plane::peer::{Answer, Request};
 use klamm_data_plane::shard::Shard;
 use klamm_model::TopicId;
 use klamm_protocol::ErrorCode;
-use klamm_tiering::{ArchiveMark, ArchiveMarkError, ObjectStore, StoreError, archive_mark, layout};
+use klamm_tiering::{
+    ArchiveMark, ArchiveMarkError, DeletionReason, ObjectStore, StoreError, archive_mark,
+    delete_object, layout,
+};
 use tokio::task::JoinSet;
 
 use super::connecting::connect;
@@ -114,11 +117,10 @@ pub(crate) async fn check_shared(
     let result = ask_for_token(shard, token).await;
     let key = layout::token_key(token);
     let target = store.clone();
-    // A token that stays does no harm.
-    archiver
-        .run(async move { target.delete(&key).await })
-        .await
-        .ok();
+    let deleting = async move { delete_object(&*target, &key, DeletionReason::Temporary).await };
+    if let Err(error) = archiver.run(deleting).await {
+        tracing::debug!(%error, "a token stays in the archive, where it does no harm");
+    }
     Ok(result?)
 }
 

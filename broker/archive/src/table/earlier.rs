@@ -8,7 +8,9 @@ use std::rc::Rc;
 
 use klamm_model::archive::TablePart;
 use klamm_table::{Audit, PlanNote};
-use klamm_tiering::{ObjectKey, ObjectName, ObjectStore, StoreError};
+use klamm_tiering::{
+    DeletionReason, ObjectKey, ObjectName, ObjectStore, StoreError, delete_object,
+};
 
 use super::error::TableError;
 use super::plans::{FILE_BYTES_MAX, plans_of};
@@ -74,7 +76,7 @@ async fn adopt_or_delete_files(
     }
     for file in files {
         tracing::info!(key = %file, "removed a file of an unfinished attempt from the table");
-        store.delete(file).await?;
+        delete_object(store, file, DeletionReason::Unfinished).await?;
     }
     Ok(None)
 }

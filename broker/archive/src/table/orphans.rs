@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use klamm_model::archive::ArchiveState;
 use klamm_partition::PartitionDriver;
-use klamm_tiering::{ObjectKey, ObjectStore, StoreError, layout};
+use klamm_tiering::{DeletionReason, ObjectKey, ObjectStore, StoreError, delete_object, layout};
 
 use super::counts;
 use super::error::TableError;
@@ -85,9 +85,10 @@ pub fn move_to_lost<'a>(
         let place = layout::lost_key(file).map_err(|_| TableError::Immovable(file.clone()))?;
         let content = store.get_range(file, 0..FILE_BYTES_MAX).await?;
         match store.put_if_absent(&place, Arc::new(content)).await {
-            Ok(_) | Err(StoreError::ConditionFailed(_)) => store.delete(file).await?,
+            Ok(_) | Err(StoreError::ConditionFailed(_)) => {}
             Err(error) => return Err(error.into()),
         }
+        delete_object(store, file, DeletionReason::Moved).await?;
         Ok(place)
     })
 }

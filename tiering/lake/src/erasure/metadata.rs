@@ -3,7 +3,7 @@
 //! A manifest has the lowest and the highest value of each column, and a manifest list those of each partition field.
 //! Delete files have the partition values of their data in their entries, and often in their keys.
 
-use klamm_tiering::{ObjectKey, StoreError};
+use klamm_tiering::{DeletionReason, ObjectKey, StoreError};
 
 use super::ObjectKeys;
 use super::manifest_index::ManifestIndex;
@@ -176,8 +176,12 @@ impl MetadataPurge<'_> {
         // Manifest lists are deleted first. They are found through their manifests, so a repeated erasure still
         // finds everything that an interruption has left.
         let lists = &plan.manifest_index.referring_to(&plan.deletable) - &plan.used;
-        files.delete_all(Vec::from_iter(lists)).await?;
-        files.delete_all(Vec::from_iter(plan.deletable)).await?;
+        files
+            .delete_all(Vec::from_iter(lists), DeletionReason::Erased)
+            .await?;
+        files
+            .delete_all(Vec::from_iter(plan.deletable), DeletionReason::Erased)
+            .await?;
         Ok(&(self.to_delete | &plan.stale_manifests) & &plan.used)
     }
 

@@ -1,6 +1,6 @@
 //! Deletes the files with erased rows once their tables have replaced them.
 
-use klamm_tiering::{ObjectKey, StoreError};
+use klamm_tiering::{DeletionReason, ObjectKey, StoreError};
 
 use super::metadata::{MetadataPurge, possibly_uncommitted};
 use super::{ObjectKeys, RowSearch};
@@ -52,7 +52,10 @@ impl RowSearch {
         self.unresolved
             .extend(uncommitted.iter().map(|key| format!("{reason} key={key}")));
         files
-            .delete_all(Vec::from_iter(&unused - &uncommitted))
+            .delete_all(
+                Vec::from_iter(&unused - &uncommitted),
+                DeletionReason::Erased,
+            )
             .await?;
 
         // 4. Leave in the note only the files that a table still uses, for a later erasure.

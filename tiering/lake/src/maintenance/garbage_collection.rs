@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_model::Timestamp;
-use klamm_tiering::{ObjectKey, layout};
+use klamm_tiering::{DeletionReason, ObjectKey, layout};
 
 use super::MaintenanceSettings;
 use crate::error::LakeError;
@@ -95,7 +95,10 @@ impl GarbageCollector {
 
         let garbage = self.find_garbage(lake, &versions, settings, now).await?;
         let count = garbage.deletable.len() as u64;
-        lake.rows.files.delete_all(garbage.deletable).await?;
+        lake.rows
+            .files
+            .delete_all(garbage.deletable, DeletionReason::Replaced)
+            .await?;
         self.last_search = Some(LastSearch { at: now, locations });
         self.unused = garbage.waiting;
         if garbage.needs_next_generation {

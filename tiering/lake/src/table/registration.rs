@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::PartitionIndex;
-use klamm_tiering::StoreError;
+use klamm_tiering::{DeletionReason, StoreError, delete_object};
 
 use super::Table;
 use crate::catalog::{Catalog, CatalogEntry, Resolution, TOPIC_PROPERTY, resolve};
@@ -83,7 +83,8 @@ impl Table {
         let is_missing = matches!(resolution, Resolution::Free(_));
         if newest.is_empty() && is_missing {
             // The table was dropped with its files, so it begins again.
-            files.store.delete(&files.folder.catalog_note_key()).await?;
+            let note = files.folder.catalog_note_key();
+            delete_object(&*files.store, &note, DeletionReason::Unregistered).await?;
         } else if is_moving || noted_catalog.is_some() && is_missing {
             let location = match self.location_in(previous).await? {
                 Some(location) => location,
@@ -100,7 +101,8 @@ impl Table {
             self.register_version(resolution, &location).await?;
             // An empty setting means that the archive itself was the catalogue.
             if is_moving && noted_catalog.as_deref() == Some("") {
-                files.store.delete(&files.folder.hint_key()).await?;
+                let hint = files.folder.hint_key();
+                delete_object(&*files.store, &hint, DeletionReason::Unregistered).await?;
             }
             if is_moving {
                 files

@@ -1,6 +1,10 @@
 //! Tables in a store in memory, with several brokers that pause and lose responses.
 #![forbid(unsafe_code)]
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "tests remove objects as a user would"
+)]
 
 mod commits;
 mod engines;

@@ -4,6 +4,7 @@
 //! port. Tests of request headers use a server that only records requests.
 #![forbid(unsafe_code)]
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
+#![expect(clippy::disallowed_methods, reason = "tests delete objects directly")]
 
 #[path = "../../../tests/suite/suite.rs"]
 mod suite;

@@ -11,7 +11,8 @@ use std::time::Duration;
 use klamm_data_plane::shard::log_starts::{self, DeletedOn};
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
 use klamm_tiering::{
-    ArchivedObject, BatchFilter, ObjectName, PartitionArchive, RewriteError, StoreError,
+    ArchivedObject, BatchFilter, DeletionReason, ObjectName, PartitionArchive, RewriteError,
+    StoreError,
 };
 
 use super::error::ErasureError;
@@ -251,7 +252,7 @@ impl<'a> RecordSearch<'a> {
         // 5. Publish the new objects before deleting the old ones, so that the archive is always complete. Unlike
         //    compaction, an erasure does not wait for the delete delay.
         let unused = reviser.finish(written).await?;
-        Ok(removing::delete(self.archive, unused).await?)
+        Ok(removing::delete(self.archive, unused, DeletionReason::Erased).await?)
     }
 
     /// Makes the followers delete what this replica has dropped alone, because its disk was short of space or damaged.

@@ -359,7 +359,10 @@ impl Disk {
             &self.runtime,
             Box::new(move || {
                 for number in numbers {
-                    // Files that cannot be removed now are removed at the next start.
+                    #[expect(
+                        clippy::let_underscore_must_use,
+                        reason = "the next start removes the file"
+                    )]
                     let _ = files.remove(number);
                 }
             }),

@@ -8,6 +8,7 @@
 //! [`ArchiveReader`] reads its records. [`layout`], [`manifest`] and [`SegmentIndex`] define the
 //! contents of the store.
 #![forbid(unsafe_code)]
+#![deny(clippy::let_underscore_must_use, clippy::unused_result_ok)]
 
 mod archive_mark;
 mod archive_view;

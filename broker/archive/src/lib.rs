@@ -16,6 +16,7 @@
 //! The store's futures run on low-priority threads of their own. The data plane only waits for
 //! their results, and never for long.
 #![forbid(unsafe_code)]
+#![deny(clippy::let_underscore_must_use, clippy::unused_result_ok)]
 
 mod admin;
 mod clients;

@@ -194,7 +194,10 @@ async fn commit(recovery: &Recovery, request: Request) -> Result<(), GroupError>
         recovery
             .coordinators
             .request_always(request.clone(), move |reply| {
-                // The receiver may have stopped waiting.
+                #[expect(
+                    clippy::unused_result_ok,
+                    reason = "the caller may have stopped waiting"
+                )]
                 sender.send(reply).ok();
             });
         let committed = match answer.await {

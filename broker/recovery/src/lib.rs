@@ -21,6 +21,7 @@
 //! - A *deletion marker* describes a deleted topic that can still be restored.
 //! - A cluster has *begun* once it has topics or has assigned producer ids.
 #![forbid(unsafe_code)]
+#![deny(clippy::let_underscore_must_use, clippy::unused_result_ok)]
 
 mod acls;
 mod claim;

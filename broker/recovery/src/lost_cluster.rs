@@ -58,6 +58,7 @@ pub fn check(recovery: &Rc<Recovery>) -> LocalBoxFuture<'_, ()> {
         // Set the obstacle first, so that clients keep waiting if the check times out.
         let unknown = Obstacle::Unknown("it does not answer yet".to_owned());
         recovery.shard.lost_cluster.set_obstacle(Some(unknown));
+        #[expect(clippy::unused_result_ok, reason = "`await_order` checks again")]
         tokio::time::timeout(FIRST_CHECK_TIMEOUT, update_obstacle(recovery))
             .await
             .ok();

@@ -77,6 +77,10 @@ pub fn check(recovery: &Rc<Recovery>) -> LocalBoxFuture<'_, ()> {
                 behind.extend(find_behind(recovery, &store, &founder, chunk).await);
             }
         };
+        #[expect(
+            clippy::unused_result_ok,
+            reason = "leaders compare again before they archive"
+        )]
         tokio::time::timeout(COMPARISON_TIMEOUT, comparing)
             .await
             .ok();

@@ -30,6 +30,7 @@
 //!   (`Version::generation`).
 //! - A *note* is a small object that Klamm keeps in the archive, outside the table's folder.
 #![forbid(unsafe_code)]
+#![deny(clippy::let_underscore_must_use, clippy::unused_result_ok)]
 
 mod lake;
 mod table;

@@ -8,6 +8,7 @@
 //! completing a multipart upload. Not every S3-compatible store supports them;
 //! [`klamm_tiering::probe()`] checks that.
 #![forbid(unsafe_code)]
+#![deny(clippy::let_underscore_must_use, clippy::unused_result_ok)]
 
 mod store;
 

@@ -198,10 +198,14 @@ impl Upload {
         }
     }
 
-    /// Aborts the upload. If that fails, the search for abandoned uploads removes it later.
+    /// Aborts the upload.
     async fn give_up(&self) {
         let abort = self.bucket.client.abort_multipart_upload();
         let abort = abort.bucket(&self.bucket.name).key(self.name());
+        #[expect(
+            clippy::let_underscore_must_use,
+            reason = "the search for abandoned uploads removes it later"
+        )]
         let _ = abort.upload_id(&self.id).send().await;
     }
 

@@ -45,6 +45,10 @@ impl Files {
         let written = fs::write(self.path(number), bytes);
         if written.is_err() {
             // An incomplete file would occupy space that is not accounted for.
+            #[expect(
+                clippy::let_underscore_must_use,
+                reason = "the next start removes the file"
+            )]
             let _ = fs::remove_file(self.path(number));
         }
         written

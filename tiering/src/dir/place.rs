@@ -77,7 +77,10 @@ impl StoreRoot {
         let unfinished = self.write(key, body)?;
         let replaced = self.replace(key, tag, &unfinished);
         if !matches!(replaced, Ok(Some(_))) {
-            // If this fails too, the file is removed later as an unfinished object.
+            #[expect(
+                clippy::let_underscore_must_use,
+                reason = "it is removed later as an unfinished object"
+            )]
             let _ = fs::remove_file(&unfinished);
         }
         match replaced {
@@ -123,6 +126,10 @@ impl StoreRoot {
             .map_err(|error| store_error(error, key))?;
         let written = copy(body, file, key);
         if written.is_err() {
+            #[expect(
+                clippy::let_underscore_must_use,
+                reason = "it is removed later as an unfinished object"
+            )]
             let _ = fs::remove_file(&path);
         }
         written.map(|()| path)

@@ -33,6 +33,7 @@
 //! the work of another one writes the same objects. For this reason nothing in this crate reads a
 //! clock or performs IO.
 #![forbid(unsafe_code)]
+#![deny(clippy::let_underscore_must_use, clippy::unused_result_ok)]
 
 mod builder;
 

@@ -105,6 +105,7 @@ async fn open(archiver: Rc<Archiver>, place: ArchivePlace) {
             }
             Err(error) => {
                 archiver.report(&error);
+                #[expect(clippy::unused_result_ok, reason = "either event ends the pause")]
                 tokio::time::timeout(backoff.next_pause(), archiver.reopening.notified())
                     .await
                     .ok();

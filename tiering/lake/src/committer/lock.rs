@@ -74,6 +74,10 @@ impl SharedLock {
             Box::pin(async move {
                 let hold = Query::Hold { lock, holder };
                 committer.ask(&hold).await;
+                #[expect(
+                    clippy::unused_result_ok,
+                    reason = "the caller may have stopped waiting"
+                )]
                 grant.send(()).ok();
                 while timeout(RENEWAL_INTERVAL, &mut released).await.is_err() {
                     committer.ask(&hold).await;
@@ -81,6 +85,10 @@ impl SharedLock {
                 committer.ask(&Query::Release { lock, holder }).await;
             }),
         );
+        #[expect(
+            clippy::unused_result_ok,
+            reason = "the task ends early only with its runtime"
+        )]
         granted.await.ok();
         LockGuard {
             _local: local,
@@ -91,6 +99,7 @@ impl SharedLock {
     /// Takes the lock for a holder on another broker, or renews its lease.
     pub(super) async fn grant_lease(&self, holder: u64) {
         if let Some(renew) = self.leases.lock().get(&holder) {
+            #[expect(clippy::unused_result_ok, reason = "one queued renewal is enough")]
             renew.try_send(()).ok();
             return;
         }

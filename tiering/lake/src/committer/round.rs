@@ -50,6 +50,7 @@ impl Round {
         let last = self.0.borrow().deadlines.values().max().copied();
         if let Some(deadline) = last {
             let mut changes = self.0.subscribe();
+            #[expect(clippy::unused_result_ok, reason = "either event ends the wait")]
             timeout_at(
                 deadline,
                 changes.wait_for(|round| round.deadlines.is_empty()),

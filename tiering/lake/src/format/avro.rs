@@ -378,7 +378,7 @@ mod tests {
         fn damage_never_causes_a_panic(at: prop::sample::Index, byte: u8) {
             let mut content = encode(&[(7, Some(vec!["text".to_owned()]))]).to_vec();
             *at.get_mut(&mut content) = byte;
-            decode(&content).ok();
+            drop(decode(&content));
         }
     }
 }

@@ -112,6 +112,10 @@ impl Table {
             });
             let committed = committed.await;
             for (index, sender) in senders.into_iter().enumerate() {
+                #[expect(
+                    clippy::unused_result_ok,
+                    reason = "the caller may have stopped waiting"
+                )]
                 sender.send(committed.clone().map(|_| outcomes[index])).ok();
             }
         }

@@ -57,6 +57,10 @@ impl CommitterLink for PeerLink {
 async fn forward(shard: Rc<Shard>, group: GroupId, pending: PendingQuery) {
     let request = Request::CommitTable(group, pending.query);
     if let Some(Answer::Document(answer)) = leaders::ask(&shard, group, &request).await {
+        #[expect(
+            clippy::unused_result_ok,
+            reason = "the caller may have stopped waiting"
+        )]
         pending.answer.send(answer).ok();
     }
 }

@@ -29,6 +29,7 @@ mod memory;
 mod metadata_log;
 mod moves;
 mod notices;
+mod ownership;
 mod registry;
 mod retention;
 mod salvaged;

@@ -2,9 +2,12 @@
 //!
 //! Brokers claim a location before they use it. Otherwise, if two clusters were configured with the
 //! same location by mistake, they would notice only when they find unexpected objects.
+//!
+//! The mark also records each change of the owner as a [`Takeover`].
 
 use bytes::Bytes;
-use serde_json::json;
+use klamm_model::Timestamp;
+use serde_json::{Value, json};
 
 use crate::document::{Document, json_object, read_document};
 use crate::layout::{LAYOUT_VERSION, mark_key};
@@ -16,6 +19,12 @@ const MARK_BYTES_MAX: u64 = 64 << 10;
 
 /// How often a replacement is tried while other tasks replace the mark.
 const ATTEMPTS_MAX: u32 = 5;
+
+/// How many takeovers the mark keeps.
+const TAKEOVERS_MAX: usize = 100;
+
+/// How far a recovery raises the generation. No cluster gets that far by counting its starts and changes.
+const GENERATIONS_SKIPPED: u64 = 1 << 32;
 
 /// The reason why this cluster cannot use an archive location.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,6 +61,55 @@ pub struct ArchiveMark {
     /// Rises with each start of a single broker, so that a backup or a copy of its disks can tell that
     /// the original has run since.
     pub generation: u64,
+    /// The changes of the owner, oldest first. Releases that did not record them leave none.
+    pub takeovers: Vec<Takeover>,
+}
+
+/// A change of an archive's owner.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Takeover {
+    /// The cluster that had the archive.
+    pub from: String,
+    /// The cluster that got it.
+    pub to: String,
+    /// When that happened.
+    pub at: Timestamp,
+    /// The generation that the new owner writes into its metadata together with the recovered topics. Without it, a
+    /// cluster lacks these topics, and would take them for deleted. 0 if the archive was handed back.
+    pub generation: u64,
+}
+
+impl ArchiveMark {
+    /// The generation that proves that a cluster has finished its recovery; 0 if it has begun none.
+    pub fn recovery_generation(&self, cluster_id: &str) -> u64 {
+        let own = self
+            .takeovers
+            .iter()
+            .filter(|takeover| takeover.to == cluster_id);
+        own.map(|takeover| takeover.generation).max().unwrap_or(0)
+    }
+
+    /// A generation above all that this archive has had.
+    fn unused_generation(&self) -> u64 {
+        let recovered = self.takeovers.iter().map(|takeover| takeover.generation);
+        let highest = recovered.fold(self.generation, u64::max);
+        highest.saturating_add(GENERATIONS_SKIPPED)
+    }
+
+    /// This mark with another owner.
+    fn handed_to(mut self, cluster_id: &str, at: Timestamp, generation: u64) -> Self {
+        let from = std::mem::replace(&mut self.cluster_id, cluster_id.to_owned());
+        self.previous = (generation > 0).then(|| from.clone());
+        self.takeovers.push(Takeover {
+            from,
+            to: cluster_id.to_owned(),
+            at,
+            generation,
+        });
+        let excess = self.takeovers.len().saturating_sub(TAKEOVERS_MAX);
+        self.takeovers.drain(..excess);
+        self
+    }
 }
 
 /// Claims the location for this cluster: creates the mark if there is none, and otherwise checks
@@ -69,6 +127,7 @@ pub async fn claim_archive(
         founder: cluster_id.to_owned(),
         previous: None,
         generation: 0,
+        takeovers: Vec::new(),
     };
     match create(store, &mark_key(), encode(&mark)).await {
         Ok(_) => return Ok(cluster_id.to_owned()),
@@ -79,7 +138,7 @@ pub async fn claim_archive(
 }
 
 /// Like [`claim_archive`], but only checks an existing mark.
-pub async fn check_archive(
+async fn check_archive(
     store: &dyn ObjectStore,
     cluster_id: &str,
 ) -> Result<String, ArchiveMarkError> {
@@ -111,24 +170,21 @@ pub async fn archive_mark(
     }
 }
 
-/// Makes this cluster the owner of another cluster's archive. This is safe to repeat. Brokers of
-/// the previous owner, if any are left, check the mark regularly ([`check_archive`]) and stop
-/// writing.
+/// Makes this cluster the owner of another cluster's archive, and returns its
+/// [`recovery_generation`](ArchiveMark::recovery_generation). This is safe to repeat.
 ///
 /// # Errors
 /// The mark cannot be read or replaced.
 pub async fn take_over_archive(
     store: &dyn ObjectStore,
     cluster_id: &str,
-) -> Result<(), ArchiveMarkError> {
-    replace(store, |mark| {
-        (mark.cluster_id != cluster_id).then(|| ArchiveMark {
-            cluster_id: cluster_id.to_owned(),
-            previous: Some(mark.cluster_id),
-            ..mark
-        })
-    })
-    .await
+    now: Timestamp,
+) -> Result<u64, ArchiveMarkError> {
+    let mark = replace(store, |mark| {
+        let generation = mark.unused_generation();
+        (mark.cluster_id != cluster_id).then(|| mark.handed_to(cluster_id, now, generation))
+    });
+    Ok(mark.await?.recovery_generation(cluster_id))
 }
 
 /// Returns an archive that this cluster has taken over to its previous owner. Has no effect on
@@ -139,19 +195,16 @@ pub async fn take_over_archive(
 pub async fn give_back_archive(
     store: &dyn ObjectStore,
     cluster_id: &str,
+    now: Timestamp,
 ) -> Result<(), ArchiveMarkError> {
     let given_back = replace(store, |mark| {
-        let previous = mark.previous.filter(|_| mark.cluster_id == cluster_id)?;
-        Some(ArchiveMark {
-            cluster_id: previous,
-            previous: None,
-            ..mark
-        })
+        let previous = mark
+            .previous
+            .clone()
+            .filter(|_| mark.cluster_id == cluster_id)?;
+        Some(mark.handed_to(&previous, now, 0))
     });
-    match given_back.await {
-        Err(ArchiveMarkError::Store(StoreError::NotFound(_))) => Ok(()),
-        given_back => given_back,
-    }
+    given_back.await.map(drop)
 }
 
 /// Raises the generation in the mark of this cluster's archive.
@@ -163,30 +216,31 @@ pub async fn raise_generation(
     cluster_id: &str,
     generation: u64,
 ) -> Result<(), ArchiveMarkError> {
-    replace(store, |mark| {
+    let raised = replace(store, |mark| {
         let is_lower = mark.cluster_id == cluster_id && mark.generation < generation;
         is_lower.then_some(ArchiveMark { generation, ..mark })
-    })
-    .await
+    });
+    raised.await.map(drop)
 }
 
 /// Replaces the mark with the result of `change`, unless that is `None`. If another task replaces
-/// it first, `change` is applied to that task's mark.
+/// it first, `change` is applied to that task's mark. Returns the mark as it is afterwards.
 async fn replace(
     store: &dyn ObjectStore,
     change: impl Fn(ArchiveMark) -> Option<ArchiveMark>,
-) -> Result<(), ArchiveMarkError> {
+) -> Result<ArchiveMark, ArchiveMarkError> {
     let key = mark_key();
     let mut attempts = 1;
     loop {
         // Read the tag before the content. If the mark changes in between, the write fails and is retried.
         let tag = store.head(&key).await?.tag;
-        let Some(changed) = change(read(store).await?) else {
-            return Ok(());
+        let mark = read(store).await?;
+        let Some(changed) = change(mark.clone()) else {
+            return Ok(mark);
         };
         match store.put_if_match(&key, &tag, encode(&changed)).await {
             Err(StoreError::ConditionFailed(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
-            replaced => return Ok(replaced.map(drop)?),
+            replaced => return Ok(replaced.map(|_| changed)?),
         }
     }
 }
@@ -203,7 +257,35 @@ fn encode(mark: &ArchiveMark) -> Bytes {
     if mark.generation > 0 {
         written["generation"] = mark.generation.into();
     }
+    if !mark.takeovers.is_empty() {
+        written["takeovers"] = mark.takeovers.iter().map(encode_takeover).collect();
+    }
     format!("{written}\n").into()
+}
+
+fn encode_takeover(takeover: &Takeover) -> Value {
+    json!({
+        "from": takeover.from,
+        "to": takeover.to,
+        "at": takeover.at.millis(),
+        "generation": takeover.generation,
+    })
+}
+
+/// `None` if an entry is damaged: it may have been that of an unfinished recovery.
+fn decode_takeovers(takeovers: &Value) -> Option<Vec<Takeover>> {
+    let decode = |takeover: &Value| {
+        Some(Takeover {
+            from: takeover["from"].as_str()?.to_owned(),
+            to: takeover["to"].as_str()?.to_owned(),
+            at: Timestamp(takeover["at"].as_i64()?),
+            generation: takeover["generation"].as_u64()?,
+        })
+    };
+    match takeovers {
+        Value::Null => Some(Vec::new()),
+        takeovers => takeovers.as_array()?.iter().map(decode).collect(),
+    }
 }
 
 async fn read(store: &dyn ObjectStore) -> Result<ArchiveMark, ArchiveMarkError> {
@@ -219,6 +301,7 @@ async fn read(store: &dyn ObjectStore) -> Result<ArchiveMark, ArchiveMarkError> 
             founder: found["founder"].as_str().unwrap_or(cluster_id).to_owned(),
             previous: found["previous"].as_str().map(str::to_owned),
             generation: found["generation"].as_u64().unwrap_or(0),
+            takeovers: decode_takeovers(&found["takeovers"]).ok_or(ArchiveMarkError::Unreadable)?,
         }),
         _ => Err(ArchiveMarkError::Unreadable),
     }

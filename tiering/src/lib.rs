@@ -37,7 +37,7 @@ mod single_flight;
 pub mod tasks;
 
 pub use archive_mark::{
-    ArchiveMark, ArchiveMarkError, archive_mark, check_archive, claim_archive, founder_of_archive,
+    ArchiveMark, ArchiveMarkError, Takeover, archive_mark, claim_archive, founder_of_archive,
     give_back_archive, raise_generation, take_over_archive,
 };
 pub use archived_object::{ArchivedObject, ObjectDetails};

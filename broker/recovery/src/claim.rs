@@ -13,7 +13,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_admin_api::recovery::ArchiveLocation;
-use klamm_archive::opening::{described, start_archive};
+use klamm_archive::location::WrongLocation;
+use klamm_archive::opening::{OpenError, described, start_archive};
 use klamm_archive::{ListTrouble, OpenArchive, location};
 use klamm_control_plane::controller;
 use klamm_data_plane::shard::lost_cluster::{Obstacle, has_begun, obstacle};
@@ -183,6 +184,10 @@ pub(super) async fn keep_disks(
 
     // 2. The operator must also accept the loss of partitions that only a newer topic list has.
     let (store, _) = start_archive(archiver, place).await?;
+    let mark = archiver.read_mark(&store).await?;
+    if mark.is_some_and(|mark| location::has_unfinished_recovery(shard, &mark)) {
+        return Err(OpenError::from(WrongLocation::UnfinishedRecovery).into());
+    }
     let reading = documents::read_topic_list(store.clone());
     let list = match archiver.run(reading).await? {
         Document::Found(list) => list,

@@ -64,12 +64,12 @@ use klamm_coordinator::GroupError;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::lost_cluster::{self as waiting, RecoveryGuard, has_begun};
 use klamm_data_plane::tasks;
-use klamm_metadata::Refusal;
+use klamm_metadata::{Refusal, SNAPSHOTS_LEVEL};
 use klamm_model::{BrokerId, ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{CopyError, DiskError, OpenLogError};
 use klamm_tiering::{
-    ArchiveError, ArchiveMarkError, DeletionReason, ObjectStore, StoreError, check_archive,
+    ArchiveError, ArchiveMarkError, DeletionReason, ObjectStore, StoreError, archive_mark,
     delete_objects, give_back_archive, layout, take_over_archive,
 };
 use serde_json::Value;
@@ -300,13 +300,18 @@ async fn recover_cluster(
 
     // 2. Hold clients off, and take over the archive before anything else in it changes. Brokers of the old
     //    cluster may still be alive. They check the mark before each object, and stop writing.
+    //    The mark then keeps this cluster from using the archive until step 7 has written its claim.
+    let image = recovery.shard.image();
+    image.require_level(SNAPSHOTS_LEVEL, "A recovery")?;
     let clients_wait = RecoveryGuard::begin(&recovery.shard);
     let cluster_id = recovery.shard.cluster_id();
     let unfinished = UnfinishedFiles::of(&survey.topics);
     let task_store = store.clone();
-    tasks::run_on(runtime, async move {
-        take_over_archive(&*task_store, &cluster_id).await?;
-        unfinished.clean_up(&*task_store).await
+    let now = recovery.shard.checked_wall();
+    let generation = tasks::run_on(runtime, async move {
+        let generation = take_over_archive(&*task_store, &cluster_id, now).await?;
+        unfinished.clean_up(&*task_store).await?;
+        Ok::<_, RecoveryError>(generation)
     })
     .await?;
 
@@ -328,10 +333,13 @@ async fn recover_cluster(
         .await
         .map_err(RecoveryError::Metadata)?;
 
-    // 7. Create the topics. The same metadata change skips the producer ids that the lost cluster may have
-    //    assigned since it wrote the topic list, because those producers may still be running.
+    // 7. Create the topics. The same metadata change claims the archive. It also skips the producer ids that the lost
+    //    cluster may have assigned since it wrote the topic list, because those producers may still be running.
     let next_producer_id = ProducerId(survey.next_producer_id.saturating_add(PRODUCER_IDS_SKIPPED));
-    let scope = Scope::Cluster { next_producer_id };
+    let scope = Scope::Cluster {
+        next_producer_id,
+        generation,
+    };
     let refused = restore::restore_topics(recovery, &store, &survey.topics, scope).await?;
     drop(clients_wait);
 
@@ -366,8 +374,8 @@ fn cluster_report(
 
 /// Whether the archive holds a lost cluster that has not been recovered yet.
 ///
-/// After an interrupted recovery, this cluster already owns the archive and can open it. It still must not
-/// write the topic list, because it would replace the lost cluster's topics with an empty list.
+/// After a recovery by an earlier release was interrupted, this cluster owns the archive and can open it. It still must
+/// not write the topic list, because it would replace the lost cluster's topics with an empty list.
 fn has_unrecovered_cluster(recovery: &Recovery) -> bool {
     let obstacle = waiting::obstacle(&recovery.shard);
     matches!(obstacle, Some(waiting::Obstacle::Found(_)))
@@ -388,7 +396,8 @@ async fn start_fresh(recovery: &Rc<Recovery>) -> Result<ArchiveLocation, Recover
     if has_begun(&recovery.shard.image()) {
         return Ok(report);
     }
-    // The undo is best effort: a fresh start is also the way out if the archive is unreachable.
+    // The undo is best effort: a fresh start is also the way out if the archive is unreachable. Without the undo, the
+    // mark still keeps this cluster from using the archive.
     match tokio::time::timeout(UNDO_TIMEOUT, undo_interrupted(recovery)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
@@ -408,18 +417,19 @@ async fn start_fresh(recovery: &Rc<Recovery>) -> Result<ArchiveLocation, Recover
 
 /// Undoes an interrupted recovery, if there was one:
 ///
-/// - The archive goes back to its previous owner. Otherwise this cluster would treat the archived topics as
-///   deleted, and remove their records.
+/// - The archive goes back to its previous owner, which may still be running.
 /// - The empty logs are removed, because they would be in the way of new topics with the same names.
 async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> {
     let store = connect_store(recovery).await?;
     let cluster_id = recovery.shard.cluster_id();
+    let now = recovery.shard.checked_wall();
     let undoing = tasks::run_on(&recovery.archiver.runtime, async move {
-        if check_archive(&*store, &cluster_id).await.is_err() {
+        let mark = archive_mark(&*store).await?;
+        if mark.is_none_or(|mark| mark.cluster_id != cluster_id) {
             return Ok(BTreeMap::new());
         }
         let topics = listed_topics(store.clone()).await?;
-        give_back_archive(&*store, &cluster_id).await?;
+        give_back_archive(&*store, &cluster_id, now).await?;
         Ok::<_, RecoveryError>(topics)
     });
     let topics = undoing.await?;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use klamm_control_plane::controller;
 use klamm_control_plane::controller::requests::await_leaders;
 use klamm_data_plane::tasks;
-use klamm_metadata::NewTopic;
 use klamm_metadata::controller::NewPartitions;
+use klamm_metadata::{MetadataRecord, NewTopic};
 use klamm_model::archive::ArchiveState;
 use klamm_model::{PartitionIndex, ProducerId, Term, TopicId, TopicName, TopicPartition};
 use klamm_storage::{GroupId, LogManifest};
@@ -39,8 +39,13 @@ pub(super) struct RefusedTopic {
 pub(super) enum Scope {
     /// Some topics of a running cluster.
     Topics,
-    /// A whole cluster, whose new producer ids start at this one or above.
-    Cluster { next_producer_id: ProducerId },
+    /// A whole cluster.
+    Cluster {
+        /// New producer ids start at this one or above.
+        next_producer_id: ProducerId,
+        /// The generation that the archive's mark expects of a finished recovery.
+        generation: u64,
+    },
 }
 
 /// Creates the topics with their ids and settings, with each partition's first replica on this
@@ -263,7 +268,18 @@ async fn create_in_metadata(
     let created = controller::change(&recovery.controller, |decider| {
         let mut decision = decider.restore_topics(&new_topics);
         let mut targets: Vec<_> = topics.iter().map(replicas::ReplicationTarget::of).collect();
-        if let Scope::Cluster { next_producer_id } = scope {
+        if let Scope::Cluster {
+            next_producer_id,
+            generation,
+        } = scope
+        {
+            if decider.image.archive_generation().unwrap_or(0) < generation {
+                decision.records.push(MetadataRecord::ArchiveClaim {
+                    generation,
+                    keeps_disks: false,
+                    accepts_loss: false,
+                });
+            }
             decision
                 .records
                 .extend(decider.skip_producer_ids(next_producer_id));

@@ -169,6 +169,8 @@ fn epochs_of_the_records_are_published_and_read_back() {
     });
 }
 
+const NOW: klamm_model::Timestamp = klamm_model::Timestamp(1_800_000_000_000);
+
 #[test]
 fn a_location_belongs_to_one_cluster() {
     block_on(async {
@@ -179,7 +181,9 @@ fn a_location_belongs_to_one_cluster() {
         let cluster_id = "one".to_owned();
         let refused = claim("another").await;
         assert_eq!(refused, Err(ArchiveMarkError::OtherCluster { cluster_id }));
-        take_over_archive(&*world.store, "another").await.unwrap();
+        take_over_archive(&*world.store, "another", NOW)
+            .await
+            .unwrap();
         let founder = "one".to_owned();
         assert_eq!(
             claim("another").await,
@@ -188,11 +192,13 @@ fn a_location_belongs_to_one_cluster() {
         );
         assert_eq!(founder_of_archive(&*world.store).await, Ok(founder));
         assert!(claim("one").await.is_err(), "it finds out");
-        give_back_archive(&*world.store, "one").await.unwrap();
+        give_back_archive(&*world.store, "one", NOW).await.unwrap();
         assert!(claim("one").await.is_err(), "only the owner gives it back");
-        give_back_archive(&*world.store, "another").await.unwrap();
+        give_back_archive(&*world.store, "another", NOW)
+            .await
+            .unwrap();
         assert_eq!(claim("one").await, Ok("one".to_owned()));
-        give_back_archive(&*world.store, "one").await.unwrap();
+        give_back_archive(&*world.store, "one", NOW).await.unwrap();
         assert_eq!(claim("one").await, Ok("one".to_owned()), "it was its own");
         world.replace(&mark_key(), "{\"version\":2}").await;
         assert_eq!(
@@ -201,6 +207,27 @@ fn a_location_belongs_to_one_cluster() {
         );
         world.replace(&mark_key(), "{}").await;
         assert_eq!(claim("one").await, Err(ArchiveMarkError::Unreadable));
+    });
+}
+
+#[test]
+fn an_unfinished_recovery_is_remembered_through_later_takeovers() {
+    block_on(async {
+        let world = World::new();
+        let store = &*world.store;
+        claim_archive(store, "lost").await.unwrap();
+        let first = take_over_archive(store, "first", NOW).await.unwrap();
+        assert_eq!(take_over_archive(store, "first", NOW).await, Ok(first));
+        let second = take_over_archive(store, "second", NOW).await.unwrap();
+        assert!(0 < first && first < second);
+
+        give_back_archive(store, "second", NOW).await.unwrap();
+        let mark = archive_mark(store).await.unwrap().unwrap();
+        assert_eq!(mark.cluster_id, "first");
+        assert_eq!(mark.recovery_generation("first"), first);
+        assert_eq!(mark.recovery_generation("lost"), 0);
+        let owners = mark.takeovers.iter().map(|takeover| takeover.to.as_str());
+        assert_eq!(Vec::from_iter(owners), ["first", "second", "first"]);
     });
 }
 

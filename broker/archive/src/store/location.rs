@@ -4,7 +4,7 @@
 //! such as the empty directory under a missing mount, is as good as lost. There are three checks:
 //!
 //! 1. The location has the cluster's mark. Only the controller creates one, and only once.
-//! 2. The mark is not of a later generation than the metadata knows.
+//! 2. The mark is not of a later generation than the metadata knows, nor of a recovery that was never finished.
 //! 3. Another broker finds a token that this one has put there.
 //!
 //! The first two are repeated before and after each write (`confirm_location`). Only then does the group agree on
@@ -48,7 +48,7 @@ pub(crate) fn is_established(shard: &Shard) -> bool {
 /// Checks a location's mark, and returns it if it is that of the cluster's archive.
 ///
 /// # Errors
-/// The mark is missing, another cluster's, or of a later generation.
+/// The mark is missing, another cluster's, of a later generation, or of an unfinished recovery.
 pub fn check_mark(shard: &Shard, mark: Option<ArchiveMark>) -> Result<ArchiveMark, OpenError> {
     let known = shard.image().archive_generation().unwrap_or(u64::MAX);
     match mark {
@@ -57,9 +57,18 @@ pub fn check_mark(shard: &Shard, mark: Option<ArchiveMark>) -> Result<ArchiveMar
         Some(ArchiveMark { cluster_id, .. }) if cluster_id != shard.cluster_id() => {
             Err(ArchiveMarkError::OtherCluster { cluster_id }.into())
         }
+        Some(mark) if has_unfinished_recovery(shard, &mark) => {
+            Err(WrongLocation::UnfinishedRecovery.into())
+        }
         Some(mark) if mark.generation > known => Err(WrongLocation::Newer.into()),
         Some(mark) => Ok(mark),
     }
+}
+
+/// Whether this cluster has taken the archive over, but has not created its topics. It would take them for deleted.
+pub fn has_unfinished_recovery(shard: &Shard, mark: &ArchiveMark) -> bool {
+    let reached = shard.image().archive_generation().unwrap_or(0);
+    reached < mark.recovery_generation(&shard.cluster_id())
 }
 
 impl Archiver {

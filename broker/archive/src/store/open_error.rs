@@ -47,6 +47,12 @@ pub enum WrongLocation {
          run `klamm recover --keep-disks`, or restart this broker and run `klamm recover`"
     )]
     Newer,
+    /// The cluster has taken the archive over, but has never created its topics.
+    #[error(
+        "this cluster began to recover from the archive, but did not finish, so it leaves the archive alone: set another \
+         klamm.archive.url, or start with empty disks and run `klamm recover`"
+    )]
+    UnfinishedRecovery,
     /// Both locations have the cluster's mark.
     #[error("broker {} has another copy of the archive: all brokers need the same location", .0.0)]
     NotShared(BrokerId),

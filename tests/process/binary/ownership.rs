@@ -1,0 +1,95 @@
+//! Two clusters and one archive: only its owner changes it, and the owner changes only by order.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::lost_cluster::{klamm, lose_cluster, start};
+use crate::broker::Broker;
+use crate::support::{TempDir, eventually};
+
+const ARCHIVED: [(&str, &str); 1] = [("remote.storage.enable", "true")];
+
+/// A directory as an archive.
+struct Archive {
+    dir: TempDir,
+    url: String,
+}
+
+impl Archive {
+    fn new() -> Self {
+        let dir = TempDir::new();
+        let url = format!("dir:{}", dir.path().display());
+        Self { dir, url }
+    }
+
+    /// All objects, with their contents.
+    fn contents(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let mut contents = BTreeMap::new();
+        read_files(self.dir.path(), &mut contents);
+        contents
+    }
+}
+
+fn read_files(folder: &Path, contents: &mut BTreeMap<PathBuf, Vec<u8>>) {
+    for entry in std::fs::read_dir(folder).expect("it is a folder") {
+        let path = entry.expect("it can be listed").path();
+        if path.is_dir() {
+            read_files(&path, contents);
+        } else {
+            let content = std::fs::read(&path).expect("it can be read");
+            contents.insert(path, content);
+        }
+    }
+}
+
+/// Runs a recovery that fails after it has taken the archive over.
+fn interrupt_recovery(broker: &Broker, dir: &TempDir) {
+    // No log can be created where a file has its name.
+    let obstacle = dir.data().join("orders-0");
+    std::fs::write(&obstacle, "").expect("it can be written");
+    let failure = klamm(broker, &["recover"]).expect_err("no log can be created");
+    assert!(failure.contains("a log cannot be created"), "{failure}");
+    std::fs::remove_file(&obstacle).expect("it exists");
+}
+
+#[test]
+fn a_cluster_that_starts_empty_after_an_interrupted_recovery_leaves_the_archive_alone() {
+    for is_ordered_in_advance in [true, false] {
+        let archive = Archive::new();
+        lose_cluster(&TempDir::new(), archive.dir.path(), &archive.url);
+        let dir = TempDir::new();
+        let mut broker = start(&dir, &archive.url, &[]);
+        interrupt_recovery(&broker, &dir);
+        let before = archive.contents();
+
+        if is_ordered_in_advance {
+            broker.kill();
+            broker = start(
+                &dir,
+                &archive.url,
+                &[("klamm.archive.lost.cluster", "leave")],
+            );
+        } else {
+            // The archive cannot be given back while its list of topics is away.
+            let list = archive.dir.join("cluster/topics.json");
+            let away = archive.dir.join("away");
+            std::fs::rename(&list, &away).expect("it exists");
+            klamm(&broker, &["recover", "--start-fresh"]).expect("it begins");
+            std::fs::rename(&away, &list).expect("it exists");
+        }
+        broker.client().create_topic("other", &ARCHIVED);
+        broker.says("began to recover from the archive, but did not finish");
+        let refusal = klamm(&broker, &["recover", "--keep-disks", "--accept-loss"]);
+        assert!(refusal.is_err_and(|refusal| refusal.contains("did not finish")));
+        broker.kill();
+        assert!(archive.contents() == before);
+
+        let last = TempDir::new();
+        let broker = start(&last, &archive.url, &[]);
+        klamm(&broker, &["recover"]).expect("the archive is complete");
+        assert_eq!(broker.client().values("orders", 0).len(), 10);
+        eventually("the cluster is healthy", || {
+            klamm(&broker, &["cluster", "health"]).ok()
+        });
+    }
+}

@@ -26,6 +26,7 @@ mod listing;
 mod lru;
 pub mod manifest;
 mod object_store;
+mod owned_store;
 mod partition_archive;
 mod placeholder;
 mod probe;
@@ -55,6 +56,7 @@ pub use object_store::{
     Completion, InvalidObjectKey, ListedObject, ObjectHead, ObjectKey, ObjectStore, ObjectTag,
     StoreError,
 };
+pub use owned_store::{CONFIRMATION_TIME, OwnedStore};
 pub use partition_archive::{
     ArchiveError, BatchFilter, ExpiredObjects, ObjectBatches, PartitionArchive, PublishError,
     RemovedObjects, RetentionLimits, Revision, RewriteError, SequenceError, Survivor,

@@ -69,8 +69,8 @@ use klamm_model::{BrokerId, ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{CopyError, DiskError, OpenLogError};
 use klamm_tiering::{
-    ArchiveError, ArchiveMarkError, DeletionReason, ObjectStore, StoreError, archive_mark,
-    delete_objects, give_back_archive, layout, take_over_archive,
+    ArchiveError, ArchiveMarkError, CONFIRMATION_TIME, DeletionReason, ObjectStore, OwnedStore,
+    StoreError, archive_mark, delete_objects, give_back_archive, layout, take_over_archive,
 };
 use serde_json::Value;
 
@@ -298,22 +298,14 @@ async fn recover_cluster(
         return Ok(cluster_report(recovery, &survey, &[], &[]));
     }
 
-    // 2. Hold clients off, and take over the archive before anything else in it changes. Brokers of the old
-    //    cluster may still be alive. They check the mark before each object, and stop writing.
-    //    The mark then keeps this cluster from using the archive until step 7 has written its claim.
-    let image = recovery.shard.image();
-    image.require_level(SNAPSHOTS_LEVEL, "A recovery")?;
+    // 2. Hold clients off, and take over the archive before anything else in it changes. The mark then keeps this
+    //    cluster from using the archive until step 7 has written its claim.
     let clients_wait = RecoveryGuard::begin(&recovery.shard);
-    let cluster_id = recovery.shard.cluster_id();
+    let generation = take_over(recovery).await?;
     let unfinished = UnfinishedFiles::of(&survey.topics);
     let task_store = store.clone();
-    let now = recovery.shard.checked_wall();
-    let generation = tasks::run_on(runtime, async move {
-        let generation = take_over_archive(&*task_store, &cluster_id, now).await?;
-        unfinished.clean_up(&*task_store).await?;
-        Ok::<_, RecoveryError>(generation)
-    })
-    .await?;
+    let cleaning = async move { unfinished.clean_up(&*task_store).await };
+    tasks::run_on(runtime, cleaning).await?;
 
     // 3. Restore the cluster-wide settings. ACLs have to be in force when the topics appear, and step 7 links a
     //    topic to its mirror only if that mirror exists.
@@ -354,6 +346,20 @@ async fn recover_cluster(
         "the cluster continues with its archive"
     );
     Ok(report)
+}
+
+/// Makes this cluster the archive's owner. Returns the generation that finishes the recovery.
+async fn take_over(recovery: &Recovery) -> Result<u64, RecoveryError> {
+    let shard = &recovery.shard;
+    shard.image().require_level(SNAPSHOTS_LEVEL, "A recovery")?;
+    let store = open_any_archive(recovery).await?;
+    let cluster_id = shard.cluster_id();
+    let now = shard.checked_wall();
+    let taking = async move { take_over_archive(&*store, &cluster_id, now).await };
+    let generation = recovery.archiver.run(taking).await?;
+    // Brokers of the old cluster may still be alive, and rely on a mark that they have just read.
+    tokio::time::sleep(CONFIRMATION_TIME).await;
+    Ok(generation)
 }
 
 /// Like [`report()`], but also says whether users and push subscriptions can be restored.
@@ -420,7 +426,9 @@ async fn start_fresh(recovery: &Rc<Recovery>) -> Result<ArchiveLocation, Recover
 /// - The archive goes back to its previous owner, which may still be running.
 /// - The empty logs are removed, because they would be in the way of new topics with the same names.
 async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> {
-    let store = connect_store(recovery).await?;
+    let Some(store) = recovery.archiver.connect().await? else {
+        return Ok(());
+    };
     let cluster_id = recovery.shard.cluster_id();
     let now = recovery.shard.checked_wall();
     let undoing = tasks::run_on(&recovery.archiver.runtime, async move {
@@ -436,8 +444,20 @@ async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> 
     restore::remove_logs(recovery, &topics).await
 }
 
-/// Opens the store, whichever cluster owns the archive.
+/// Connects to the store without changing it. Writes to it fail unless this cluster owns the archive.
 async fn connect_store(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryError> {
+    let archiver = &recovery.archiver;
+    archiver.place.as_ref().ok_or(RecoveryError::NoArchive)?;
+    let no_directory = || RecoveryError::Open("its directory does not exist".to_owned());
+    let store = archiver.connect().await?.ok_or_else(no_directory)?;
+    Ok(Arc::new(OwnedStore::new(
+        store,
+        recovery.shard.cluster_id(),
+    )))
+}
+
+/// Opens and checks the store for writing, whichever cluster owns the archive.
+async fn open_any_archive(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryError> {
     let archiver = &recovery.archiver;
     let place = archiver.place.clone().ok_or(RecoveryError::NoArchive)?;
     let requests = recovery.shard.counters().archive_requests.clone();

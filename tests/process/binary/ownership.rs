@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::lost_cluster::{klamm, lose_cluster, start};
+use rustix::process::Signal;
+
+use super::lost_cluster::{archive_orders, klamm, lose_cluster, start};
 use crate::broker::Broker;
 use crate::support::{TempDir, eventually};
 
@@ -27,6 +29,19 @@ impl Archive {
         let mut contents = BTreeMap::new();
         read_files(self.dir.path(), &mut contents);
         contents
+    }
+
+    /// The content of an object; empty if it does not exist.
+    fn text(&self, key: &str) -> String {
+        std::fs::read_to_string(self.dir.join(key)).unwrap_or_default()
+    }
+
+    fn await_listed(&self, topic: &str) {
+        eventually("the topic is listed", || {
+            self.text("cluster/topics.json")
+                .contains(topic)
+                .then_some(())
+        });
     }
 }
 
@@ -92,4 +107,26 @@ fn a_cluster_that_starts_empty_after_an_interrupted_recovery_leaves_the_archive_
             klamm(&broker, &["cluster", "health"]).ok()
         });
     }
+}
+
+#[test]
+fn a_broker_that_wakes_up_after_a_recovery_does_not_replace_the_list_of_topics() {
+    let archive = Archive::new();
+    let old_dir = TempDir::new();
+    let old = start(&old_dir, &archive.url, &[]);
+    archive_orders(&old, archive.dir.path());
+    old.process.signal(Signal::STOP);
+    let new_dir = TempDir::new();
+    let new = start(&new_dir, &archive.url, &[]);
+    klamm(&new, &["recover"]).expect("the old cluster is silent");
+    new.client().create_topic("invoices", &ARCHIVED);
+    archive.await_listed("invoices");
+
+    old.process.signal(Signal::CONT);
+    old.client().create_topic("stray", &[]);
+    // This makes it write the list at once.
+    let refusal = klamm(&old, &["undelete", "--list"]).expect_err("it has lost the archive");
+    assert!(refusal.contains("belongs to another cluster"), "{refusal}");
+    assert!(!archive.text("cluster/topics.json").contains("stray"));
+    assert!(!archive.dir.join("deleted").exists());
 }

@@ -9,13 +9,15 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::tasks;
 use klamm_model::Offset;
 use klamm_storage::{ExportError, ExportReader};
-use klamm_tiering::{ArchiveReader, ObjectStore};
+use klamm_tiering::{ArchiveReader, ObjectStore, OwnedStore};
 use tokio::runtime::Handle;
 
 /// An archive that belongs to this cluster and passed the checks.
 pub struct OpenArchive {
-    /// The object store. It counts its requests, because requests cost money.
+    /// The object store. It counts its requests, and writes only while this cluster owns the archive.
     pub store: Arc<dyn ObjectStore>,
+    /// The same store, for reading the mark.
+    pub(crate) owned_store: Arc<OwnedStore>,
     pub(crate) reader: Arc<ArchiveReader>,
     /// Limit for the reader's cache on disk while the disk has room.
     pub(crate) cache_bytes_max: u64,

@@ -12,7 +12,7 @@ use klamm_model::Backoff;
 use klamm_settings::{ArchivePlace, BrokerConfig};
 use klamm_storage::{Disk, FileDisk};
 use klamm_tiering::{
-    ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, ObjectStore, ReadAheadLimits,
+    ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, ObjectStore, OwnedStore, ReadAheadLimits,
     claim_archive, probe,
 };
 
@@ -146,6 +146,8 @@ async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArch
     {
         tracing::warn!("archive: {warning}");
     }
+    let owned_store = Arc::new(OwnedStore::new(store, shard.cluster_id()));
+    let store: Arc<dyn ObjectStore> = owned_store.clone();
     let settings = shard.config();
     let place = place.clone();
     let read = store.clone();
@@ -160,6 +162,7 @@ async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArch
     let (reader, cache_bytes_max) = opening.await;
     Ok(OpenArchive {
         store,
+        owned_store,
         cache_bytes_max,
         reader: Arc::new(reader),
         founder,
@@ -223,7 +226,8 @@ pub(crate) async fn confirm_location(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
 ) -> Result<(), OpenError> {
-    let mark = archiver.read_mark(&archive.store).await?;
+    let store = archive.owned_store.clone();
+    let mark = archive.run(async move { store.read_mark().await }).await?;
     let checked = location::check_mark(&archiver.shard, mark);
     checked.map(drop).inspect_err(|error| archiver.close(error))
 }

@@ -75,6 +75,9 @@ pub struct Recover {
     /// With --keep-disks: also give up records that only the archive has, or should have
     #[arg(long, requires = "keep_disks")]
     accept_loss: bool,
+    /// Take the archive although the cluster that owns it may still be running
+    #[arg(long, conflicts_with_all = ["dry_run", "start_fresh"])]
+    force: bool,
     // Must come last: its help heading applies to all arguments after it.
     #[command(flatten)]
     connection: Connection,
@@ -87,7 +90,7 @@ const EXAMPLES: &str = "Examples:\n  \
     If a new cluster finds the archive of another cluster, clients wait until this command decides\n\
     what to do. Topics are restored with their ids, settings and offsets, and consumer groups with\n\
     the last offsets that skip no work. Records that were not archived are lost: the report shows up to what time each\n\
-    partition is complete. Brokers of the old cluster, if any are left, stop using the archive.\n\n\
+    partition is complete. The command refuses while the old cluster may still be running.\n\n\
     A broker that was restored from a backup waits for this command, too, if its archive is newer.";
 
 const COLUMNS: &[Column] = &[
@@ -122,8 +125,14 @@ impl Recover {
         }
     }
 
+    /// Brokers of earlier releases do not know the parameter, so it is left out unless it is needed.
+    fn force_parameter(&self) -> &'static str {
+        if self.force { "&force=true" } else { "" }
+    }
+
     fn keep_disks(&self, admin: &Admin) -> Result<(), CliError> {
-        let query = format!("keep_disks=true&accept_loss={}", self.accept_loss);
+        let force = self.force_parameter();
+        let query = format!("keep_disks=true&accept_loss={}{force}", self.accept_loss);
         let report: ArchiveLocation = run_recovery_job(admin, &query)?;
         let archive = report.archive.as_deref().unwrap_or("the archive");
         note(&format!(
@@ -138,8 +147,8 @@ impl Recover {
     }
 
     fn restore(&self, admin: &Admin) -> Result<(), CliError> {
-        let report =
-            &run_recovery_job::<RecoveryReport>(admin, &format!("trial={}", self.dry_run))?;
+        let query = format!("trial={}{}", self.dry_run, self.force_parameter());
+        let report = &run_recovery_job::<RecoveryReport>(admin, &query)?;
         let mut printer = Printer::new(self.connection.output);
         printer.rows(
             COLUMNS,

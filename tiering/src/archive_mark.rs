@@ -75,7 +75,7 @@ pub struct Takeover {
     /// When that happened.
     pub at: Timestamp,
     /// The generation that the new owner writes into its metadata together with the recovered topics. Without it, a
-    /// cluster lacks these topics, and would take them for deleted. 0 if the archive was handed back.
+    /// cluster lacks these topics, and would take them for deleted. 0 if an earlier owner has got the archive back.
     pub generation: u64,
 }
 
@@ -87,6 +87,13 @@ impl ArchiveMark {
             .iter()
             .filter(|takeover| takeover.to == cluster_id);
         own.map(|takeover| takeover.generation).max().unwrap_or(0)
+    }
+
+    /// Whether the archive was this cluster's before another one took it over.
+    pub fn was_taken_from(&self, cluster_id: &str) -> bool {
+        let recorded = self.takeovers.iter().map(|takeover| &takeover.from);
+        let mut earlier_owners = recorded.chain(&self.previous).chain([&self.founder]);
+        self.cluster_id != cluster_id && earlier_owners.any(|owner| owner == cluster_id)
     }
 
     /// A generation above all that this archive has had.
@@ -205,6 +212,23 @@ pub async fn give_back_archive(
         Some(mark.handed_to(&previous, now, 0))
     });
     given_back.await.map(drop)
+}
+
+/// Makes this cluster the owner of an archive that [was taken](ArchiveMark::was_taken_from) from it. Has no effect on
+/// other archives.
+///
+/// # Errors
+/// The mark cannot be read or replaced.
+pub async fn take_back_archive(
+    store: &dyn ObjectStore,
+    cluster_id: &str,
+    now: Timestamp,
+) -> Result<(), ArchiveMarkError> {
+    let taken_back = replace(store, |mark| {
+        let was_own = mark.was_taken_from(cluster_id);
+        was_own.then(|| mark.handed_to(cluster_id, now, 0))
+    });
+    taken_back.await.map(drop)
 }
 
 /// Raises the generation in the mark of this cluster's archive.

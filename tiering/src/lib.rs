@@ -39,7 +39,7 @@ pub mod tasks;
 
 pub use archive_mark::{
     ArchiveMark, ArchiveMarkError, Takeover, archive_mark, claim_archive, founder_of_archive,
-    give_back_archive, raise_generation, take_over_archive,
+    give_back_archive, raise_generation, take_back_archive, take_over_archive,
 };
 pub use archived_object::{ArchivedObject, ObjectDetails};
 pub use body::{ObjectBody, PIECE_BYTES, pieces, read_piece};
@@ -58,8 +58,8 @@ pub use object_store::{
 };
 pub use owned_store::{CONFIRMATION_TIME, OwnedStore};
 pub use partition_archive::{
-    ArchiveError, BatchFilter, ExpiredObjects, ObjectBatches, PartitionArchive, PublishError,
-    RemovedObjects, RetentionLimits, Revision, RewriteError, SequenceError, Survivor,
+    ArchiveError, BatchFilter, ExpiredObjects, ForeignObjects, ObjectBatches, PartitionArchive,
+    PublishError, RemovedObjects, RetentionLimits, Revision, RewriteError, SequenceError, Survivor,
 };
 pub use placeholder::{PLACEHOLDER_OFFSETS_MAX, placeholder};
 pub use probe::{ProbeError, probe};

@@ -8,6 +8,7 @@
 //!
 //! Methods take `&self` and may run concurrently. No lock is held during requests to the store.
 
+mod foreign;
 mod load;
 mod publish;
 mod recovery;
@@ -30,6 +31,7 @@ use crate::manifest::{ArchiveOwner, ManifestError};
 use crate::object_store::{ObjectKey, ObjectStore, StoreError};
 use crate::segment_index::{SegmentIndex, SegmentIndexError};
 
+pub use foreign::ForeignObjects;
 pub use publish::PublishError;
 use publish::PublishedHead;
 pub use recovery::Survivor;

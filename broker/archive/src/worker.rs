@@ -12,7 +12,7 @@ use klamm_tiering::DeletionReason;
 use crate::objects::agreement::{agree, agree_on_start, wait_until_settled};
 use crate::objects::copying::{self, CopyError};
 use crate::objects::next::{Situation, Step};
-use crate::objects::reconciling::matching_objects;
+use crate::objects::reconciling::{discard_foreign_objects, matching_objects};
 use crate::objects::step_error::StepError;
 use crate::objects::{compaction, pressure, removing};
 use crate::state::completeness::Moment;
@@ -160,6 +160,9 @@ async fn archive_next_object(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
+    if !discard_foreign_objects(archiver, archive, partition).await? {
+        return Ok(false);
+    }
     let mut is_written = false;
     while !is_written {
         let continues = match next(archiver, partition) {

@@ -23,6 +23,7 @@ use klamm_model::TopicId;
 use klamm_tiering::{Document, ObjectStore, raise_generation};
 use serde_json::Value;
 
+use super::owner::{self, IfOwnerRuns};
 use super::{Recovery, RecoveryError, documents, old_disks};
 
 /// Writes the claim if this is the controller, and the claim is missing or due to be renewed.
@@ -160,10 +161,11 @@ async fn raise(
 }
 
 /// `klamm recover --keep-disks`: makes the configured location the cluster's archive, and declares the
-/// disks right wherever the two differ.
+/// disks right wherever the two differ. That also undoes a takeover by another cluster.
 pub(super) async fn keep_disks(
     recovery: &Rc<Recovery>,
     accepts_loss: bool,
+    if_owner_runs: IfOwnerRuns,
 ) -> Result<ArchiveLocation, RecoveryError> {
     let shard = &recovery.shard;
     let archiver = &recovery.archiver;
@@ -182,12 +184,28 @@ pub(super) async fn keep_disks(
         level_check.clone()?;
     }
 
-    // 2. The operator must also accept the loss of partitions that only a newer topic list has.
-    let (store, _) = start_archive(archiver, place).await?;
-    let mark = archiver.read_mark(&store).await?;
-    if mark.is_some_and(|mark| location::has_unfinished_recovery(shard, &mark)) {
-        return Err(OpenError::from(WrongLocation::UnfinishedRecovery).into());
+    // 2. The archive has to be this cluster's, or has to have been.
+    let store = owner::open_any_archive(recovery).await?;
+    let policy = ConflictPolicy::KeepDisks { accepts_loss };
+    match archiver.read_mark(&store).await? {
+        Some(mark) if location::has_unfinished_recovery(shard, &mark) => {
+            return Err(OpenError::from(WrongLocation::UnfinishedRecovery).into());
+        }
+        Some(mark) if mark.was_taken_from(&shard.cluster_id()) => {
+            if !accepts_loss {
+                return Err(RecoveryError::TakenOver(mark.cluster_id));
+            }
+            level_check.clone()?;
+            owner::await_silence(recovery, &store, if_owner_runs).await?;
+            // The leaders need the order before they can open the archive. Otherwise they could archive past the other
+            // cluster's objects, and these would stay.
+            raise(recovery, &store, 0, policy).await?;
+            owner::take_back(recovery, &store).await?;
+        }
+        _ => drop(start_archive(archiver, place).await?),
     }
+
+    // 3. The operator must also accept the loss of partitions that only a newer topic list has.
     let reading = documents::read_topic_list(store.clone());
     let list = match archiver.run(reading).await? {
         Document::Found(list) => list,
@@ -206,22 +224,14 @@ pub(super) async fn keep_disks(
         return Err(RecoveryError::WouldLose(unknown));
     }
 
-    // 3. Record the decision. The claim reaches the list's generation, so that the list may be replaced. A
+    // 4. Record the decision. The claim reaches the list's generation, so that the list may be replaced. A
     //    single broker that cannot write claims tells its archiver directly.
     match level_check {
-        Ok(()) => {
-            raise(
-                recovery,
-                &store,
-                list_generation,
-                ConflictPolicy::KeepDisks { accepts_loss },
-            )
-            .await?
-        }
+        Ok(()) => raise(recovery, &store, list_generation, policy).await?,
         Err(_) => archiver.keep_disks(accepts_loss),
     }
 
-    // 4. Let clients in, if they were waiting for this decision.
+    // 5. Let clients in, if they were waiting for this decision.
     if old_disks::is_awaiting_order(recovery) {
         old_disks::admit_clients(recovery, 0).await?;
     }

@@ -13,6 +13,7 @@
 //! | a single broker's disks are older than its archive | [`old_disks`] | [`old_disks::continue_from_archive`] |
 //! | in a cluster, a partition's only replica is older | [`old_disks`] | [`old_replicas::recover_withheld`] |
 //! | disks and archive differ, and the disks should win | the operator | [`claim::keep_disks`] |
+//! | another cluster has taken the archive over by mistake | the operator | [`claim::keep_disks`] |
 //! | a topic was deleted by mistake | the operator | [`undelete`] |
 //!
 //! These terms are used throughout:
@@ -34,6 +35,7 @@ mod mirrors;
 mod offsets;
 pub mod old_disks;
 pub mod old_replicas;
+mod owner;
 mod push;
 mod replicas;
 mod report;
@@ -46,7 +48,6 @@ mod survey;
 pub mod users;
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +55,7 @@ use std::time::Duration;
 use klamm_admin_api::recovery::{ArchiveLocation, DeletedTopics, RecoveryReport};
 use klamm_admin_api::to_json;
 use klamm_archive::job::{self, Job, JobStartError};
-use klamm_archive::opening::{OpenError, described, open_store};
+use klamm_archive::opening::{OpenError, described};
 use klamm_archive::table::TableError;
 use klamm_archive::{Archiver, ListTrouble, OpenArchive};
 use klamm_control_plane::controller::requests::skip_used_producer_ids;
@@ -63,22 +64,22 @@ use klamm_control_plane::coordinator::Coordinators;
 use klamm_coordinator::GroupError;
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::shard::lost_cluster::{self as waiting, RecoveryGuard, has_begun};
-use klamm_data_plane::tasks;
-use klamm_metadata::{Refusal, SNAPSHOTS_LEVEL};
+use klamm_metadata::Refusal;
 use klamm_model::{BrokerId, ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{CopyError, DiskError, OpenLogError};
 use klamm_tiering::{
-    ArchiveError, ArchiveMarkError, CONFIRMATION_TIME, DeletionReason, ObjectStore, OwnedStore,
-    StoreError, archive_mark, delete_objects, give_back_archive, layout, take_over_archive,
+    ArchiveError, ArchiveMarkError, DeletionReason, ObjectStore, OwnedStore, StoreError,
+    delete_objects, layout,
 };
 use serde_json::Value;
 
+pub use self::owner::IfOwnerRuns;
 use self::report::report;
 use self::restore::{RefusedTopic, Scope};
 use self::rows::UnfinishedFiles;
 use self::snapshot::Snapshots;
-use self::survey::{Survey, deleted_topics, listed_topics, survey, survey_deleted};
+use self::survey::{Survey, deleted_topics, survey, survey_deleted};
 
 /// The writer of recovery snapshots, and the recovery that is running, if any.
 pub struct Recovery {
@@ -157,6 +158,13 @@ enum RecoveryError {
     WouldLose(usize),
     #[error(transparent)]
     List(#[from] ListTrouble),
+    #[error(transparent)]
+    OwnerRuns(#[from] owner::RunningOwner),
+    #[error(
+        "cluster {0} has taken this cluster's archive over: --accept-loss takes it back, and gives up the records that \
+         the other cluster has added to the topics of this one"
+    )]
+    TakenOver(String),
     #[error("the old log cannot be set aside: {0}")]
     Disk(#[from] DiskError),
     #[error("klamm.archive.url is not set on this broker")]
@@ -200,6 +208,8 @@ pub enum Order {
     Cluster {
         /// Whether to change nothing.
         dry_run: bool,
+        /// What to do if the archive's cluster may still be running.
+        if_owner_runs: IfOwnerRuns,
     },
     /// Start an empty cluster and ignore the archive's content.
     StartFresh,
@@ -207,6 +217,8 @@ pub enum Order {
     KeepDisks {
         /// Whether to give up records and partitions that only the archive has.
         accepts_loss: bool,
+        /// What to do if another cluster has taken the archive over, and may still be running.
+        if_owner_runs: IfOwnerRuns,
     },
     /// List the deleted topics that can be restored, optionally only those with a given name.
     ListDeleted {
@@ -252,17 +264,23 @@ pub fn begin(recovery: &Rc<Recovery>, order: Order) -> Result<Value, JobStartErr
 
 async fn execute(recovery: &Rc<Recovery>, order: Order) -> Result<Value, RecoveryError> {
     Ok(match order {
-        Order::Cluster { dry_run } if old_disks::is_awaiting_order(recovery) => {
+        Order::Cluster { dry_run, .. } if old_disks::is_awaiting_order(recovery) => {
             to_json(&old_disks::continue_from_archive(recovery, dry_run).await?)
         }
-        Order::KeepDisks { accepts_loss } => {
-            to_json(&claim::keep_disks(recovery, accepts_loss).await?)
+        Order::KeepDisks {
+            accepts_loss,
+            if_owner_runs,
+        } => to_json(&claim::keep_disks(recovery, accepts_loss, if_owner_runs).await?),
+        Order::Cluster { dry_run, .. } if has_topics(recovery) => {
+            match recovery.archiver.opened() {
+                Some(_) => to_json(&old_replicas::recover_withheld(recovery, dry_run).await?),
+                None => return Err(RecoveryError::NotEmpty),
+            }
         }
-        Order::Cluster { dry_run } if has_topics(recovery) => match recovery.archiver.opened() {
-            Some(_) => to_json(&old_replicas::recover_withheld(recovery, dry_run).await?),
-            None => return Err(RecoveryError::NotEmpty),
-        },
-        Order::Cluster { dry_run } => to_json(&recover_cluster(recovery, dry_run).await?),
+        Order::Cluster { dry_run: true, .. } => to_json(&preview_cluster(recovery).await?),
+        Order::Cluster { if_owner_runs, .. } => {
+            to_json(&recover_cluster(recovery, if_owner_runs).await?)
+        }
         Order::StartFresh => to_json(&start_fresh(recovery).await?),
         Order::ListDeleted { topic } => to_json(&list_deleted(recovery, topic).await?),
         Order::Undelete(selector) => to_json(&undelete(recovery, selector).await?),
@@ -280,6 +298,25 @@ pub fn state(recovery: &Recovery, number: Option<u64>) -> Value {
     state
 }
 
+/// Reports what [`recover_cluster`] would restore. Only reads the archive.
+async fn preview_cluster(recovery: &Rc<Recovery>) -> Result<RecoveryReport, RecoveryError> {
+    let store = connect_store(recovery).await?;
+    let mut survey = survey_cluster(recovery, &store).await?;
+    let running_owner = owner::find_running(recovery, &store).await?;
+    survey
+        .warnings
+        .extend(running_owner.map(|owner| owner.to_string()));
+    Ok(cluster_report(recovery, &survey, &[], &[]))
+}
+
+async fn survey_cluster(
+    recovery: &Recovery,
+    store: &Arc<dyn ObjectStore>,
+) -> Result<Survey, RecoveryError> {
+    let defaults = recovery.shard.config().topic_defaults.clone();
+    recovery.archiver.run(survey(store.clone(), defaults)).await
+}
+
 /// Restores a lost cluster into this one, which has no topics.
 ///
 /// Step 7 is the commit point. Until then the cluster has not begun, so clients keep waiting and an
@@ -287,25 +324,25 @@ pub fn state(recovery: &Recovery, number: Option<u64>) -> Value {
 /// therefore comes before that step or is part of it.
 async fn recover_cluster(
     recovery: &Rc<Recovery>,
-    dry_run: bool,
+    if_owner_runs: IfOwnerRuns,
 ) -> Result<RecoveryReport, RecoveryError> {
-    // 1. Read the archive. This changes nothing, so a dry run ends here.
-    let runtime = &recovery.archiver.runtime;
+    // 1. Read the archive, once its owner is silent. If it cannot be restored, it is not taken over either.
     let store = connect_store(recovery).await?;
-    let defaults = recovery.shard.config().topic_defaults.clone();
-    let survey = tasks::run_on(runtime, survey(store.clone(), defaults)).await?;
-    if dry_run {
-        return Ok(cluster_report(recovery, &survey, &[], &[]));
-    }
+    owner::await_silence(recovery, &store, if_owner_runs).await?;
+    let mut survey = survey_cluster(recovery, &store).await?;
 
     // 2. Hold clients off, and take over the archive before anything else in it changes. The mark then keeps this
     //    cluster from using the archive until step 7 has written its claim.
     let clients_wait = RecoveryGuard::begin(&recovery.shard);
-    let generation = take_over(recovery).await?;
+    let generation = owner::take_over(recovery).await?;
+    if if_owner_runs == IfOwnerRuns::Force {
+        // The owner may have archived more records since step 1, whose offsets must not be used again.
+        survey = survey_cluster(recovery, &store).await?;
+    }
     let unfinished = UnfinishedFiles::of(&survey.topics);
     let task_store = store.clone();
     let cleaning = async move { unfinished.clean_up(&*task_store).await };
-    tasks::run_on(runtime, cleaning).await?;
+    recovery.archiver.run(cleaning).await?;
 
     // 3. Restore the cluster-wide settings. ACLs have to be in force when the topics appear, and step 7 links a
     //    topic to its mirror only if that mirror exists.
@@ -346,20 +383,6 @@ async fn recover_cluster(
         "the cluster continues with its archive"
     );
     Ok(report)
-}
-
-/// Makes this cluster the archive's owner. Returns the generation that finishes the recovery.
-async fn take_over(recovery: &Recovery) -> Result<u64, RecoveryError> {
-    let shard = &recovery.shard;
-    shard.image().require_level(SNAPSHOTS_LEVEL, "A recovery")?;
-    let store = open_any_archive(recovery).await?;
-    let cluster_id = shard.cluster_id();
-    let now = shard.checked_wall();
-    let taking = async move { take_over_archive(&*store, &cluster_id, now).await };
-    let generation = recovery.archiver.run(taking).await?;
-    // Brokers of the old cluster may still be alive, and rely on a mark that they have just read.
-    tokio::time::sleep(CONFIRMATION_TIME).await;
-    Ok(generation)
 }
 
 /// Like [`report()`], but also says whether users and push subscriptions can be restored.
@@ -404,7 +427,7 @@ async fn start_fresh(recovery: &Rc<Recovery>) -> Result<ArchiveLocation, Recover
     }
     // The undo is best effort: a fresh start is also the way out if the archive is unreachable. Without the undo, the
     // mark still keeps this cluster from using the archive.
-    match tokio::time::timeout(UNDO_TIMEOUT, undo_interrupted(recovery)).await {
+    match tokio::time::timeout(UNDO_TIMEOUT, owner::undo_interrupted(recovery)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
             tracing::warn!(%error, "the archive was not checked for an interrupted recovery")
@@ -421,29 +444,6 @@ async fn start_fresh(recovery: &Rc<Recovery>) -> Result<ArchiveLocation, Recover
     Ok(report)
 }
 
-/// Undoes an interrupted recovery, if there was one:
-///
-/// - The archive goes back to its previous owner, which may still be running.
-/// - The empty logs are removed, because they would be in the way of new topics with the same names.
-async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), RecoveryError> {
-    let Some(store) = recovery.archiver.connect().await? else {
-        return Ok(());
-    };
-    let cluster_id = recovery.shard.cluster_id();
-    let now = recovery.shard.checked_wall();
-    let undoing = tasks::run_on(&recovery.archiver.runtime, async move {
-        let mark = archive_mark(&*store).await?;
-        if mark.is_none_or(|mark| mark.cluster_id != cluster_id) {
-            return Ok(BTreeMap::new());
-        }
-        let topics = listed_topics(store.clone()).await?;
-        give_back_archive(&*store, &cluster_id, now).await?;
-        Ok::<_, RecoveryError>(topics)
-    });
-    let topics = undoing.await?;
-    restore::remove_logs(recovery, &topics).await
-}
-
 /// Connects to the store without changing it. Writes to it fail unless this cluster owns the archive.
 async fn connect_store(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryError> {
     let archiver = &recovery.archiver;
@@ -454,15 +454,6 @@ async fn connect_store(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, Reco
         store,
         recovery.shard.cluster_id(),
     )))
-}
-
-/// Opens and checks the store for writing, whichever cluster owns the archive.
-async fn open_any_archive(recovery: &Recovery) -> Result<Arc<dyn ObjectStore>, RecoveryError> {
-    let archiver = &recovery.archiver;
-    let place = archiver.place.clone().ok_or(RecoveryError::NoArchive)?;
-    let requests = recovery.shard.counters().archive_requests.clone();
-    let opening = open_store(place, archiver.open_bucket, requests);
-    Ok(archiver.run(opening).await?)
 }
 
 /// Opens this cluster's archive, and brings its deletion markers up to date, so that a topic that was

@@ -22,7 +22,7 @@ use klamm_protocol::ErrorCode;
 use klamm_tiering::{ArchiveError, ObjectStore, StoreError, layout};
 
 use super::report::report;
-use super::survey::{Survey, SurveyedTopic, survey};
+use super::survey::{Survey, SurveyedTopic};
 use super::{Recovery, RecoveryError, connect_store, restore};
 
 /// How long a broker may take to say whether it has a replica.
@@ -218,11 +218,7 @@ pub(super) async fn survey_topics(
     recovery: &Recovery,
     store: &Arc<dyn ObjectStore>,
 ) -> Result<Survey, RecoveryError> {
-    let defaults = recovery.shard.config().topic_defaults.clone();
-    let mut survey = recovery
-        .archiver
-        .run(survey(store.clone(), defaults))
-        .await?;
+    let mut survey = super::survey_cluster(recovery, store).await?;
     survey.groups.clear();
     survey.positions.clear();
     Ok(survey)

@@ -350,7 +350,7 @@ async fn read_history(archive: &OpenArchive, key: ObjectKey) -> Result<History, 
 }
 
 /// Writes the time up to which each partition led here is archived. Writes even if nothing has
-/// changed, because the object also shows that the broker is alive.
+/// changed, because the object also shows that the archive's [owner](super::owner) is running.
 ///
 /// Each partition is written as `[topic id, partition, [[time, log end offset], ...]]`.
 async fn write_progress(
@@ -380,7 +380,12 @@ async fn write_progress(
         return Ok(());
     }
     let key = layout::progress_key(recovery.shard.node_id);
-    let progress = json!({ "partitions": progress });
+    let interval = recovery.shard.config().archive.interval;
+    let progress = json!({
+        "partitions": progress,
+        "cluster_id": recovery.shard.cluster_id(),
+        "interval_ms": u64::try_from(interval.as_millis()).unwrap_or(u64::MAX),
+    });
     documents::write_with_time(archive, key, progress, recovery.shard.checked_wall()).await
 }
 

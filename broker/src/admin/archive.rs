@@ -16,7 +16,7 @@ use klamm_data_plane::shard::Shard;
 use klamm_http::Parameters;
 use klamm_lake::Side;
 use klamm_model::{Timestamp, TopicId};
-use klamm_recovery::{DeletedTopicSelector, Order};
+use klamm_recovery::{DeletedTopicSelector, IfOwnerRuns, Order};
 use klamm_table::{Engine, FirehoseImport};
 use serde_json::Value;
 
@@ -47,8 +47,8 @@ pub(super) async fn show(call: Call<'_>) -> Outcome {
 
 /// `POST /recovery`: starts the recovery that the query describes, and does not wait for it.
 pub(super) async fn recover(call: Call<'_>) -> Outcome {
-    const USAGE: &str = "use no parameters, ?trial=true, ?fresh=true, ?keep_disks=true (with \
-        &accept_loss=true), ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
+    const USAGE: &str = "use no parameters, ?force=true, ?trial=true, ?fresh=true, ?keep_disks=true (with \
+        &accept_loss=true and &force=true), ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
         &id=ID or &at=MILLISECONDS for one of several)";
     let order = order(call.query).ok_or_else(|| malformed(USAGE))?;
     let begun = call.ask(async move |broker| klamm_recovery::begin(&broker.recovery, order));
@@ -63,18 +63,30 @@ fn order(query: &str) -> Option<Order> {
     let dry_run = flag("trial")?;
     let is_fresh = flag("fresh")?;
     let is_list = flag("deleted")?;
+    let is_forced = flag("force")?;
+    let if_owner_runs = match is_forced {
+        true if dry_run || is_fresh || is_list => return None,
+        true => IfOwnerRuns::Force,
+        false => IfOwnerRuns::Refuse,
+    };
     if flag("keep_disks")? {
         let accepts_loss = flag("accept_loss")?;
         let is_alone = !dry_run && !is_fresh && !is_list && given.end().is_ok();
-        return is_alone.then_some(Order::KeepDisks { accepts_loss });
+        return is_alone.then_some(Order::KeepDisks {
+            accepts_loss,
+            if_owner_runs,
+        });
     }
     let [topic, id, at] = ["topic", "id", "at"].map(|name| given.text(name));
     let is_of_topic = id.is_some() || at.is_some();
     let order = match (topic, dry_run, is_fresh, is_list) {
-        (None, dry_run, false, false) if !is_of_topic => Order::Cluster { dry_run },
+        (None, dry_run, false, false) if !is_of_topic => Order::Cluster {
+            dry_run,
+            if_owner_runs,
+        },
         (None, false, true, false) if !is_of_topic => Order::StartFresh,
         (topic, false, false, true) if !is_of_topic => Order::ListDeleted { topic },
-        (Some(topic), false, false, false) => Order::Undelete(DeletedTopicSelector {
+        (Some(topic), false, false, false) if !is_forced => Order::Undelete(DeletedTopicSelector {
             topic,
             id: id
                 .map(|id| TopicId::parse(&id).ok_or(()))
@@ -238,10 +250,16 @@ mod tests {
 
     #[test]
     fn recovery_orders_with_unknown_or_conflicting_parameters_are_refused() {
-        assert!(matches!(order(""), Some(Order::Cluster { dry_run: false })));
+        assert!(matches!(
+            order(""),
+            Some(Order::Cluster {
+                dry_run: false,
+                if_owner_runs: IfOwnerRuns::Refuse
+            })
+        ));
         assert!(matches!(
             order("trial=true"),
-            Some(Order::Cluster { dry_run: true })
+            Some(Order::Cluster { dry_run: true, .. })
         ));
         assert!(matches!(order("fresh=true"), Some(Order::StartFresh)));
         let listed = order("deleted=true&topic=a");
@@ -264,6 +282,8 @@ mod tests {
             "trial=yes",
             "keep_disks=true&trial=true",
             "accept_loss=true",
+            "force=true&trial=true",
+            "force=true&topic=a",
             "trial=true&fresh=true",
             "fresh=true&topic=a",
             "id=q6urq6urq6urq6urq6urqw",

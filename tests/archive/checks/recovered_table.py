@@ -31,7 +31,7 @@ def after_recovery(world, name, archive_ms, flush_ms):
     old.kill()
 
     new = world.cluster(store)
-    new.klamm("recover")
+    new.klamm("recover", "--force")
     set_intervals(new, 1000, 1000)
     records.produce(new, "orders", range(5000, 5100), PARTITIONS)
     has_the_records(world, new, store, lost=range(1000, 2000) if name == "ahead" else ())

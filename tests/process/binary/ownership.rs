@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
+use super::archive::{LATEST_ARCHIVED, offset_of};
 use super::lost_cluster::{archive_orders, klamm, lose_cluster, start};
 use crate::broker::Broker;
+use crate::requests::batch;
 use crate::support::{TempDir, eventually};
 
 const ARCHIVED: [(&str, &str); 1] = [("remote.storage.enable", "true")];
@@ -129,4 +131,98 @@ fn a_broker_that_wakes_up_after_a_recovery_does_not_replace_the_list_of_topics()
     assert!(refusal.contains("belongs to another cluster"), "{refusal}");
     assert!(!archive.text("cluster/topics.json").contains("stray"));
     assert!(!archive.dir.join("deleted").exists());
+}
+
+/// Appends a record to `orders`, and waits until it is archived.
+fn archive_record(broker: &Broker, value: &str) {
+    let offset = broker
+        .client()
+        .produce("orders", &batch(&[value.as_bytes()]));
+    let offset = offset.expect("it is accepted");
+    eventually("the record is archived", || {
+        let archived = offset_of(&mut broker.client(), "orders", LATEST_ARCHIVED);
+        (archived == Ok(offset)).then_some(())
+    });
+}
+
+fn start_production(dir: &TempDir, archive: &Archive) -> Broker {
+    let production = start(dir, &archive.url, &[]);
+    archive_orders(&production, archive.dir.path());
+    eventually("the cluster shows that it runs", || {
+        archive
+            .dir
+            .join("cluster/progress-1.json")
+            .exists()
+            .then_some(())
+    });
+    production
+}
+
+#[test]
+fn a_running_cluster_keeps_its_archive() {
+    let archive = Archive::new();
+    let production_dir = TempDir::new();
+    let production = start_production(&production_dir, &archive);
+    let mark = archive.text("klamm.json");
+
+    let test_dir = TempDir::new();
+    let test = start(&test_dir, &archive.url, &[]);
+    let refusal = klamm(&test, &["recover"]).expect_err("its owner runs");
+    assert!(refusal.contains("may still be running"), "{refusal}");
+    assert_eq!(archive.text("klamm.json"), mark);
+    archive_record(&production, "later");
+}
+
+#[test]
+fn a_takeover_is_undone_with_all_that_the_other_cluster_has_added() {
+    const TAKE_BACK: [&str; 3] = ["recover", "--keep-disks", "--accept-loss"];
+    for other_value in [None, Some("of the other cluster")] {
+        let archive = Archive::new();
+        let production_dir = TempDir::new();
+        let production = start_production(&production_dir, &archive);
+        let table = ["klamm.table.enable=true", "klamm.table.flush.ms=1000"];
+        let set = ["config", "set", "topic", "orders"];
+        klamm(&production, &[&set[..], &table].concat()).expect("it is set");
+        archive.await_listed("klamm.table.enable");
+        let other_dir = TempDir::new();
+        let other = start(&other_dir, &archive.url, &[]);
+        klamm(&other, &["recover", "--force"]).expect("it is forced");
+        if let Some(value) = other_value {
+            archive_record(&other, value);
+            await_rows(&other, 11);
+        }
+        other.client().create_topic("other", &ARCHIVED);
+        archive.await_listed("\"other\"");
+        assert_eq!(
+            production.client().produce("orders", &batch(&[b"waits"])),
+            Ok(10)
+        );
+
+        let refusal = klamm(&production, &TAKE_BACK[..2]).expect_err("records may be lost");
+        assert!(refusal.contains("--accept-loss takes it back"), "{refusal}");
+        let refusal = klamm(&production, &TAKE_BACK).expect_err("the other cluster runs");
+        assert!(refusal.contains("may still be running"), "{refusal}");
+        other.kill();
+        klamm(&production, &TAKE_BACK).expect("the other cluster is silent");
+        archive_record(&production, "later");
+        await_rows(&production, 12);
+        klamm(&production, &["archive", "verify", "orders"]).expect("it is complete");
+        klamm(&production, &["cluster", "health", "--wait", "30s"]).expect("it is healthy");
+        production.kill();
+
+        // Without the manifest, a listing decides which objects count.
+        std::fs::remove_dir_all(archive.dir.join("manifest")).expect("it exists");
+        let last_dir = TempDir::new();
+        let last = start(&last_dir, &archive.url, &[]);
+        klamm(&last, &["recover", "--force"]).expect("the archive is complete");
+        assert_eq!(last.client().values("orders", 10), ["waits", "later"]);
+    }
+}
+
+fn await_rows(broker: &Broker, end: i64) {
+    eventually("the records are rows", || {
+        let status = klamm(broker, &["archive", "status", "--output", "json"]).ok()?;
+        let status: serde_json::Value = serde_json::from_str(&status).ok()?;
+        (status["partitions"][0]["table"]["end"] == end).then_some(())
+    });
 }

@@ -96,7 +96,8 @@ def wait_until_schemas_are_archived(site):
 
 def recover(bed, settings):
     site = bed.start(3, settings)
-    eventually("the cluster is recovered", lambda: site.try_klamm("recover").returncode == 0)
+    # With an interval of an hour, the lost cluster would look alive for two.
+    eventually("the cluster is recovered", lambda: site.try_klamm("recover", "--force").returncode == 0)
     return site.wait_until_formed()
 
 

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
-use klamm_model::LeaderEpoch;
 use klamm_model::archive::ArchiveState;
+use klamm_model::{Instant, LeaderEpoch};
 use klamm_partition::PartitionDriver;
-use klamm_tiering::{ArchiveError, DeletionReason, PartitionArchive, delete_object, layout};
+use klamm_tiering::{ArchiveError, DeletionReason, PartitionArchive, delete_objects};
 
-use super::agreement::agree;
+use super::agreement::{agree, agree_on_start};
 use super::step_error::{Difference, StepError};
 use crate::state::archiver::KeepDisksOrder;
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
@@ -47,8 +47,20 @@ impl Archiver {
         for partition in self.partitions.borrow().values() {
             partition.local().unload();
             partition.local().log.retry_now();
+            partition.local().counts.stored.take();
         }
         self.reopening.notify_one();
+    }
+
+    /// The end of the current order, if that accepts losses. It identifies the order.
+    pub(crate) fn order_to_discard(&self) -> Option<Instant> {
+        let order = self.current_order().filter(|order| order.accepts_loss);
+        order.map(|order| order.until)
+    }
+
+    fn current_order(&self) -> Option<KeepDisksOrder> {
+        let order = self.keep_disks_order.get();
+        order.filter(|order| self.shard.clock.now() < order.until)
     }
 }
 
@@ -83,28 +95,78 @@ pub(crate) async fn matching_objects(
     };
     local.unload();
     local.differs_from_disks.set(true);
-    let is_ordered = archiver.keep_disks_order.get().is_some_and(|order| {
-        archiver.shard.clock.now() < order.until
-            && (order.accepts_loss || matches!(difference, Difference::Older(_)))
-    });
-    if !is_ordered {
-        return Err(difference.into());
-    }
+    let rewind_to = match (&difference, archiver.current_order()) {
+        (Difference::Older(end), Some(_)) => *end,
+        (Difference::Lost { from, .. }, Some(order)) if order.accepts_loss => *from,
+        // A newer archive is left to `discard_foreign_objects`.
+        _ => return Err(difference.into()),
+    };
     tracing::warn!(partition = %partition.id(), ?difference, "the archive follows the disks, as ordered");
-    match difference {
-        Difference::Older(end) | Difference::Lost { from: end, .. } => {
-            agree(archiver, partition, |driver, now, outcomes| {
-                driver.rewind_archive(now, end, outcomes)
-            })
-            .await;
-        }
-        Difference::Newer(_) => {
-            let store = archive.store.clone();
-            let key = layout::head_key(partition.group());
-            let deleted = archive
-                .run(async move { delete_object(&*store, &key, DeletionReason::GivenUp).await });
-            deleted.await.map_err(ArchiveError::from)?;
-        }
-    }
+    agree(archiver, partition, |driver, now, outcomes| {
+        driver.rewind_archive(now, rewind_to, outcomes)
+    })
+    .await;
     Ok(None)
+}
+
+/// Deletes what another cluster or a later run has added to the archive, once for each order that accepts this loss.
+/// Returns `false` if the caller has to begin again.
+///
+/// Only the task that writes the partition's objects may call this. The object that it is writing lies beyond the
+/// archive's end, too.
+pub(crate) async fn discard_foreign_objects(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<bool, StepError> {
+    let local = partition.local();
+    let order = archiver.order_to_discard();
+    if order.is_none() || local.discarded_for.get() == order {
+        return Ok(true);
+    }
+    let archived_end = || {
+        let driver = partition.driver();
+        let end = driver.archive().map(|state| state.end());
+        end.unwrap_or(driver.log_start_offset())
+    };
+
+    // 1. Find the objects.
+    let end = archived_end();
+    let epoch = partition.driver().leader_epoch();
+    let store = archive.store.clone();
+    let owner = partition.owner(archive);
+    let finding = async move { PartitionArchive::find_foreign(&*store, &owner, end, epoch).await };
+    let foreign = archive.run(finding).await?;
+
+    if !foreign.keys.is_empty() {
+        // 2. Have the group confirm that this broker still leads. Otherwise they may be the objects of its successor.
+        //    The confirmation also gives the current plan a new name, so that it cannot adopt one of them.
+        let confirming = agree(archiver, partition, |driver, now, outcomes| {
+            driver.confirm_archive(now, outcomes)
+        });
+        let is_confirmed = confirming.await;
+        if !is_confirmed || partition.driver().leader_epoch() != epoch || archived_end() != end {
+            return Ok(false);
+        }
+
+        // 3. Follow the other writer's retention. Without its manifest, the missing objects would look like damage.
+        let known_start = partition.driver().archive().map(|state| state.start());
+        if let Some(start) = foreign.start.filter(|start| Some(*start) > known_start)
+            && !agree_on_start(archiver, partition, start).await
+        {
+            return Ok(false);
+        }
+
+        // 4. Delete them.
+        tracing::warn!(partition = %partition.id(), from = %end, objects = foreign.keys.len(),
+            "the archive gives up what another cluster or run has added, as ordered");
+        let store = archive.store.clone();
+        let reason = DeletionReason::GivenUp;
+        let deleting = async move { delete_objects(&*store, &foreign.keys, reason).await };
+        let deleted = archive.run(deleting).await;
+        local.unload();
+        deleted.map_err(ArchiveError::from)?;
+    }
+    local.discarded_for.set(order);
+    Ok(true)
 }

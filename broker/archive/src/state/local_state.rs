@@ -29,6 +29,10 @@ pub struct LocalState {
     pub(crate) reconciled_in: Cell<Option<LeaderEpoch>>,
     /// Whether the last comparison found that the archive differs from the group's state.
     pub(crate) differs_from_disks: Cell<bool>,
+    /// The end of the last order to keep the disks for which foreign objects were deleted.
+    pub(crate) discarded_for: Cell<Option<Instant>>,
+    /// The same for the files of a table in folders.
+    pub(crate) orphans_removed_for: Cell<Option<Instant>>,
     /// Status of archiving the log.
     pub log: TaskStatus,
     /// Status of compacting the archive.
@@ -199,6 +203,15 @@ impl ArchivedPartition {
         &self.local
     }
 
+    /// The names that the partition's manifest has.
+    pub(crate) fn owner(&self, archive: &OpenArchive) -> ArchiveOwner {
+        ArchiveOwner {
+            cluster_id: archive.founder.clone(),
+            topic: self.id().topic.clone(),
+            group: self.group(),
+        }
+    }
+
     /// Returns the archive's objects, at least up to `through`, which must not exceed the agreed
     /// end.
     ///
@@ -224,12 +237,7 @@ impl ArchivedPartition {
         if let Some(loaded) = local.loaded().filter(fits) {
             return Ok(loaded.objects);
         }
-        let owner = ArchiveOwner {
-            cluster_id: archive.founder.clone(),
-            topic: self.id().topic.clone(),
-            group: self.group(),
-        };
-        let loading = PartitionArchive::load(archive.store.clone(), owner, range);
+        let loading = PartitionArchive::load(archive.store.clone(), self.owner(archive), range);
         let objects = Arc::new(archive.run(loading).await?);
         // A new leader may not know yet what is archived.
         if state.is_some() {

@@ -27,12 +27,41 @@ pub(super) async fn remove(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, TableError> {
-    let epoch = partition.driver().leader_epoch();
     let table_end = table_end_offset(&partition.driver());
     // The counts save a listing of the whole table.
-    if !counts::may_reach_beyond(archive, partition, table_end).await? {
+    match counts::may_reach_beyond(archive, partition, table_end).await? {
+        true => remove_listed(archiver, archive, partition).await,
+        false => Ok(true),
+    }
+}
+
+/// Like [`remove`], once for each order that accepts losses, and even if the table has a plan. That plan may have waited
+/// while another cluster had the archive, and wrote the same rows.
+pub(super) async fn remove_as_ordered(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<bool, TableError> {
+    let removed_for = &partition.local().orphans_removed_for;
+    let order = archiver.order_to_discard();
+    if order.is_none() || removed_for.get() == order {
         return Ok(true);
     }
+    let is_done = remove_listed(archiver, archive, partition).await?;
+    if is_done {
+        removed_for.set(order);
+    }
+    Ok(is_done)
+}
+
+/// If there are files to move, the table's current plan is dropped.
+async fn remove_listed(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<bool, TableError> {
+    let epoch = partition.driver().leader_epoch();
+    let table_end = table_end_offset(&partition.driver());
     let mut plans = plans_of(archive, Some(partition)).await?;
     let mut plans = plans.remove(&partition.id().partition).unwrap_or_default();
     plans.retain(|plan, _| plan.end() > table_end);

@@ -70,6 +70,11 @@ async fn advance(
     if iceberg::needs_synchronization(archiver, partition) {
         return synchronize(archiver, archive, partition).await;
     }
+    if !partition.config().table.is_iceberg
+        && !orphans::remove_as_ordered(archiver, archive, partition).await?
+    {
+        return Ok(false);
+    }
     let permit = archiver.table_permits.acquire().await;
     let permit = permit.expect("nobody closes the semaphore");
     // Another change may have been proposed during the wait for the permit.

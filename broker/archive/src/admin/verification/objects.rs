@@ -30,11 +30,7 @@ pub(super) async fn load_objects(
     partition: &ArchivedPartition,
     range: Range<Offset>,
 ) -> Result<ObjectFindings, VerificationError> {
-    let owner = ArchiveOwner {
-        cluster_id: archive.founder.clone(),
-        topic: partition.id().topic.clone(),
-        group: partition.group(),
-    };
+    let owner = partition.owner(archive);
     let mut found = ObjectFindings::default();
     match partition.archived_objects(archive, range.end).await {
         Ok(objects) => {

@@ -4,7 +4,7 @@
 //! results are not archived yet, its latest offsets would skip them. So each broker keeps a few earlier
 //! offsets, and a recovery takes the last ones from a time up to which all topics are archived.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
@@ -108,6 +108,13 @@ impl History {
     pub(super) fn merge(&mut self, other: Self) {
         for (group, samples) in other.samples {
             self.samples.entry(group).or_default().extend(samples);
+        }
+    }
+
+    /// Removes the offsets of topics that have none of these ids.
+    pub(super) fn retain_topics(&mut self, topic_ids: &BTreeSet<String>) {
+        for (_, saved) in self.samples.values_mut().flatten() {
+            offsets::retain_topics(saved, topic_ids);
         }
     }
 

@@ -1,10 +1,39 @@
-//! The format in which the archive stores a group's offsets: a JSON list of `[topic, partition, offset]`.
+//! The format in which the archive stores a group's offsets: a JSON list of `[topic, partition, offset, kind, topic id]`.
 //!
-//! The entries of a share group have [`SHARE_GROUP_TAG`] as a fourth element.
+//! The kind is `"share"` for a share group, and otherwise null. Earlier releases left out the id, and a null kind.
 
-use serde_json::Value;
+use std::collections::BTreeSet;
 
-pub(super) const SHARE_GROUP_TAG: &str = "share";
+use klamm_model::TopicId;
+use serde_json::{Value, json};
+
+const SHARE_GROUP_TAG: &str = "share";
+
+/// The kinds of groups whose offsets are restored in different ways.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum GroupKind {
+    Consumer,
+    Share,
+}
+
+/// An entry of the list.
+pub(super) fn entry(
+    kind: GroupKind,
+    topic: &str,
+    id: TopicId,
+    partition: i32,
+    offset: i64,
+) -> Value {
+    let tag = (kind == GroupKind::Share).then_some(SHARE_GROUP_TAG);
+    json!([topic, partition, offset, tag, id.to_string()])
+}
+
+/// Removes the offsets of topics that have none of these ids. A later topic may have the same name.
+pub(super) fn retain_topics(offsets: &mut Value, topic_ids: &BTreeSet<String>) {
+    if let Value::Array(entries) = offsets {
+        entries.retain(|entry| entry[4].as_str().is_none_or(|id| topic_ids.contains(id)));
+    }
+}
 
 /// A group's offset in one partition.
 pub(super) struct SavedOffset<'a> {

@@ -25,7 +25,7 @@ use serde_json::{Map, Value, json};
 use tokio::sync::Mutex;
 
 use super::history::History;
-use super::offsets::SHARE_GROUP_TAG;
+use super::offsets::{self, GroupKind};
 use super::{Recovery, RecoveryError};
 use super::{claim, deleted, documents, mirrors, settings};
 
@@ -462,9 +462,9 @@ fn coordinated_groups(recovery: &Recovery) -> Option<CoordinatedGroups> {
         offsets,
     } in share_offsets.into_iter().flatten()
     {
-        let offsets = offsets
-            .into_iter()
-            .map(|(partition, start)| json!([topic, partition, start, SHARE_GROUP_TAG]));
+        let offsets = offsets.into_iter().map(|(partition, start)| {
+            offsets::entry(GroupKind::Share, &topic, id_of(&topic), partition, start)
+        });
         if let Value::Array(entries) = by_group.entry(group).or_insert(json!([])) {
             entries.extend(offsets);
         }
@@ -473,11 +473,15 @@ fn coordinated_groups(recovery: &Recovery) -> Option<CoordinatedGroups> {
         let offsets = topics.iter().flat_map(|topic| {
             let partitions = topic.partitions.iter();
             partitions.filter_map(|(partition, offset)| {
-                Some(json!([
-                    topic.name,
-                    partition,
-                    offset.as_ref().ok()?.as_ref()?.offset
-                ]))
+                let offset = offset.as_ref().ok()?.as_ref()?.offset;
+                let id = id_of(&topic.name);
+                Some(offsets::entry(
+                    GroupKind::Consumer,
+                    &topic.name,
+                    id,
+                    *partition,
+                    offset,
+                ))
             })
         });
         let offsets: Vec<_> = offsets.collect();

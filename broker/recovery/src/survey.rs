@@ -202,13 +202,14 @@ pub(super) async fn survey(
     });
     let mut warnings = Vec::from_iter(lost_groups.chain(lost_progress));
     let topic_ids = topics.iter().map(|topic| topic.id.to_string()).collect();
-    let saved = SavedGroups {
+    let mut saved = SavedGroups {
         subscription_starts: push::subscription_starts(
             &topic_list["settings"]["pushes"],
             &topic_ids,
         ),
         ..SavedGroups::of(groups.objects)
     };
+    saved.retain_topics(&topic_ids);
 
     // 3. Skip the offsets that lost records are known to have had. A new record below a committed offset,
     //    or below the start of a subscription, would never be delivered.
@@ -455,6 +456,16 @@ impl SavedGroups {
             };
         }
         saved
+    }
+
+    /// Removes the offsets of topics that have none of these ids, and the groups that have no others. Groups are saved
+    /// less often than topics, so a topic may have been deleted and created again since.
+    fn retain_topics(&mut self, topic_ids: &BTreeSet<String>) {
+        self.history.retain_topics(topic_ids);
+        self.latest.retain(|_, saved| {
+            offsets::retain_topics(saved, topic_ids);
+            offsets::parse(saved).next().is_some()
+        });
     }
 
     /// Chooses the offsets at which each group continues.

@@ -398,7 +398,7 @@ fn a_recovered_group_skips_no_work_whose_results_were_not_archived() {
             let groups = std::fs::read_to_string(site.copies.join("archive/cluster/groups-1.json"));
             groups
                 .ok()?
-                .contains(&format!("[\"in\",0,{offset}]"))
+                .contains(&format!("[\"in\",0,{offset},"))
                 .then_some(())
         });
     };

@@ -228,6 +228,44 @@ fn damaged_notes_are_named_and_let_no_group_skip_work() {
 }
 
 #[test]
+fn a_topic_that_was_created_again_does_not_get_the_offsets_of_its_predecessor() {
+    let archive = TempDir::new();
+    let url = format!("dir:{}", archive.path().display());
+    let lost = TempDir::new();
+    let broker = start(&lost, &url, &[]);
+    let mut client = broker.client();
+    client.create_topic("t", &ARCHIVED);
+    assert_eq!(client.produce("t", &batch(&[b"a", b"b"])), Ok(0));
+    client.call(
+        1,
+        &FindCoordinatorRequest::default().with_key(text("billing")),
+    );
+    commit(&mut client, "billing", 2);
+    let groups_file = archive.join("cluster/groups-1.json");
+    let groups = eventually("the offsets are saved", || {
+        let groups = std::fs::read_to_string(&groups_file).ok()?;
+        groups.contains("billing").then_some(groups)
+    });
+    klamm(&broker, &["topic", "delete", "t"]).expect("it exists");
+    client.create_topic("t", &ARCHIVED);
+    assert_eq!(client.produce("t", &batch(&[b"c", b"d", b"e"])), Ok(0));
+    archive_orders(&broker, archive.path());
+    broker.kill();
+    // With the default interval, the groups are saved minutes later than the topics.
+    std::fs::write(&groups_file, groups).expect("it can be written");
+
+    let dir = TempDir::new();
+    let broker = start(&dir, &url, &[]);
+    klamm(&broker, &["recover", "--force"]).expect("it is recovered");
+    let mut client = broker.client();
+    client.call(
+        1,
+        &FindCoordinatorRequest::default().with_key(text("billing")),
+    );
+    assert_eq!(committed(&mut client, "billing"), -1);
+}
+
+#[test]
 fn a_fresh_start_does_not_change_the_archive_of_the_lost_cluster() {
     let archive = TempDir::new();
     let url = format!("dir:{}", archive.path().display());

@@ -313,7 +313,7 @@ fn a_recovered_share_group_keeps_its_settings_and_reads_the_archive() {
         let files = std::fs::read_dir(archive.join("cluster")).ok()?.flatten();
         let mut texts = files.filter_map(|file| std::fs::read_to_string(file.path()).ok());
         texts
-            .any(|text| text.contains(r#"["orders",0,4,"share"]"#))
+            .any(|text| text.contains(r#"["orders",0,4,"share","#))
             .then_some(())
     });
     broker.kill();

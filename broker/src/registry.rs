@@ -28,7 +28,8 @@ pub(crate) fn view(shard: &Shard) -> ClusterView {
     let forced_link = link.filter(|link| link.is_forced && link.phase.takes_writes());
     let archived = led.as_ref().filter(|partition| {
         let remote = &partition.config().remote;
-        remote.is_enabled && !remote.copy_disabled && shard.config().archive.place.is_some()
+        let archive = &shard.config().archive;
+        remote.is_enabled && !remote.copy_disabled && archive.place.is_some() && !archive.is_drill()
     });
     ClusterView {
         cluster_id: shard.cluster_id(),

@@ -51,6 +51,10 @@ pub fn start_due_tasks(archiver: &Rc<Archiver>) {
         let Some(archive) = archiver.opened() else {
             return;
         };
+        // Every task changes the archive or a catalogue.
+        if archiver.shard.config().archive.is_drill() {
+            return;
+        }
         if !partition.driver().is_leader() {
             table::maintenance::release_state(archiver, &partition);
             continue;

@@ -10,6 +10,7 @@
 //! | situation | detected by | resolved by |
 //! |---|---|---|
 //! | a new cluster finds another cluster's archive | [`lost_cluster`] | [`recover_cluster`] or [`start_fresh`] |
+//! | a test cluster only reads it | [`lost_cluster`] | [`recover_cluster`], as a [`drill`] |
 //! | a single broker's disks are older than its archive | [`old_disks`] | [`old_disks::continue_from_archive`] |
 //! | in a cluster, a partition's only replica is older | [`old_disks`] | [`old_replicas::recover_withheld`] |
 //! | disks and archive differ, and the disks should win | the operator | [`claim::keep_disks`] |
@@ -28,6 +29,7 @@ mod acls;
 mod claim;
 mod deleted;
 mod documents;
+mod drill;
 mod groups;
 mod history;
 pub mod lost_cluster;
@@ -302,6 +304,10 @@ pub fn state(recovery: &Recovery, number: Option<u64>) -> Value {
 async fn preview_cluster(recovery: &Rc<Recovery>) -> Result<RecoveryReport, RecoveryError> {
     let store = connect_store(recovery).await?;
     let mut survey = survey_cluster(recovery, &store).await?;
+    if recovery.shard.config().archive.is_drill() {
+        drill::prepare(&mut survey);
+        return Ok(cluster_report(recovery, &survey, &[], &[]));
+    }
     let running_owner = owner::find_running(recovery, &store).await?;
     survey
         .warnings
@@ -326,23 +332,15 @@ async fn recover_cluster(
     recovery: &Rc<Recovery>,
     if_owner_runs: IfOwnerRuns,
 ) -> Result<RecoveryReport, RecoveryError> {
-    // 1. Read the archive, once its owner is silent. If it cannot be restored, it is not taken over either.
-    let store = connect_store(recovery).await?;
-    owner::await_silence(recovery, &store, if_owner_runs).await?;
-    let mut survey = survey_cluster(recovery, &store).await?;
-
-    // 2. Hold clients off, and take over the archive before anything else in it changes. The mark then keeps this
-    //    cluster from using the archive until step 7 has written its claim.
+    // 1. Hold clients off.
     let clients_wait = RecoveryGuard::begin(&recovery.shard);
-    let generation = owner::take_over(recovery).await?;
-    if if_owner_runs == IfOwnerRuns::Force {
-        // The owner may have archived more records since step 1, whose offsets must not be used again.
-        survey = survey_cluster(recovery, &store).await?;
-    }
-    let unfinished = UnfinishedFiles::of(&survey.topics);
-    let task_store = store.clone();
-    let cleaning = async move { unfinished.clean_up(&*task_store).await };
-    recovery.archiver.run(cleaning).await?;
+
+    // 2. Read the archive, and take it over unless this is a drill.
+    let store = connect_store(recovery).await?;
+    let AcquiredArchive { survey, generation } = match recovery.shard.config().archive.is_drill() {
+        true => borrow_archive(recovery, &store).await?,
+        false => acquire_archive(recovery, &store, if_owner_runs).await?,
+    };
 
     // 3. Restore the cluster-wide settings. ACLs have to be in force when the topics appear, and step 7 links a
     //    topic to its mirror only if that mirror exists.
@@ -383,6 +381,50 @@ async fn recover_cluster(
         "the cluster continues with its archive"
     );
     Ok(report)
+}
+
+/// An archive whose topics can be created.
+struct AcquiredArchive {
+    survey: Survey,
+    /// The generation that finishes the recovery; 0 in a drill.
+    generation: u64,
+}
+
+async fn borrow_archive(
+    recovery: &Recovery,
+    store: &Arc<dyn ObjectStore>,
+) -> Result<AcquiredArchive, RecoveryError> {
+    let mut survey = survey_cluster(recovery, store).await?;
+    drill::prepare(&mut survey);
+    Ok(AcquiredArchive {
+        survey,
+        generation: 0,
+    })
+}
+
+async fn acquire_archive(
+    recovery: &Recovery,
+    store: &Arc<dyn ObjectStore>,
+    if_owner_runs: IfOwnerRuns,
+) -> Result<AcquiredArchive, RecoveryError> {
+    // 1. Read the archive, once its owner is silent. If it cannot be restored, it is not taken over either.
+    owner::await_silence(recovery, store, if_owner_runs).await?;
+    let mut survey = survey_cluster(recovery, store).await?;
+
+    // 2. Take it over before anything else in it changes. The mark then keeps this cluster from using the archive until it
+    //    has created the topics.
+    let generation = owner::take_over(recovery).await?;
+    if if_owner_runs == IfOwnerRuns::Force {
+        // The owner may have archived more records since step 1, whose offsets must not be used again.
+        survey = survey_cluster(recovery, store).await?;
+    }
+
+    // 3. Clean up the table files of interrupted plans, before new leaders write their rows again.
+    let unfinished = UnfinishedFiles::of(&survey.topics);
+    let store = store.clone();
+    let cleaning = async move { unfinished.clean_up(&*store).await };
+    recovery.archiver.run(cleaning).await?;
+    Ok(AcquiredArchive { survey, generation })
 }
 
 /// Like [`report()`], but also says whether users and push subscriptions can be restored.

@@ -9,7 +9,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_archive::opening::open_store;
+use klamm_archive::location::WrongLocation;
+use klamm_archive::opening::{OpenError, open_store};
 use klamm_metadata::SNAPSHOTS_LEVEL;
 use klamm_model::Timestamp;
 use klamm_tiering::{
@@ -40,7 +41,7 @@ pub enum IfOwnerRuns {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "cluster {cluster_id} may still be running, and would lose its archive: it has written to it {} s ago. If that \
-     cluster is gone, add --force, or repeat the command in {} s",
+     cluster is gone, add --force, or repeat the command in {} s. To test a recovery, set klamm.archive.lost.cluster=drill",
     silent_for.as_secs(),
     overdue_in.as_secs() + 1
 )]
@@ -189,6 +190,9 @@ pub(super) async fn undo_interrupted(recovery: &Rc<Recovery>) -> Result<(), Reco
 pub(super) async fn open_any_archive(
     recovery: &Recovery,
 ) -> Result<Arc<dyn ObjectStore>, RecoveryError> {
+    if recovery.shard.config().archive.is_drill() {
+        return Err(OpenError::from(WrongLocation::Drill).into());
+    }
     let archiver = &recovery.archiver;
     let place = archiver.place.clone().ok_or(RecoveryError::NoArchive)?;
     let requests = recovery.shard.counters().archive_requests.clone();

@@ -64,7 +64,7 @@ pub const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts to write the snapshots if they are due, or opens the archive if this broker needs it.
 pub fn tick(recovery: &Rc<Recovery>) {
-    if super::has_unrecovered_cluster(recovery) {
+    if super::has_unrecovered_cluster(recovery) || recovery.shard.config().archive.is_drill() {
         return;
     }
     if let Some(archive) = recovery.archiver.opened() {

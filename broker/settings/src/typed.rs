@@ -355,6 +355,13 @@ pub struct ArchiveConfig {
     pub lost_cluster: LostClusterPolicy,
 }
 
+impl ArchiveConfig {
+    /// Whether the archive belongs to another cluster, and is only read.
+    pub fn is_drill(&self) -> bool {
+        self.lost_cluster == LostClusterPolicy::Drill
+    }
+}
+
 /// The reaction of a new cluster to an archive that contains another cluster's data
 /// (`klamm.archive.lost.cluster`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -363,6 +370,8 @@ pub enum LostClusterPolicy {
     Wait,
     /// Start, and leave that data untouched.
     Leave,
+    /// Wait, and let a recovery serve that data without changing the archive.
+    Drill,
 }
 
 /// Disk usage in percent from which archived topics are restricted.

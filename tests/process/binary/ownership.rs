@@ -215,7 +215,7 @@ fn a_takeover_is_undone_with_all_that_the_other_cluster_has_added() {
         let last_dir = TempDir::new();
         let last = start(&last_dir, &archive.url, &[]);
         klamm(&last, &["recover", "--force"]).expect("the archive is complete");
-        assert_eq!(last.client().values("orders", 10), ["waits", "later"]);
+        assert_eq!(last.client().values("orders", 0)[10..], ["waits", "later"]);
     }
 }
 
@@ -225,4 +225,66 @@ fn await_rows(broker: &Broker, end: i64) {
         let status: serde_json::Value = serde_json::from_str(&status).ok()?;
         (status["partitions"][0]["table"]["end"] == end).then_some(())
     });
+}
+
+const DRILL: [(&str, &str); 1] = [("klamm.archive.lost.cluster", "drill")];
+
+#[test]
+fn a_drill_serves_the_records_of_a_running_cluster_which_notices_nothing() {
+    let archive = Archive::new();
+    let production_dir = TempDir::new();
+    let production = start_production(&production_dir, &archive);
+    let set = ["config", "set", "topic", "orders"];
+    let table = ["klamm.table.enable=true", "klamm.table.flush.ms=1000"];
+    klamm(&production, &[&set[..], &table].concat()).expect("it is set");
+    archive.await_listed("klamm.table.enable");
+    await_rows(&production, 10);
+
+    // Production is frozen only so that each change of the archive would be one by the drill.
+    production.process.signal(Signal::STOP);
+    let before = archive.contents();
+    let drill_dir = TempDir::new();
+    let drill = start(&drill_dir, &archive.url, &DRILL);
+    klamm(&drill, &["recover"]).expect("a drill does not wait for the owner's silence");
+    assert_eq!(drill.client().values("orders", 0).len(), 10);
+    assert_eq!(
+        drill.client().produce("orders", &batch(&[b"of the drill"])),
+        Ok(10)
+    );
+    klamm(&drill, &["archive", "verify", "orders"]).expect("it is complete");
+    klamm(&drill, &["cluster", "health"]).expect("it is healthy");
+    let offsets = drill_dir.join("offsets.csv");
+    std::fs::write(&offsets, "kafka_partition,kafka_offset\n0,7\n").expect("it can be written");
+    let offsets = offsets.to_str().expect("it is text");
+    for words in [
+        &["erase", "orders", "--yes", "--offsets", offsets][..],
+        &["recover", "--keep-disks", "--accept-loss", "--force"],
+    ] {
+        let refusal = klamm(&drill, words).expect_err("it would change the archive");
+        assert!(refusal.contains("only reads the archive"), "{refusal}");
+    }
+    assert!(archive.contents() == before);
+
+    production.process.signal(Signal::CONT);
+    archive_record(&production, "later");
+    drill.stop();
+    let drill = start(&drill_dir, &archive.url, &DRILL);
+    assert_eq!(
+        drill.client().values("orders", 0)[9..],
+        ["9", "of the drill"]
+    );
+    klamm(&drill, &["topic", "delete", "orders"]).expect("it exists");
+    drill.stop();
+    klamm(&production, &["archive", "verify", "orders"]).expect("it is complete");
+    assert!(!archive.dir.join("deleted").exists());
+}
+
+#[test]
+fn a_cluster_that_is_set_to_drill_with_its_own_archive_is_not_healthy() {
+    let archive = Archive::new();
+    let dir = TempDir::new();
+    start_production(&dir, &archive).stop();
+    let broker = start(&dir, &archive.url, &DRILL);
+    broker.says("is not another cluster's archive");
+    klamm(&broker, &["cluster", "health"]).expect_err("it archives nothing");
 }

@@ -2,9 +2,11 @@
 //! without immediate access.
 
 use crate::requests::CORRUPT_MESSAGE;
+use crate::s3_server::settings_at;
 use crate::tables::interrupted::ProxiedBroker;
+use crate::tables::proxy::Proxy;
 use crate::tables::recovery::{find_all, produce, wait_until_archived};
-use crate::tables::world::TABLE;
+use crate::tables::world::{TABLE, World};
 
 #[test]
 fn a_denied_object_is_reported_to_consumers_and_operators() {
@@ -73,4 +75,33 @@ fn a_table_with_a_missing_file_does_not_pass_because_a_read_fails() {
     let verified = world.try_klamm(&["archive", "verify", "orders"]);
     assert!(store.proxy.lost() > 0);
     assert_eq!(verified.status.code(), Some(1));
+}
+
+#[test]
+fn a_drill_needs_no_right_to_write() {
+    let production = ProxiedBroker::start(&[]);
+    let world = &production.world;
+    assert_eq!(world.client().try_create_topic("orders", 1, &TABLE).0, 0);
+    produce(world, 0..20);
+    world.wait_for_rows("orders", 20);
+    wait_until_archived(world, 20);
+    // This writes the list of topics at once.
+    world.klamm(&["undelete", "--list"]);
+
+    let runtime = tokio::runtime::Runtime::new().expect("there are threads");
+    // One proxy for each method that changes a bucket, in a row.
+    let mut address = production.server.address;
+    let proxies = ["PUT ", "POST ", "DELETE "].map(|method| {
+        let proxy = runtime.block_on(Proxy::start(address));
+        proxy.deny(&[method]);
+        address = proxy.address;
+        proxy
+    });
+    let archive = settings_at(address);
+    let archive = archive.each_ref().map(|(name, value)| (*name, &value[..]));
+    let drill = World::start(&[&archive[..], &[("klamm.archive.lost.cluster", "drill")]].concat());
+    drill.klamm(&["recover"]);
+    assert_eq!(drill.client().read_all("orders", 0).len(), 20);
+    drill.klamm(&["archive", "verify", "orders"]);
+    assert_eq!(proxies.map(|proxy| proxy.lost()), [0; 3]);
 }

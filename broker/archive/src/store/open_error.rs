@@ -53,6 +53,15 @@ pub enum WrongLocation {
          klamm.archive.url, or start with empty disks and run `klamm recover`"
     )]
     UnfinishedRecovery,
+    /// A drill was asked to change the archive.
+    #[error("this cluster only reads the archive, because klamm.archive.lost.cluster is drill")]
+    Drill,
+    /// A drill would keep the cluster from archiving, without anybody noticing.
+    #[error(
+        "klamm.archive.lost.cluster is drill, but the location is not another cluster's archive: correct klamm.archive.url, \
+         or remove that setting"
+    )]
+    NothingToDrill,
     /// Both locations have the cluster's mark.
     #[error("broker {} has another copy of the archive: all brokers need the same location", .0.0)]
     NotShared(BrokerId),

@@ -119,7 +119,28 @@ async fn open(archiver: Rc<Archiver>, place: ArchivePlace) {
     archiver.apply_disk_pressure(&archiver.shard.config().archive);
 }
 
-async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArchive, OpenError> {
+/// A store that has passed the checks.
+struct CheckedStore {
+    store: Arc<dyn ObjectStore>,
+    /// The cluster that is named in its manifests.
+    founder: String,
+}
+
+/// Checks that the location is another cluster's archive. Sends only reads.
+async fn check_for_drill(archiver: &Archiver) -> Result<CheckedStore, OpenError> {
+    let store = archiver.connect().await?;
+    let store = store.ok_or(WrongLocation::NothingToDrill)?;
+    let mark = archiver.read_mark(&store).await?;
+    let mark = mark.filter(|mark| mark.cluster_id != archiver.shard.cluster_id());
+    let founder = mark.ok_or(WrongLocation::NothingToDrill)?.founder;
+    Ok(CheckedStore { store, founder })
+}
+
+/// Checks that the location works, and is this cluster's archive. The controller starts one if there is none.
+async fn check_for_writing(
+    archiver: &Archiver,
+    place: &ArchivePlace,
+) -> Result<CheckedStore, OpenError> {
     let shard = &archiver.shard;
     let (store, mark) = match archiver.connect().await? {
         Some(store) => (Some(store.clone()), archiver.read_mark(&store).await?),
@@ -139,13 +160,20 @@ async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArch
     };
     location::check_shared(archiver, &store).await?;
     let queried_store = store.clone();
-    for warning in archiver
-        .run(async move { queried_store.warnings().await })
-        .await
-        .unwrap_or_default()
-    {
+    let querying = archiver.run(async move { queried_store.warnings().await });
+    for warning in querying.await? {
         tracing::warn!("archive: {warning}");
     }
+    Ok(CheckedStore { store, founder })
+}
+
+async fn open_once(archiver: &Archiver, place: &ArchivePlace) -> Result<OpenArchive, OpenError> {
+    let shard = &archiver.shard;
+    let CheckedStore { store, founder } = match shard.config().archive.is_drill() {
+        true => check_for_drill(archiver).await?,
+        false => check_for_writing(archiver, place).await?,
+    };
+    // In a drill, the mark names another cluster, so this store refuses every change.
     let owned_store = Arc::new(OwnedStore::new(store, shard.cluster_id()));
     let store: Arc<dyn ObjectStore> = owned_store.clone();
     let settings = shard.config();
@@ -226,6 +254,9 @@ pub(crate) async fn confirm_location(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
 ) -> Result<(), OpenError> {
+    if archiver.shard.config().archive.is_drill() {
+        return Err(WrongLocation::Drill.into());
+    }
     let store = archive.owned_store.clone();
     let mark = archive.run(async move { store.read_mark().await }).await?;
     let checked = location::check_mark(&archiver.shard, mark);

@@ -49,6 +49,7 @@ impl Resolver<'_> {
             )?,
             lost_cluster: match self.text("klamm.archive.lost.cluster").as_str() {
                 "leave" => LostClusterPolicy::Leave,
+                "drill" => LostClusterPolicy::Drill,
                 _ => LostClusterPolicy::Wait,
             },
         })

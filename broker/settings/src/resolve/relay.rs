@@ -31,6 +31,8 @@ impl Resolver<'_> {
         let affordable_bytes = network.queued_max_request_bytes / PARTS_OF_REQUEST_MEMORY;
         Ok(RelayConfig {
             place: match self.text(URL).as_str() {
+                // A drill must not write to the bucket of the cluster that it restores.
+                "" if archive.is_drill() => None,
                 "" => archive.place.clone(),
                 _ => Some(self.place(URL)?),
             },

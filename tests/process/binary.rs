@@ -16,6 +16,7 @@ mod demo;
 mod directories;
 mod disagreement;
 mod dynamic;
+mod erasure;
 mod frames;
 mod full_disk;
 mod http_api;

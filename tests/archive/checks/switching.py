@@ -44,5 +44,9 @@ def erasure_keeps_what_only_disks_have(cluster):
         records.produce(cluster, "short", range(end - 10, end))
         cluster.wait_until_archived("short", end)
     eventually("objects expire", lambda: '"start":10' in cluster.klamm("archive", "verify", "short", "-o", "json"))
+    # With a higher limit, these records count again.
+    cluster.klamm("config", "set", "topic", "short", "retention.bytes=-1")
     assert "only on the disks" in cluster.try_klamm("erase", "short", "--key", "key-15", "--yes").stderr
     assert len(records.consume_all(cluster, "short")) == 20
+    cluster.klamm("config", "set", "topic", "short", "retention.bytes=1")
+    cluster.klamm("erase", "short", "--key", "key-15", "--yes")

@@ -81,7 +81,7 @@ pub(crate) async fn apply_retention(
 }
 
 /// Whether these are still the topic's settings in the whole cluster. Otherwise the next review decides again.
-async fn still_applies(
+pub(crate) async fn still_applies(
     archiver: &Archiver,
     partition: &ArchivedPartition,
     config: &TopicConfig,
@@ -150,7 +150,7 @@ pub(crate) async fn clear(
     Ok(is_agreed)
 }
 
-fn limits(config: &TopicConfig, now: Timestamp, bytes_beyond: u64) -> RetentionLimits {
+pub(crate) fn limits(config: &TopicConfig, now: Timestamp, bytes_beyond: u64) -> RetentionLimits {
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let oldest = |age: u64| Timestamp(now.millis().saturating_sub(signed(age)));
     RetentionLimits {

@@ -25,7 +25,7 @@ pub(super) enum ErasureError {
     )]
     Behind(String),
     #[error(
-        "the records of {0} before offset {1} are only on the disks, and would be lost: delete them with \
+        "the records of {0} before offset {1} are only on the disks, and would be lost before they expire: delete them with \
          `klamm topic delete-records`, or wait for the local retention"
     )]
     OnlyOnDisks(String, Offset),

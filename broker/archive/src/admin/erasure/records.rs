@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::shard::log_starts::{self, DeletedOn};
-use klamm_model::{Offset, PartitionIndex, RecordBatch};
+use klamm_metadata::TopicConfig;
+use klamm_model::{Offset, PartitionIndex, RecordBatch, Timestamp};
 use klamm_tiering::{
     ArchivedObject, BatchFilter, DeletionReason, ObjectName, PartitionArchive, RewriteError,
     StoreError,
@@ -231,7 +232,7 @@ impl<'a> RecordSearch<'a> {
 
         // 3. Delete the segments on all replicas. As long as they exist, the records could be archived again.
         if is_on_disk {
-            self.check_archive_covers_log_start()?;
+            self.check_only_expired_records_are_lost().await?;
             log_starts::delete_before(
                 &self.archiver.shard,
                 self.partition,
@@ -267,15 +268,56 @@ impl<'a> RecordSearch<'a> {
         deleted.await.map_err(ErasureError::Disks)
     }
 
-    /// Fails if the log begins earlier than the archive. Deleting its segments would lose those records.
-    fn check_archive_covers_log_start(&self) -> Result<(), ErasureError> {
-        let driver = self.partition.driver();
-        match driver.archive() {
-            Some(state) if state.start() > driver.log_start_offset() => Err(
-                ErasureError::OnlyOnDisks(self.partition.id().to_string(), state.start()),
-            ),
-            _ => Ok(()),
+    /// Fails if the log has records from before the start of the archive that the topic's retention still keeps.
+    /// Deleting the segments would lose them.
+    ///
+    /// Expired ones are normal: retention removes the archive's small objects long before a whole segment has expired.
+    async fn check_only_expired_records_are_lost(&self) -> Result<(), ErasureError> {
+        let partition = self.partition;
+        let log_start = partition.driver().log_start_offset();
+        let archive_start = partition.driver().archive().map(|state| state.start());
+        let Some(archive_start) = archive_start.filter(|start| *start > log_start) else {
+            return Ok(());
+        };
+        let config = partition.config();
+        let are_expired = config.cleanup_policy.delete
+            && self
+                .exceed_retention(log_start..archive_start, &config)
+                .await?
+            && removing::still_applies(self.archiver, partition, &config).await;
+        match are_expired {
+            true => Ok(()),
+            false => Err(ErasureError::OnlyOnDisks(
+                partition.id().to_string(),
+                archive_start,
+            )),
         }
+    }
+
+    /// Whether the oldest records of the log are beyond one of the retention limits.
+    async fn exceed_retention(
+        &self,
+        oldest: Range<Offset>,
+        config: &TopicConfig,
+    ) -> Result<bool, ErasureError> {
+        let limits = removing::limits(config, self.archiver.shard.checked_wall(), 0);
+        let log_bytes = self.partition.driver().log().size_bytes();
+        if limits
+            .bytes_max
+            .is_some_and(|bytes_max| log_bytes > bytes_max)
+        {
+            return Ok(true);
+        }
+        let Some(kept_since) = limits.oldest else {
+            return Ok(false);
+        };
+        let log = self.archive.export(self.partition, oldest).await?;
+        let read = self.archive.run_blocking(move || {
+            let mut newest = Timestamp::NONE;
+            let read = log.run(|batch| newest = newest.max(batch.header().max_timestamp()));
+            read.map(|_| newest)
+        });
+        Ok(read.await? < kept_since)
     }
 
     /// Writes a copy without the selected records of each object that has any, and returns the copies.

@@ -4,16 +4,12 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use klamm_archive::table::Registry;
 use klamm_client::Connector;
 use klamm_data_plane::channel::DetachedChannel;
-use klamm_data_plane::clock::Clock;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::peer::{AdminRequest, AdminResponse, Answer, NoAnswer, Request};
 use klamm_data_plane::shard::Shard;
-use klamm_gateway::{
-    ClusterState, DISCONNECTED, Host, HostFuture, RegisteredSchema, SchemaId, Schemas,
-};
+use klamm_gateway::{ClusterState, DISCONNECTED, Host, HostFuture};
 use klamm_http::login::{Login, LoginError};
 use klamm_identity::http::HttpLogin;
 use klamm_model::BrokerId;
@@ -127,26 +123,5 @@ fn cluster(shard: &Shard) -> ClusterState {
         topic_defaults: shard.config().topic_defaults.clone(),
         authorizer: shard.authorizer(),
         image,
-    }
-}
-
-/// The schema registry of the tables, for decoding records.
-pub(crate) struct RegistrySchemas {
-    pub(crate) registry: Arc<Registry>,
-    pub(crate) clock: Clock,
-}
-
-impl Schemas for RegistrySchemas {
-    fn schema(&self, subject: &str, id: SchemaId) -> Result<Option<Arc<RegisteredSchema>>, String> {
-        let schema = self.registry.schema(subject, id, self.clock.now());
-        schema.map_err(|error| error.to_string())
-    }
-
-    fn has_glue(&self) -> bool {
-        self.registry.has_glue()
-    }
-
-    fn exists(&self) -> bool {
-        self.registry.is_configured()
     }
 }

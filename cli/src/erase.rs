@@ -31,10 +31,10 @@ const PATH: &str = "/archive/erasure";
 pub struct Erase {
     /// The topic, which has to be archived
     topic: String,
-    /// Erase all records with this key; repeatable
+    /// Erase all records with this key, also if it is an integer or has a schema; repeatable
     #[arg(long, group = "records", value_name = "TEXT")]
     key: Vec<String>,
-    /// Erase all records with this binary key; repeatable
+    /// Erase all records with exactly this binary key; repeatable
     #[arg(long, group = "records", value_name = "BASE64", value_parser = base64)]
     key_base64: Vec<String>,
     /// Erase the records in a CSV file of partitions and offsets, or - for standard input
@@ -91,6 +91,7 @@ impl Erase {
             printer.rows(COLUMNS, &found.partitions, &if_empty)?;
         }
         if self.dry_run {
+            note_distinct(&found.notes);
             note_distinct(&found.remains);
             return Ok(());
         }
@@ -169,11 +170,11 @@ impl Erase {
                 why,
             })
         };
-        let keys = self.key.iter().map(|key| BASE64_STANDARD.encode(key));
         Ok(ErasureRequest {
             topic: self.topic.clone(),
             deleted_id: self.deleted_id.clone(),
-            keys: keys.chain(self.key_base64.clone()).collect(),
+            keys: self.key_base64.clone(),
+            key_texts: self.key.clone(),
             offsets: self
                 .offsets
                 .as_ref()

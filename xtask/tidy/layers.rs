@@ -54,7 +54,7 @@ const MAY_USE: &[(&str, &str)] = &[
     // A setting may name an object store; the rules for topic settings are metadata.
     ("broker/settings", "push identity metadata model mqtt properties tiering"),
     ("broker/data-plane", "identity metadata model partition protocol relay replication settings storage"),
-    ("broker/archive", "admin-api data-plane lake metadata model partition protocol settings storage table tiering"),
+    ("broker/archive", "admin-api data-plane lake metadata model partition protocol search settings storage table tiering"),
     // These use the data plane's sockets and frames, but never its state.
     ("broker/client", "data-plane model protocol"),
     ("broker/http", "data-plane metadata model"),

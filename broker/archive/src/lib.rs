@@ -28,6 +28,7 @@ pub mod worker;
 
 // Other crates use these modules without their layers. Code in this crate names the layer.
 pub use self::admin::{erasure, status, verification};
+pub use self::clients::blocking_schemas::RegistrySchemas;
 pub use self::clients::bucket::{BucketOpener, OpeningBucket};
 pub use self::clients::glue::{GlueError, GlueSchemas};
 pub use self::clients::http_client;

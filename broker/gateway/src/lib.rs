@@ -29,5 +29,5 @@ mod selection;
 
 pub use api::patterns;
 pub use host::{ClusterState, DISCONNECTED, Host, HostFuture};
-pub use klamm_search::{RegisteredSchema, SchemaId, Schemas};
+pub use klamm_search::Schemas;
 pub use server::{Config, Port, start};

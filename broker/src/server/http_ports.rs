@@ -4,6 +4,7 @@ use std::io;
 use std::net::{IpAddr, TcpListener};
 use std::sync::Arc;
 
+use klamm_archive::RegistrySchemas;
 use klamm_gateway::{Config, Port};
 use klamm_http::login::Anonymous;
 use klamm_identity::tls::ClientAuth;
@@ -12,7 +13,7 @@ use klamm_settings::{BrokerConfig, HTTP_LISTENER, HttpListeners, Listener, REGIS
 use super::certificates::TlsListeners;
 use super::{ServeError, listeners};
 use crate::broker::Broker;
-use crate::gateway::{BrokerHost, RegistrySchemas};
+use crate::gateway::BrokerHost;
 use crate::registry::topic;
 
 /// The bound sockets.

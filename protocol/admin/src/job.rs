@@ -68,6 +68,9 @@ pub struct ErasureRequest {
     pub step: ErasureStep,
     /// The keys of the records, in Base64.
     pub keys: Vec<String>,
+    /// Further keys as text. Each also selects the integers and the keys with a schema that are decoded to it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub key_texts: Vec<String>,
     /// Further records, as pairs of partition and offset.
     pub offsets: Vec<(i32, i64)>,
     /// The partitions with such records, each with the last of their offsets. Only `roll` and `check` need it.

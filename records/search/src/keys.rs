@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_model::record_batch::{Header, Record};
+use klamm_model::{Offset, Timestamp};
 use klamm_schema::{FramedValue, SchemaId};
 
 use crate::decoding::{has_possible_id, is_unprintable};
-use crate::registry::{Registry, Schemas};
+use crate::registry::{Registry, Schemas, is_likely};
 
 /// Decodes the keys of one topic. They have their own limits on requests, so that binary keys
 /// cannot prevent the decoding of values. `None` if the keys have a format of their own.
 #[derive(Debug)]
-pub(crate) struct KeyDecoder(Option<Registry>);
+pub struct KeyDecoder(Option<Registry>);
 
 /// The result of decoding a key.
 #[derive(Debug, Default)]
@@ -26,9 +27,56 @@ pub(crate) struct DecodedKey {
     pub(crate) schema: Option<SchemaId>,
 }
 
+/// The text by which a user names a key, apart from its bytes.
+#[derive(Debug, PartialEq, Eq)]
+pub enum KeyText {
+    /// The key is no integer, and names no schema.
+    None,
+    /// The decoded string, or else the decoded JSON.
+    Decoded(String),
+    /// The key seems to name a schema, but cannot be decoded.
+    Unknown,
+}
+
+/// The string that a decoded key is, or else its JSON.
+pub(crate) fn text_of(json: &str) -> String {
+    serde_json::from_str(json).unwrap_or_else(|_| json.to_owned())
+}
+
 impl KeyDecoder {
-    pub(crate) fn new(topic: &str, schemas: Arc<dyn Schemas>) -> Self {
+    /// A decoder that has requested no schema yet.
+    pub fn new(topic: &str, schemas: Arc<dyn Schemas>) -> Self {
         Self((topic != OFFSETS_TOPIC).then(|| Registry::new(format!("{topic}-key"), schemas)))
+    }
+
+    /// Returns the text that a [query](crate::Query::new) for a key compares. `schema_header` is the value of the record's
+    /// last header [`SchemaId::KEY_HEADER`]. Blocks while a schema is requested.
+    pub fn text(&mut self, key: &[u8], schema_header: Option<&[u8]>) -> KeyText {
+        // Most keys are text, and are not copied.
+        if schema_header.is_none() && !may_be_framed(key) && integer(key).is_none() {
+            return KeyText::None;
+        }
+        let header = schema_header.map(|value| Header {
+            key: SchemaId::KEY_HEADER.to_owned(),
+            value: Some(value.to_vec().into()),
+        });
+        let record = Record {
+            offset: Offset::ZERO,
+            timestamp: Timestamp::NONE,
+            key: Some(key.to_vec().into()),
+            value: None,
+            headers: Vec::from_iter(header),
+        };
+        match self.decode(&record).json {
+            Some(json) => KeyText::Decoded(text_of(&json)),
+            None if Self::frame(&record).as_ref().is_some_and(is_likely) => KeyText::Unknown,
+            None => KeyText::None,
+        }
+    }
+
+    /// Whether a registry has not answered, so that the same keys may be decoded later.
+    pub fn has_missed_schemas(&self) -> bool {
+        self.registry().is_some_and(Registry::has_failed)
     }
 
     pub(crate) fn registry(&self) -> Option<&Registry> {
@@ -62,7 +110,7 @@ impl KeyDecoder {
             .headers
             .iter()
             .rfind(|header| header.key == SchemaId::KEY_HEADER);
-        if header.is_none() && !matches!(key.first(), Some(0 | 1 | 3)) {
+        if header.is_none() && !may_be_framed(key) {
             return None;
         }
         // Keys name their schema as values do.
@@ -78,6 +126,11 @@ impl KeyDecoder {
         });
         framed.filter(has_possible_id)
     }
+}
+
+/// Whether a key begins like one with a schema id.
+fn may_be_framed(key: &[u8]) -> bool {
+    matches!(key.first(), Some(0 | 1 | 3))
 }
 
 /// Chooses between the two readings of a key; `None` if either could be wrong.

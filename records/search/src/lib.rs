@@ -30,6 +30,7 @@ mod text;
 mod sample;
 
 pub use filter::FilterError;
+pub use keys::{KeyDecoder, KeyText};
 pub use klamm_schema::{RegisteredSchema, SchemaId};
 pub use matcher::{Matcher, Presentation};
 pub use query::Query;

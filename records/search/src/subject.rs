@@ -6,7 +6,7 @@ use klamm_model::record_batch::Record;
 use klamm_schema::RawJson;
 
 use crate::decoding::DecodeOutcome;
-use crate::keys::DecodedKey;
+use crate::keys::{DecodedKey, text_of};
 
 /// A record, with the forms of it that were decoded so far.
 pub(crate) struct Subject<'a> {
@@ -59,10 +59,9 @@ impl<'a> Subject<'a> {
     /// Whether the key has these bytes, or is decoded to this string or this JSON.
     pub(crate) fn has_key(&self, key: &[u8]) -> bool {
         self.record.key.as_deref() == Some(key)
-            || self.decoded_key().is_some_and(|json| {
-                let string = serde_json::from_str::<String>(json);
-                string.as_deref().unwrap_or(json).as_bytes() == key
-            })
+            || self
+                .decoded_key()
+                .is_some_and(|json| text_of(json).as_bytes() == key)
     }
 
     /// The decoded key, or the key itself if it is JSON.

@@ -19,6 +19,7 @@
 //! never stored, because a stored key would be another record of the person whose data is erased.
 
 mod deleted;
+mod encoded_keys;
 mod error;
 mod records;
 mod selection;
@@ -41,6 +42,7 @@ use self::error::ErasureError;
 use self::records::{POLL_INTERVAL, RecordSearch, WAIT_MAX};
 pub use self::selection::Selection;
 use self::tables::Matches;
+use crate::clients::blocking_schemas::RegistrySchemas;
 use crate::state::archiver::{led_partitions, report_on_led};
 use crate::state::job::{self, JobStartError};
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
@@ -90,13 +92,26 @@ async fn run(
     if archiver.shard.image().level() < LAKE_LEVEL {
         return Err(ErasureError::UpgradeNotFinalized);
     }
+    let schemas = RegistrySchemas {
+        registry: archiver.registry.clone(),
+        clock: archiver.shard.clock,
+    };
+    let selection = selection.decoding_keys(&request, Arc::new(schemas));
+    let mut report = take_step(archiver, request, selection.clone()).await?;
+    selection.report_unknown_keys(&mut report);
+    Ok(to_json(&report))
+}
+
+async fn take_step(
+    archiver: Rc<Archiver>,
+    request: ErasureRequest,
+    selection: Selection,
+) -> Result<Erasure, ErasureError> {
     if is_for_deleted_topic(&archiver, &request) {
         if request.step == ErasureStep::Check {
             forget_cached(&archiver, &[]);
         }
-        return Ok(to_json(
-            &deleted::take_step(&archiver, &request, selection).await?,
-        ));
+        return deleted::take_step(&archiver, &request, selection).await;
     }
     // The last selected offset of each partition, which the client passes on from an earlier step.
     let found: BTreeMap<_, _> = request.found.iter().copied().collect();
@@ -123,7 +138,7 @@ async fn run(
         {
             records::roll(&archiver, replica).await?;
         }
-        return Ok(to_json(&report));
+        return Ok(report);
     }
     let led: Vec<_> = led_partitions(&archiver, &request.topic).collect();
     if !led.is_empty() {
@@ -151,7 +166,7 @@ async fn run(
             .remains
             .extend(check_disks(&archiver, &replicas, &found, selection).await?);
     }
-    Ok(to_json(&report))
+    Ok(report)
 }
 
 /// Describes the replicas that still have selected records. `found` has the last erased offset of each partition.

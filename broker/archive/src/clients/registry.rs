@@ -160,7 +160,7 @@ impl Registry {
     /// the registry has none. Blocks on the network, so only background threads may call it.
     #[expect(
         clippy::disallowed_methods,
-        reason = "only the gateway calls it, which no simulation runs"
+        reason = "only the gateway and erasures of encoded keys call it, which no simulation runs"
     )]
     pub fn schema(
         &self,

@@ -2,12 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use klamm_admin_api::job::ErasureRequest;
+use klamm_admin_api::job::{Erasure, ErasureRequest};
 use klamm_lake::{RecordId, RowFilter};
 use klamm_model::{Offset, PartitionIndex, RecordBatch};
+use klamm_search::{SchemaId, Schemas};
+
+use super::encoded_keys::EncodedKeys;
 
 /// The largest batch that is decompressed.
 const INFLATED_BYTES_MAX: usize = 256 << 20;
@@ -19,6 +23,8 @@ pub(super) const FOREIGN_ROWS_PARTITION: PartitionIndex = PartitionIndex(0);
 #[derive(Clone, Default)]
 pub struct Selection {
     keys: BTreeSet<Vec<u8>>,
+    /// `None` if keys are compared only by their bytes.
+    encoded_keys: Option<Arc<EncodedKeys>>,
     /// Pairs of a partition and an offset, as in the request.
     offsets: BTreeSet<(i32, i64)>,
     /// The records that were found in the log or the archive.
@@ -44,21 +50,42 @@ impl Selection {
     /// A text for the user.
     pub fn of(request: &ErasureRequest) -> Result<Self, String> {
         const MAX: usize = ErasureRequest::RECORDS_MAX;
-        if !(1..=MAX).contains(&(request.keys.len() + request.offsets.len())) {
+        let count = request.keys.len() + request.key_texts.len() + request.offsets.len();
+        if !(1..=MAX).contains(&count) {
             return Err(format!("name between 1 and {MAX} keys and offsets"));
         }
         let keys = request
             .keys
             .iter()
             .map(|key| BASE64_STANDARD.decode(key).ok());
+        let texts = request.key_texts.iter();
         Ok(Self {
+            encoded_keys: None,
             keys: keys
+                .chain(texts.map(|text| Some(text.clone().into_bytes())))
                 .collect::<Option<_>>()
                 .ok_or("keys have to be in Base64")?,
             offsets: request.offsets.iter().copied().collect(),
             found: BTreeSet::new(),
             ends: None,
         })
+    }
+
+    /// Also selects the keys that are decoded to one of the request's texts.
+    pub(super) fn decoding_keys(self, request: &ErasureRequest, schemas: Arc<dyn Schemas>) -> Self {
+        let texts = &request.key_texts;
+        let encoded_keys = || Arc::new(EncodedKeys::new(&request.topic, texts, schemas));
+        Self {
+            encoded_keys: (!texts.is_empty()).then(encoded_keys),
+            ..self
+        }
+    }
+
+    /// Adds a warning to a report if this selection or a clone has met keys that it could not decode.
+    pub(super) fn report_unknown_keys(&self, report: &mut Erasure) {
+        if let Some(encoded_keys) = &self.encoded_keys {
+            encoded_keys.report_unknown(report);
+        }
     }
 
     pub(super) fn below(self, ends: BTreeMap<PartitionIndex, Offset>) -> Self {
@@ -74,8 +101,22 @@ impl Selection {
             .extend(offsets.iter().map(|&offset| RecordId { partition, offset }));
     }
 
-    fn has_key(&self, key: Option<&[u8]>) -> bool {
-        key.is_some_and(|key| self.keys.contains(key))
+    fn has_key(&self, key: Option<&[u8]>, schema_header: Option<&[u8]>) -> bool {
+        key.is_some_and(|key| {
+            let mut encoded_keys = self.encoded_keys.iter();
+            self.keys.contains(key) || encoded_keys.any(|keys| keys.contains(key, schema_header))
+        })
+    }
+
+    fn selects_record(
+        &self,
+        id: RecordId,
+        key: Option<&[u8]>,
+        schema_header: Option<&[u8]>,
+    ) -> bool {
+        let is_named =
+            || self.has_offset(id) || self.found.contains(&id) || self.has_key(key, schema_header);
+        Some(id.offset) < self.end_of(id.partition) && is_named()
     }
 
     fn has_offset(&self, id: RecordId) -> bool {
@@ -125,7 +166,9 @@ impl Selection {
         for record in batch.facts(&inflated) {
             let record = record.ok()?;
             let offset = batch.base_offset().plus(record.offset_delta.into());
-            match self.selects(RecordId { partition, offset }, record.key) {
+            let encoded_keys = self.encoded_keys.as_ref();
+            let schema_header = encoded_keys.and_then(|_| record.last_header(SchemaId::KEY_HEADER));
+            match self.selects_record(RecordId { partition, offset }, record.key, schema_header) {
                 true => erased.push(offset),
                 false => kept.push(record),
             }
@@ -147,12 +190,11 @@ impl Selection {
 
 impl RowFilter for Selection {
     fn selects(&self, record: RecordId, key: Option<&[u8]>) -> bool {
-        let is_named = self.has_key(key) || self.has_offset(record) || self.found.contains(&record);
-        is_named && Some(record.offset) < self.end_of(record.partition)
+        self.selects_record(record, key, None)
     }
 
     fn selects_foreign(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool {
-        self.has_key(key) && self.end_of(FOREIGN_ROWS_PARTITION).is_some()
+        self.has_key(key, None) && self.end_of(FOREIGN_ROWS_PARTITION).is_some()
             || id.is_some_and(|id| self.has_offset(id) && self.end_of(id.partition).is_some())
     }
 

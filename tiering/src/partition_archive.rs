@@ -244,6 +244,32 @@ impl PartitionArchive {
         Ok(earliest)
     }
 
+    /// The latest timestamp of all batches in the objects that begin before `before`; [`Timestamp::NONE`] if there is
+    /// none.
+    ///
+    /// # Errors
+    /// As for [`find_time`](Self::find_time).
+    pub async fn latest_time(&self, before: Offset) -> Result<Timestamp, ArchiveError> {
+        let Range { mut start, end } = self.range();
+        let mut latest = Timestamp::NONE;
+        while start < end.min(before) {
+            let list = self.view.lock().list_of(start).cloned();
+            if let Some(list) = list.filter(|list| list.range.end <= before)
+                && let Some(max_timestamp) = list.max_timestamp
+            {
+                latest = latest.max(max_timestamp);
+                start = list.range.end;
+                continue;
+            }
+            let Some(object) = self.find(start).await? else {
+                break;
+            };
+            latest = latest.max(self.details(&object).await?.max_timestamp);
+            start = object.end();
+        }
+        Ok(latest)
+    }
+
     /// The end of the list that contains this offset, if all its records are earlier than
     /// `timestamp`.
     fn end_of_older_list(&self, offset: Offset, timestamp: Timestamp) -> Option<Offset> {

@@ -5,7 +5,7 @@ mod answers;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use klamm_archive::lookup as archived;
+use klamm_archive::lookup::{self as archived, TimeQuery};
 use klamm_data_plane::background::POPULATE_ROUNDS_MAX;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
@@ -65,8 +65,8 @@ type Absent = (RequestPosition, Rc<Partition>, DataToLoad);
 enum DataToLoad {
     /// Records on disk that are not in memory.
     Cold(PopulateTicket),
-    /// A lookup in the archive: the first record with this timestamp or a later one.
-    Archived(Timestamp),
+    /// A lookup in the archive.
+    Archived(TimeQuery),
 }
 
 impl OffsetsQuery {
@@ -129,18 +129,21 @@ impl OffsetsQuery {
             return Err(ErrorCode::InvalidRequest.into());
         }
         check_timestamp(partition.timestamp, self.call.version())?;
-        if partition.timestamp >= 0 && !self.not_archived.contains(&place) {
-            self.ask_archive_first(topic, partition)?;
+        let may_be_archived = !self.not_archived.contains(&place);
+        if partition.timestamp >= 0 && may_be_archived {
+            let query = TimeQuery::From(Timestamp(partition.timestamp));
+            self.ask_archive_first(topic, partition, query)?;
         }
         let read_committed = self.request.isolation_level == READ_COMMITTED;
         let waits = self.rounds >= POPULATE_ROUNDS_MAX;
-        find(
-            &self.call.broker.shard,
-            topic,
-            partition,
-            read_committed,
-            waits,
-        )
+        let shard = &self.call.broker.shard;
+        let local = find(shard, topic, partition, read_committed, waits)?;
+        if partition.timestamp == MAX_TIMESTAMP && may_be_archived {
+            // Of two records with the same timestamp, the earlier one counts.
+            let query = TimeQuery::LargestFrom(Timestamp(local.timestamp.max(0)));
+            self.ask_archive_first(topic, partition, query)?;
+        }
+        Ok(local)
     }
 
     /// Reports that the archive has to be searched first, if it holds older records than the local
@@ -149,15 +152,16 @@ impl OffsetsQuery {
         &self,
         topic: &ListOffsetsTopic,
         wanted: &ListOffsetsPartition,
+        query: TimeQuery,
     ) -> Result<(), MissingOffset> {
         let shard = &self.call.broker.shard;
         let partition = lookup::by_name(shard, &topic.name, wanted.partition_index)?;
         let is_needed = partition.driver().is_leader() && archived::is_needed(&partition);
         match is_needed {
-            true => {
-                let lacking = DataToLoad::Archived(Timestamp(wanted.timestamp));
-                Err(MissingOffset::Absent(partition, lacking))
-            }
+            true => Err(MissingOffset::Absent(
+                partition,
+                DataToLoad::Archived(query),
+            )),
             false => Ok(()),
         }
     }
@@ -177,11 +181,11 @@ impl OffsetsQuery {
         for (place, partition, lacking) in absent {
             match lacking {
                 DataToLoad::Cold(ticket) => cold.push((place, partition, ticket)),
-                DataToLoad::Archived(timestamp) => {
+                DataToLoad::Archived(query) => {
                     let broker = self.call.broker.clone();
                     lookups.spawn_local(tasks::abort_on_panic(async move {
                         let found =
-                            archived::offset_for_timestamp(&broker.archiver, &partition, timestamp)
+                            archived::offset_for_timestamp(&broker.archiver, &partition, query)
                                 .await;
                         (place, found)
                     }));

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_archive::lookup;
+use klamm_archive::lookup::{self, TimeQuery};
 use klamm_archive::reading::{self, ArchiveFetch};
 use klamm_coordinator::share_partition::BatchSpan;
 use klamm_data_plane::background::POPULATE_ROUNDS_MAX;
@@ -235,7 +235,8 @@ async fn offset_for_timestamp(
     let partition = &queue.partition;
     if lookup::is_needed(partition)
         && let Some(found) =
-            lookup::offset_for_timestamp(&queue.sharing.archiver, partition, since).await?
+            lookup::offset_for_timestamp(&queue.sharing.archiver, partition, TimeQuery::From(since))
+                .await?
     {
         return Ok(found.offset);
     }

@@ -36,6 +36,7 @@ const ARCHIVED: [(&str, &str); 4] = [
 
 /// Special timestamps in ListOffsets requests.
 const EARLIEST: i64 = -2;
+const MAX_TIMESTAMP: i64 = -3;
 pub(crate) const EARLIEST_LOCAL: i64 = -4;
 pub(crate) const LATEST_ARCHIVED: i64 = -5;
 
@@ -367,4 +368,28 @@ fn archived_records_that_clients_do_not_receive_count_as_memory() {
         }
     }
     broker.says("the client does not read its responses");
+}
+
+#[test]
+fn the_largest_timestamp_is_found_in_the_archive_too() {
+    let dir = TempDir::new();
+    let broker = Broker::start(&dir, &SOON);
+    let mut client = broker.client();
+    client.create_topic("t", &ARCHIVED);
+    // The first object has the two largest timestamps.
+    let seconds = [1, 900, 2, 800, 800, 3].into_iter().chain(10..60);
+    for second in seconds {
+        let produced = client.produce("t", &of_second(second, &[0; 600]));
+        produced.expect("it is accepted");
+    }
+    eventually("the first records leave the disk", || {
+        (offset_of(&mut client, "t", EARLIEST_LOCAL).ok()? > 6).then_some(())
+    });
+    assert_eq!(offset_of(&mut client, "t", MAX_TIMESTAMP), Ok(1));
+    assert_eq!(client.delete_records("t", 2), (0, 2));
+    assert_eq!(offset_of(&mut client, "t", MAX_TIMESTAMP), Ok(3));
+    assert_eq!(client.produce("t", &of_second(800, b"equal")), Ok(56));
+    assert_eq!(offset_of(&mut client, "t", MAX_TIMESTAMP), Ok(3));
+    assert_eq!(client.produce("t", &of_second(801, b"later")), Ok(57));
+    assert_eq!(offset_of(&mut client, "t", MAX_TIMESTAMP), Ok(57));
 }

@@ -430,7 +430,7 @@ const ARCHIVE_PARTS: &[&str] = &[
     "errors. schemas. value_types. decoding. registries. columns. wide_table.",
     "damage. recreated_topic. credentials. folders. finalizing. switching. compacted. applications.",
     "releases. openapi. generated_requests.",
-    "iceberg. glue. recovered_table. rebuild. glue_schemas. glue_serializers.",
+    "iceberg. converted_table. glue. recovered_table. rebuild. glue_schemas. glue_serializers.",
     "erasure. erasure_beside_engine. deleted_records.",
 ];
 

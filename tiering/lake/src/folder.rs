@@ -145,6 +145,15 @@ impl Folder {
         ))
     }
 
+    /// The key for the copy of a plan's file from a table in folders. It keeps the name, which tells whether it can still be
+    /// listed. A plan's files have the same name, so each gets a folder.
+    pub(crate) fn imported_key(&self, original: &ObjectKey) -> ObjectKey {
+        let original = original.as_str();
+        let name = original.rsplit('/').next().unwrap_or(original);
+        let folder = Crc64Nvme::of(original.as_bytes()).0;
+        self.key(&format!("data/mixed/{folder:016x}/{name}"))
+    }
+
     pub(crate) fn manifest_key(&self, sequence: i64, random: u128) -> ObjectKey {
         self.key(&format!("metadata/s{sequence}-{random:032x}.avro"))
     }

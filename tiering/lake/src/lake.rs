@@ -168,7 +168,9 @@ impl Lake {
     ) -> Result<bool, LakeError> {
         let mut files = self.rows.describe(keys).await?;
         files.retain(|new| new.file.rows > 0);
-        let (mut errors, rows): (Vec<_>, _) = files.into_iter().partition(NewFile::has_errors);
+        let (errors, rows): (Vec<_>, _) = files.into_iter().partition(NewFile::has_errors);
+        let mut errors = self.errors.with_days(errors).await?;
+        let rows = self.rows.with_days(rows).await?;
         // These plans are decided already, so the errors come first. An earlier attempt may have listed some.
         let listed = self.errors.current().await?.progress(partition);
         errors.retain(|new| {

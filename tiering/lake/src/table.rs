@@ -5,6 +5,7 @@
 mod append;
 mod deletes;
 mod foreign_files;
+mod importing;
 mod manifests;
 mod merge;
 mod reading;

@@ -20,6 +20,7 @@ mod run;
 mod selection;
 mod source;
 mod target;
+mod topic_settings;
 
 use clap::{Args, Subcommand};
 

@@ -12,6 +12,7 @@ use super::progress::{self, Progress};
 use super::resume;
 use super::source::{ReadPlan, Span, open_transaction_warning};
 use super::target::Target;
+use super::topic_settings::TopicSettings;
 use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
@@ -58,6 +59,7 @@ impl Run {
         };
         let source = self.connection.with_overrides(None, &login);
         let cluster = Cluster::connect(&source)?;
+        let settings = TopicSettings::read(&cluster, &options.topic)?;
         // 2. Fix the offset ranges. Records that arrive later are not part of this run.
         let partitions = options.selection.partitions(&cluster, &options.topic)?;
         let whole = options
@@ -77,7 +79,7 @@ impl Run {
                 .with_overrides(other.as_deref(), &self.target_property),
         };
         let partition_count = Cluster::partitions(cluster.topic(&options.topic)?).len();
-        let mut target = Target::open(&connection, options, partition_count)?;
+        let mut target = Target::open(&connection, options, &settings, partition_count)?;
         // 3. Skip what earlier processes have copied, and copy the rest.
         let remaining = self.remaining_spans(&mut target, &whole)?;
         let progress = match self.led {

@@ -19,8 +19,8 @@ use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _,
 use super::lineage::Lineage;
 use super::options::Options;
 use super::run::size;
+use super::topic_settings::TopicSettings;
 use crate::cluster::{self, Cluster};
-use crate::config::{self, Resource};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -30,6 +30,13 @@ use crate::{clock, error};
 
 /// Longest wait for room in the client's queue before checking for an interrupt.
 const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The most that the headers of a replay add to a record: two names of 249 bytes, and some numbers.
+const HEADER_BYTES_MAX: u64 = 1024;
+
+/// The highest limits that librdkafka accepts for a request, and uses by default for a batch.
+const REQUEST_BYTES_MAX: u64 = 1_000_000_000;
+const BATCH_BYTES_MAX: u64 = 1_000_000;
 
 /// Limits for the speed of copying.
 #[derive(Debug, Args)]
@@ -61,11 +68,12 @@ impl Target {
     pub(super) fn open(
         connection: &Connection,
         options: &Options,
+        source: &TopicSettings,
         partitions: usize,
     ) -> Result<Self, CliError> {
         let mut cluster = Cluster::connect(connection)?;
         if options.create_target && cluster.topic(&options.to).is_err() {
-            create(&cluster, &options.to, partitions)?;
+            create(&cluster, &options.to, source, partitions)?;
             cluster = Cluster::connect(connection)?;
         }
         let target_partitions = Cluster::partitions(cluster.topic(&options.to)?).len();
@@ -78,11 +86,12 @@ impl Target {
                 ),
             });
         }
+        let settings = TopicSettings::read(&cluster, &options.to)?;
         if !options.timestamps_now {
-            check_settings(&cluster, options)?;
+            check_settings(&settings, options)?;
         }
         Ok(Self {
-            producer: gapless_producer(&cluster)?,
+            producer: gapless_producer(&cluster, &settings)?,
             cluster,
             started: clock::now(),
             records: Cell::default(),
@@ -204,8 +213,21 @@ impl Target {
 }
 
 /// A producer that never skips or reorders a record. Resuming after the last copy depends on that.
-fn gapless_producer(cluster: &Cluster) -> Result<BaseProducer<Deliveries>, CliError> {
+fn gapless_producer(
+    cluster: &Cluster,
+    target: &TopicSettings,
+) -> Result<BaseProducer<Deliveries>, CliError> {
     let mut config = cluster.config();
+    // Only the target decides whether a record is too large. Batches of several records have to fit, too.
+    let batch_bytes = target.batch_bytes_max().unwrap_or(u64::MAX);
+    for (key, bytes) in [
+        ("message.max.bytes", REQUEST_BYTES_MAX),
+        ("batch.size", batch_bytes.clamp(1, BATCH_BYTES_MAX)),
+    ] {
+        if config.get(key).is_none() {
+            config.set(key, bytes.to_string());
+        }
+    }
     for (key, value) in [
         ("enable.idempotence", "true"),
         ("acks", "all"),
@@ -228,9 +250,18 @@ fn refusal_error(why: String) -> CliError {
     }
 }
 
-fn create(cluster: &Cluster, topic: &str, partitions: usize) -> Result<(), CliError> {
+fn create(
+    cluster: &Cluster,
+    topic: &str,
+    source: &TopicSettings,
+    partitions: usize,
+) -> Result<(), CliError> {
     // The copies keep their timestamps, so a time limit would soon delete those of old records.
-    let settings = [("retention.ms".to_owned(), "-1".to_owned())];
+    let mut settings = vec![("retention.ms".to_owned(), "-1".to_owned())];
+    if let Some(source_bytes) = source.batch_bytes_max() {
+        let bytes = (source_bytes + HEADER_BYTES_MAX).min(i32::MAX as u64);
+        settings.push(("max.message.bytes".to_owned(), bytes.to_string()));
+    }
     let new = NewTopic {
         name: topic,
         partitions: Some(i32::try_from(partitions).unwrap_or(i32::MAX)),
@@ -247,18 +278,14 @@ fn create(cluster: &Cluster, topic: &str, partitions: usize) -> Result<(), CliEr
 
 /// Fails if the topic would replace the original timestamps of the copies, or soon delete copies
 /// because of them.
-fn check_settings(cluster: &Cluster, options: &Options) -> Result<(), CliError> {
-    let entries = config::entries(cluster, &Resource::Topic(options.to.clone()))?;
-    let value = |name: &str| {
-        let entry = entries.iter().find(|entry| entry.name == name)?;
-        entry.value.as_deref()
-    };
-    let deletes = value("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
-    let retention = value("retention.ms").and_then(|ms| ms.parse::<u64>().ok());
+fn check_settings(settings: &TopicSettings, options: &Options) -> Result<(), CliError> {
     let age = options.selection.age();
-    let why = if value("message.timestamp.type") == Some("LogAppendTime") {
+    let why = if settings.has_append_times() {
         "it replaces the timestamps of records: add --timestamps-now if this is acceptable"
-    } else if deletes && age.zip(retention).is_some_and(|(age, kept)| age > kept) {
+    } else if age
+        .zip(settings.retention_ms())
+        .is_some_and(|(age, kept)| age > kept)
+    {
         "its retention.ms is shorter than the age of the records, so it would soon delete the \
          copies: raise it, or add --timestamps-now"
     } else {

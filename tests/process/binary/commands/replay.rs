@@ -372,3 +372,22 @@ fn a_replay_copies_matching_records_and_refuses_invalid_targets() {
     ];
     assert_eq!(world.run(&odd).code, 2);
 }
+
+#[test]
+fn a_record_as_large_as_its_source_allows_is_copied() {
+    let world = World::start();
+    world.out(&[
+        "topic",
+        "create",
+        "orders",
+        "-c",
+        "max.message.bytes=2000100",
+    ]);
+    let values = format!("first\n{}\nlast\n", "x".repeat(2_000_000));
+    let produce = ["produce", "orders", "-X", "message.max.bytes=3000000"];
+    world.feed(&produce, values.as_bytes()).refused(0, &[]);
+    let copy = ["orders", "--to", "again", "--create-target", "--name", "x"];
+    world.out(&[&["replay", "create"][..], &copy].concat());
+    world.out(&["replay", "status", "x", "--follow"]);
+    assert!(world.out(&["consume", "again", "--exit-at-end"]) == values);
+}

@@ -7,6 +7,7 @@ use clap::Args;
 use super::progress::Progress;
 use super::selection::Selection;
 use super::source::{ReadPlan, open_transaction_warning};
+use super::topic_settings::TopicSettings;
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -35,7 +36,10 @@ impl Export {
         self.selection.check()?;
         let cluster = Cluster::connect(&self.connection)?;
         let partitions = self.selection.partitions(&cluster, &self.topic)?;
-        let spans = self.selection.spans(&cluster, &self.topic, &partitions)?;
+        let settings = TopicSettings::read(&cluster, &self.topic)?;
+        let spans = self
+            .selection
+            .spans(&cluster, &self.topic, &settings, &partitions)?;
         open_transaction_warning(&self.connection, &self.topic, &spans).inspect(|text| note(text));
         let interrupt = Interrupt::catch()?;
         let mut printer = match &self.file {

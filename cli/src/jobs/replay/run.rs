@@ -64,7 +64,7 @@ impl Run {
         let partitions = options.selection.partitions(&cluster, &options.topic)?;
         let whole = options
             .selection
-            .spans(&cluster, &options.topic, &partitions)?;
+            .spans(&cluster, &options.topic, &settings, &partitions)?;
         let warning =
             open_transaction_warning(&source, &options.topic, &whole).inspect(|text| note(text));
         let interrupt = Interrupt::catch()?;

@@ -8,6 +8,7 @@ use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 use regex::bytes::Regex;
 
 use super::source::Span;
+use super::topic_settings::TopicSettings;
 use crate::clock;
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::connection::duration;
@@ -143,6 +144,7 @@ impl Selection {
         &self,
         cluster: &Cluster,
         topic: &str,
+        settings: &TopicSettings,
         partitions: &[i32],
     ) -> Result<Vec<Span>, CliError> {
         self.check_offsets(cluster, topic)?;
@@ -154,13 +156,7 @@ impl Selection {
             Some(time) => cluster.offsets(&named, time)?,
             None => cluster.offsets(&named, BEGIN)?,
         };
-        let ends = match self.until.zip(self.late_by) {
-            Some((until, late_by)) => {
-                let late_by = i64::try_from(late_by.as_millis()).unwrap_or(i64::MAX);
-                cluster.offsets(&named, until.saturating_add(late_by))?
-            }
-            None => cluster.offsets(&named, END)?,
-        };
+        let ends = cluster.offsets(&named, self.end_of_search(settings).unwrap_or(END))?;
         let offset = |list: &[PartitionOffset], partition| {
             let found = list.iter().find(|point| point.partition == partition);
             found.map(|point| point.offset)
@@ -176,6 +172,16 @@ impl Selection {
             }
         });
         Ok(spans.collect())
+    }
+
+    /// A timestamp that only records have which were written after all selected ones; `None` if there is none.
+    ///
+    /// The first record beyond `--until` plus `--late-by` proves nothing, because its producer's clock may be fast. But the
+    /// topic limits by how much.
+    fn end_of_search(&self, settings: &TopicSettings) -> Option<i64> {
+        let late_by_ms = i64::try_from(self.late_by?.as_millis()).ok()?;
+        let last_arrival = self.until?.checked_add(late_by_ms)?;
+        last_arrival.checked_add(settings.timestamp_lead_max_ms()?)
     }
 
     /// Refuses offsets that are obviously meant as times, and reports others beyond the end.

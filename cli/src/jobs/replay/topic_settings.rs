@@ -42,6 +42,16 @@ impl TopicSettings {
         self.text("message.timestamp.type") == Some("LogAppendTime")
     }
 
+    /// How far a record's timestamp can be ahead of the time at which it was written; `None` if that is unknown or
+    /// unlimited.
+    pub(super) fn timestamp_lead_max_ms(&self) -> Option<i64> {
+        if self.has_append_times() {
+            return Some(0);
+        }
+        let lead_ms = self.text("message.timestamp.after.max.ms")?.parse().ok()?;
+        (lead_ms < i64::MAX).then_some(lead_ms)
+    }
+
     /// The age at which records are deleted; `None` if they are not, or that is unknown.
     pub(super) fn retention_ms(&self) -> Option<u64> {
         let deletes = self.text("cleanup.policy")?.contains("delete");

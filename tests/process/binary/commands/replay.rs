@@ -9,6 +9,7 @@ use crate::binary::admin_port::port_of;
 use crate::broker::Broker;
 use crate::http::ask;
 use crate::process::{binary, command};
+use crate::requests::now;
 use crate::support::eventually;
 
 /// Timestamp of a partition's first record; each further one is a second later.
@@ -390,4 +391,53 @@ fn a_record_as_large_as_its_source_allows_is_copied() {
     world.out(&[&["replay", "create"][..], &copy].concat());
     world.out(&["replay", "status", "x", "--follow"]);
     assert!(world.out(&["consume", "again", "--exit-at-end"]) == values);
+}
+
+const MINUTE: i64 = 60_000;
+const HOUR: i64 = 60 * MINUTE;
+
+/// Appends a record with each timestamp to `orders`.
+fn produce_at(world: &World, times: &[i64]) {
+    let line = |time| format!("{}\n", json!({"timestamp": time, "value": "v"}));
+    let lines: String = times.iter().map(line).collect();
+    let produced = world.feed(&["produce", "orders", "--format", "json"], lines.as_bytes());
+    produced.refused(0, &[]);
+}
+
+/// Runs `klamm replay` from `orders` to `again`, with these further words.
+fn replay(world: &World, action: &str, words: &str) -> super::CommandResult {
+    let words = format!("replay {action} orders --to again --create-target --name x {words}");
+    world.run(&Vec::from_iter(words.split_whitespace()))
+}
+
+fn copy_count(world: &World) -> usize {
+    world
+        .out(&["consume", "again", "--exit-at-end"])
+        .lines()
+        .count()
+}
+
+#[test]
+fn a_fast_clock_does_not_end_a_limited_search() {
+    let world = World::start();
+    world.out(&["topic", "create", "orders"]);
+    let start = now().millis() - 3 * HOUR;
+    let much_later = start + 2 * HOUR;
+    produce_at(
+        &world,
+        &[
+            start,
+            start + 30 * MINUTE,
+            start + 1,
+            start + 2,
+            much_later,
+            much_later,
+        ],
+    );
+    let window = format!("--from {start} --until {} --late-by 10m", start + MINUTE);
+    replay(&world, "run", &window).refused(0, &[]);
+    assert_eq!(copy_count(&world), 3);
+    let counted = replay(&world, "run", &format!("{window} --dry-run -o json"));
+    let counted: Value = serde_json::from_str(&counted.out).expect("a row");
+    assert_eq!(counted["to"], 4, "the search is still limited");
 }

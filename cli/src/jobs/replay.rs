@@ -17,6 +17,7 @@ mod progress;
 mod request;
 mod resume;
 mod run;
+mod scope;
 mod selection;
 mod source;
 mod target;
@@ -45,8 +46,8 @@ const EXAMPLES: &str = "Examples:\n  \
     --from 2026-12-18T18:00:00Z --until 2026-12-18T19:00:00Z\n  \
     klamm replay status incident-7 --follow\n  \
     klamm replay export orders --from 2026-12-18T18:00:00Z --file hour.jsonl\n\n\
-    Each copy has the headers klamm.replay (the name), klamm.source (topic:partition:offset) and\n\
-    klamm.count (the copies in its partition so far).";
+    Each copy has the headers klamm.replay (the name), klamm.source (topic:partition:offset),\n\
+    klamm.count (the copies in its partition so far) and klamm.scope (what the replay has selected).";
 
 #[derive(Debug, Subcommand)]
 enum Action {

@@ -1,11 +1,11 @@
-//! Creates topics and adds partitions, and passes on the broker's reason for a refusal.
+//! Creates topics and adds partitions, and passes on the broker's reason for a refusal. Also looks up a topic's id.
 #![expect(unsafe_code, reason = "see the parent module")]
 
 use rdkafka::bindings as native;
 use rdkafka::bindings::rd_kafka_admin_op_t as Operation;
 use rdkafka::types::RDKafkaErrorCode;
 
-use super::{broker_explanation, call, construct, copy_c_string, to_c_string};
+use super::{broker_explanation, call, construct, copy_c_string, failure, refused, to_c_string};
 use crate::cluster::Cluster;
 use crate::error::CliError;
 
@@ -114,6 +114,42 @@ pub(crate) fn grow(cluster: &Cluster, topic: &str, total: usize) -> Result<Vec<A
         let mut count = 0;
         let results = native::rd_kafka_CreatePartitions_result_topics(result, &mut count);
         Ok(answers(results, count))
+    }
+}
+
+/// The id of a topic, in Base64; `None` if the cluster is too old to have ids.
+///
+/// # Errors
+/// The request was refused, or not answered in time.
+pub(crate) fn id(cluster: &Cluster, topic: &str) -> Result<Option<String>, CliError> {
+    const NO_ID: &str = "AAAAAAAAAAAAAAAAAAAAAA";
+    let what = format!("topic {topic}");
+    let name = to_c_string(topic)?;
+    let api = Operation::RD_KAFKA_ADMIN_OP_DESCRIBETOPICS;
+    let event = call(cluster, &what, api, None, |client, options, queue| {
+        let mut names = [name.as_ptr()];
+        // SAFETY: all pointers are valid. librdkafka copies the name, and then the collection, which is ours to destroy.
+        unsafe {
+            let topics = native::rd_kafka_TopicCollection_of_topic_names(names.as_mut_ptr(), 1);
+            native::rd_kafka_DescribeTopics(client, topics, options, queue);
+            native::rd_kafka_TopicCollection_destroy(topics);
+        }
+    })?;
+    let result = event.result(&what, native::rd_kafka_event_DescribeTopics_result)?;
+    // SAFETY: the result is valid, and its array has `count` descriptions, which live as long. Texts are copied.
+    unsafe {
+        let mut count = 0;
+        let descriptions = native::rd_kafka_DescribeTopics_result_topics(result, &mut count);
+        if count == 0 {
+            return Err(refused(&what, "the answer does not describe it"));
+        }
+        let error = native::rd_kafka_TopicDescription_error(*descriptions);
+        if let Some(refusal) = failure(topic.to_owned(), error) {
+            return Err(refusal.of("topic"));
+        }
+        let id = native::rd_kafka_TopicDescription_topic_id(*descriptions);
+        let id = copy_c_string(native::rd_kafka_Uuid_base64str(id));
+        Ok(Some(id).filter(|id| id != NO_ID))
     }
 }
 

@@ -2,12 +2,16 @@
 
 use rdkafka::message::{Header, Headers as _, Message, OwnedHeaders};
 
+use super::scope::Scope;
+
 /// The header that contains the name of the replay.
 const REPLAY: &str = "klamm.replay";
 /// The header that contains topic, partition and offset of the original record.
 const SOURCE: &str = "klamm.source";
 /// The header that counts the replay's copies in the partition, up to this one.
 const COUNT: &str = "klamm.count";
+/// The header that says which records the replay has selected.
+const SCOPE: &str = "klamm.scope";
 
 /// The replay that made a copy, and the original record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +23,8 @@ pub(super) struct Lineage {
     /// The number of copies in the partition, including this one. `None` if this copy or an earlier one was made by
     /// a version that does not count.
     pub(super) count: Option<u64>,
+    /// `None` if the copy was made by a version that does not record it.
+    pub(super) scope: Option<Scope>,
 }
 
 impl Lineage {
@@ -34,16 +40,17 @@ impl Lineage {
         let mut source = last(SOURCE)?.rsplitn(3, ':');
         let offset = source.next()?.parse().ok()?;
         let partition = source.next()?.parse().ok()?;
-        // A copy of a copy has the headers of both replays. A count belongs to the last replay only if it follows
-        // the last source header. Other clients may have appended further headers.
-        let ours = headers
-            .iter()
-            .filter(|header| [SOURCE, COUNT].contains(&header.key));
-        let has_count = ours.last()?.key == COUNT;
+        // A copy of a copy has the headers of both replays. A count or a scope belongs to the last replay only if it
+        // follows the last source header. Other clients may have appended further headers.
+        let own = |name: &str| {
+            let ours = headers
+                .iter()
+                .filter(|header| [SOURCE, name].contains(&header.key));
+            last(name).filter(|_| ours.last().is_some_and(|header| header.key == name))
+        };
         Some(Self {
-            count: last(COUNT)
-                .filter(|_| has_count)
-                .and_then(|text| text.parse().ok()),
+            count: own(COUNT).and_then(|text| text.parse().ok()),
+            scope: own(SCOPE).and_then(Scope::parse),
             replay: last(REPLAY)?.to_owned(),
             topic: source.next()?.to_owned(),
             partition,
@@ -65,8 +72,11 @@ impl Lineage {
         let ours = [(REPLAY, &self.replay), (SOURCE, &source)];
         let count = self.count.map(|count| count.to_string());
         let count = count.as_ref().map(|count| (COUNT, count));
+        let scope = self.scope.as_ref().map(Scope::to_string);
+        let scope = scope.as_ref().map(|scope| (SCOPE, scope));
         ours.into_iter()
             .chain(count)
+            .chain(scope)
             .fold(headers, |headers, (key, value)| {
                 headers.insert(Header {
                     key,
@@ -96,6 +106,7 @@ mod tests {
             partition: 3,
             offset,
             count: (offset == 9).then_some(4),
+            scope: (offset == 9).then(Scope::default),
         };
         assert_eq!(Lineage::of(&message(None)), None);
         let own = OwnedHeaders::new().insert(Header {

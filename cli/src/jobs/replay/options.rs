@@ -15,7 +15,7 @@ pub(super) struct Options {
     /// The topic to copy records to; it needs at least as many partitions as the source
     #[arg(long, value_name = "TOPIC")]
     pub(super) to: String,
-    /// Name of the replay; another replay with the same name continues where the last one ended
+    /// Name of the replay; another replay with the same name and no wider selection continues where the last one ended
     #[arg(long, value_parser = name)]
     pub(super) name: String,
     #[command(flatten)]

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use super::lineage::Lineage;
 use super::options::Options;
+use super::scope::Scope;
 use super::source::{ReadOutcome, Source, Span};
 use crate::clock;
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::config::{self, Resource};
 use crate::error::CliError;
+use crate::output::note;
 
 /// Number of records at the end of a partition that are searched first. If others write there too,
 /// the copies may be further back, so each further search covers ten times as many.
@@ -53,6 +55,28 @@ pub(super) fn last_copies(
         }
     }
     Ok(found)
+}
+
+/// Fails if continuing after a copy could skip records that are in `scope`.
+pub(super) fn check_continuation(last: &Lineage, scope: &Scope) -> Result<(), CliError> {
+    let name = &last.replay;
+    let Some(earlier) = &last.scope else {
+        note(&format!(
+            "an earlier version has begun {name} in partition {}, so it is not checked that it selected the same records",
+            last.partition
+        ));
+        return Ok(());
+    };
+    match earlier.addition_by(scope) {
+        None => Ok(()),
+        Some(difference) => Err(CliError::Refused {
+            what: format!("replay {name}"),
+            why: format!(
+                "the target has copies of a replay with this name and {difference}, so continuing would skip records: \
+                 choose another --name"
+            ),
+        }),
+    }
 }
 
 fn last_copy_in(

@@ -10,6 +10,7 @@ use super::heartbeat;
 use super::options::Options;
 use super::progress::{self, Progress};
 use super::resume;
+use super::scope::Scope;
 use super::source::{ReadPlan, Span, open_transaction_warning};
 use super::target::Target;
 use super::topic_settings::TopicSettings;
@@ -17,6 +18,7 @@ use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
+use crate::native::topics;
 use crate::output::{Column, Printer, note};
 
 /// See the [module](self).
@@ -81,18 +83,31 @@ impl Run {
         let partition_count = Cluster::partitions(cluster.topic(&options.topic)?).len();
         let mut target = Target::open(&connection, options, &settings, partition_count)?;
         // 3. Skip what earlier processes have copied, and copy the rest.
-        let remaining = self.remaining_spans(&mut target, &whole)?;
+        let topic_id = topics::id(&cluster, &options.topic)?;
+        let scope_of = |span: &Span| options.selection.scope(topic_id.clone(), span.partition);
+        let scopes = Vec::from_iter(whole.iter().map(scope_of));
+        let remaining = self.remaining_spans(&mut target, &whole, &scopes)?;
         let progress = match self.led {
             true => Progress::for_broker(&whole, &remaining, &target),
             false => Progress::with_bar(&whole, &remaining),
         };
-        let delivered = self.copy(&cluster, &target, &remaining, progress, &interrupt)?;
+        let delivered = self.copy(&cluster, &target, &remaining, &scopes, progress, &interrupt)?;
         self.report(&target, delivered, warning)
     }
 
-    /// The part of `whole` that earlier processes with the same name have not copied.
-    fn remaining_spans(&self, target: &mut Target, whole: &[Span]) -> Result<Vec<Span>, CliError> {
+    /// The part of `whole` that earlier processes with the same name have not copied. Each span has a scope.
+    fn remaining_spans(
+        &self,
+        target: &mut Target,
+        whole: &[Span],
+        scopes: &[Scope],
+    ) -> Result<Vec<Span>, CliError> {
         let last_copies = resume::last_copies(&target.cluster, &self.options, whole)?;
+        for (span, scope) in whole.iter().zip(scopes) {
+            if let Some(last) = last_copies.get(&span.partition) {
+                resume::check_continuation(last, scope)?;
+            }
+        }
         target.continue_after(&last_copies);
         if !last_copies.is_empty() {
             let name = &self.options.name;
@@ -144,12 +159,13 @@ impl Run {
         cluster: &Cluster,
         target: &Target,
         spans: &[Span],
+        scopes: &[Scope],
         progress: Progress<'_>,
         interrupt: &Interrupt,
     ) -> Result<u64, CliError> {
         let read_plan = self.read_plan(cluster, spans);
-        let copied = read_plan.for_each_record(progress, interrupt, |_, message| {
-            target.send(&self.options, message, interrupt)
+        let copied = read_plan.for_each_record(progress, interrupt, |index, message| {
+            target.send(&self.options, &scopes[index], message, interrupt)
         });
         // Wait for the copies in flight even if reading has failed, so that the next run finds all of them.
         let delivered = target.finish()?;

@@ -1,5 +1,6 @@
 //! Selects the records to replay.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use clap::Args;
@@ -7,6 +8,7 @@ use klamm_view::time;
 use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 use regex::bytes::Regex;
 
+use super::scope::Scope;
 use super::source::Span;
 use super::topic_settings::TopicSettings;
 use crate::clock;
@@ -71,6 +73,11 @@ impl FromStr for PartitionOffset {
     }
 }
 
+fn offset_in(points: &[PartitionOffset], partition: i32) -> Option<i64> {
+    let found = points.iter().find(|point| point.partition == partition);
+    found.map(|point| point.offset)
+}
+
 /// A condition: the record has this header, with a value that matches.
 #[derive(Clone, Debug)]
 struct HeaderFilter {
@@ -122,6 +129,32 @@ impl Selection {
         options.collect()
     }
 
+    /// The selection in one partition.
+    pub(super) fn scope(&self, topic_id: Option<String>, partition: i32) -> Scope {
+        Scope {
+            topic_id,
+            from: self.from,
+            until: self.until,
+            from_offset: offset_in(&self.from_offset, partition),
+            filters: self.checksum_of_filters(),
+        }
+    }
+
+    /// `None` if there are no filters. The order of the headers does not matter.
+    fn checksum_of_filters(&self) -> Option<u32> {
+        if self.key.is_none() && self.value.is_none() && self.headers.is_empty() {
+            return None;
+        }
+        let headers = self.headers.iter();
+        let headers = headers.map(|header| [header.name.as_str(), header.value.as_str()]);
+        let filters = serde_json::json!([
+            self.key.as_ref().map(Regex::as_str),
+            self.value.as_ref().map(Regex::as_str),
+            BTreeSet::from_iter(headers),
+        ]);
+        Some(crc32fast::hash(filters.to_string().as_bytes()))
+    }
+
     /// The selected partitions.
     pub(super) fn partitions(&self, cluster: &Cluster, topic: &str) -> Result<Vec<i32>, CliError> {
         let existing = Cluster::partitions(cluster.topic(topic)?);
@@ -157,14 +190,10 @@ impl Selection {
             None => cluster.offsets(&named, BEGIN)?,
         };
         let ends = cluster.offsets(&named, self.end_of_search(settings).unwrap_or(END))?;
-        let offset = |list: &[PartitionOffset], partition| {
-            let found = list.iter().find(|point| point.partition == partition);
-            found.map(|point| point.offset)
-        };
         let found = partitions.iter().zip(starts.into_iter().zip(ends));
         let spans = found.map(|(&partition, (from, to))| {
-            let begin = offset(&self.from_offset, partition).unwrap_or(from);
-            let end = offset(&self.until_offset, partition).unwrap_or(to);
+            let begin = offset_in(&self.from_offset, partition).unwrap_or(from);
+            let end = offset_in(&self.until_offset, partition).unwrap_or(to);
             Span {
                 partition,
                 from: from.max(begin),

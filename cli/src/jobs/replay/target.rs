@@ -19,6 +19,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _,
 use super::lineage::Lineage;
 use super::options::Options;
 use super::run::size;
+use super::scope::Scope;
 use super::topic_settings::TopicSettings;
 use crate::cluster::{self, Cluster};
 use crate::connection::Connection;
@@ -135,6 +136,7 @@ impl Target {
     pub(super) fn send(
         &self,
         options: &Options,
+        scope: &Scope,
         message: &BorrowedMessage<'_>,
         interrupt: &Interrupt,
     ) -> Result<(), CliError> {
@@ -144,6 +146,7 @@ impl Target {
             partition: message.partition(),
             offset: message.offset(),
             count: self.count_next_copy(message.partition()),
+            scope: Some(scope.clone()),
         };
         let mut copy: BaseRecord<'_, [u8], [u8]> =
             BaseRecord::to(&options.to).partition(message.partition());

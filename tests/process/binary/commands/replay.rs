@@ -441,3 +441,26 @@ fn a_fast_clock_does_not_end_a_limited_search() {
     let counted: Value = serde_json::from_str(&counted.out).expect("a row");
     assert_eq!(counted["to"], 4, "the search is still limited");
 }
+
+#[test]
+fn a_used_name_is_refused_if_continuing_would_skip_records() {
+    let world = World::start();
+    world.out(&["topic", "create", "orders"]);
+    let start = now().millis() - 10 * HOUR;
+    produce_at(&world, &[start, start + HOUR, start + 2 * HOUR]);
+    let last_hour = format!("--from {}", start + 2 * HOUR);
+    replay(&world, "run", &last_hour).refused(0, &[]);
+    let all_hours = format!("--from {start}");
+    replay(&world, "run", &all_hours).refused(1, &["a later --from", "another --name"]);
+    replay(&world, "create", &all_hours).refused(0, &[]);
+    let followed = world.run(&["replay", "status", "x", "--follow"]);
+    followed.refused(1, &["a later --from"]);
+
+    produce_at(&world, &[start + 3 * HOUR]);
+    replay(&world, "run", &last_hour).refused(0, &[]);
+    assert_eq!(copy_count(&world), 2);
+    world.out(&["topic", "delete", "orders"]);
+    world.out(&["topic", "create", "orders"]);
+    produce_at(&world, &[start + 4 * HOUR]);
+    replay(&world, "run", &last_hour).refused(1, &["another topic with the same name"]);
+}

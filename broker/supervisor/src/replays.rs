@@ -219,8 +219,12 @@ async fn run_to_end(
         }
         match outcome {
             ProcessResult::Done => {
-                let sentence = process.reported.borrow().as_ref().and_then(result::write);
-                return (ReplayState::Done, sentence.unwrap_or_default());
+                let last = process.reported.borrow().clone().unwrap_or_default();
+                let state = match last.is_incomplete {
+                    true => ReplayState::Failed,
+                    false => ReplayState::Done,
+                };
+                return (state, result::write(&last).unwrap_or_default());
             }
             ProcessResult::Refused(reason) if refusals == REFUSALS_MAX => {
                 return (ReplayState::Failed, reason);

@@ -9,6 +9,7 @@
 //! Either this process copies the records ([`run`]), or the brokers start one that does ([`jobs`]).
 
 mod export;
+mod gaps;
 mod heartbeat;
 mod jobs;
 mod lineage;

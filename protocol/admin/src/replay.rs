@@ -37,6 +37,9 @@ pub struct ReplayProgress {
     pub position: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<u64>,
+    /// Whether selected records may be missing, as `trouble` explains. Only in the last line.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_incomplete: bool,
     /// Only in the last line, where it is null if all went well.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     pub trouble: Option<Option<String>>,

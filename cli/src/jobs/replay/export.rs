@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::gaps::Gaps;
 use super::progress::Progress;
 use super::selection::Selection;
 use super::source::{ReadPlan, open_transaction_warning};
@@ -41,6 +42,7 @@ impl Export {
             .selection
             .spans(&cluster, &self.topic, &settings, &partitions)?;
         open_transaction_warning(&self.connection, &self.topic, &spans).inspect(|text| note(text));
+        let mut gaps = Gaps::at_start(&cluster, &self.topic, &settings, &self.selection, &spans)?;
         let interrupt = Interrupt::catch()?;
         let mut printer = match &self.file {
             Some(path) => Printer::to(files::create(path)?),
@@ -54,15 +56,16 @@ impl Export {
             skips_copies: false,
         };
         let progress = Progress::with_bar(&spans, &spans);
-        read_plan.for_each_record(progress, &interrupt, |_, message| {
+        let overtaken = read_plan.for_each_record(progress, &interrupt, |_, message| {
             printer.raw(&record::json_line(message))
         })?;
+        gaps.merge(overtaken);
         printer.flush()?;
         match interrupt.is_requested() {
             true => Err(CliError::Interrupted(
                 "not all records were written".to_owned(),
             )),
-            false => Ok(()),
+            false => gaps.check(&self.topic),
         }
     }
 }

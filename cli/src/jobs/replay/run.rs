@@ -1,12 +1,16 @@
 //! `klamm replay run`: copies records in this process.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use klamm_admin_api::to_json;
 use klamm_model::wording::{counted, counted_were};
 use rdkafka::message::BorrowedMessage;
 use serde_json::json;
 
+use super::gaps::{Gaps, log_starts};
 use super::heartbeat;
+use super::lineage::Lineage;
 use super::options::Options;
 use super::progress::{self, Progress};
 use super::resume;
@@ -49,6 +53,12 @@ const COLUMNS: &[Column] = &[
     ("BYTES", "bytes"),
 ];
 
+/// The result of this process.
+struct RunResult {
+    delivered: u64,
+    gaps: Gaps,
+}
+
 impl Run {
     pub(super) fn run(self) -> Result<(), CliError> {
         let options = &self.options;
@@ -69,9 +79,17 @@ impl Run {
             .spans(&cluster, &options.topic, &settings, &partitions)?;
         let warning =
             open_transaction_warning(&source, &options.topic, &whole).inspect(|text| note(text));
+        let mut gaps = Gaps::at_start(
+            &cluster,
+            &options.topic,
+            &settings,
+            &options.selection,
+            &whole,
+        )?;
         let interrupt = Interrupt::catch()?;
         if self.dry_run {
-            return self.count(&cluster, &whole, &interrupt);
+            gaps.merge(self.count(&cluster, &whole, &interrupt)?);
+            return gaps.check(&options.topic);
         }
         let connection = match &options.target_bootstrap {
             None => source.with_overrides(None, &self.target_property),
@@ -86,29 +104,58 @@ impl Run {
         let topic_id = topics::id(&cluster, &options.topic)?;
         let scope_of = |span: &Span| options.selection.scope(topic_id.clone(), span.partition);
         let scopes = Vec::from_iter(whole.iter().map(scope_of));
-        let remaining = self.remaining_spans(&mut target, &whole, &scopes)?;
+        let last_copies = resume::last_copies(&target.cluster, options, &whole)?;
+        let remaining = self.remaining_spans(&last_copies, &whole, &scopes)?;
+        gaps.merge(self.gaps_after(&cluster, &last_copies, &whole)?);
+        target.continue_after(&last_copies);
         let progress = match self.led {
             true => Progress::for_broker(&whole, &remaining, &target),
             false => Progress::with_bar(&whole, &remaining),
         };
-        let delivered = self.copy(&cluster, &target, &remaining, &scopes, progress, &interrupt)?;
-        self.report(&target, delivered, warning)
+        let copied = self.copy(&cluster, &target, &remaining, &scopes, progress, &interrupt)?;
+        gaps.merge(copied.gaps);
+        self.report(&target, copied.delivered, warning, &gaps)
+    }
+
+    /// Finds the partitions whose next records were deleted while the replay was interrupted.
+    fn gaps_after(
+        &self,
+        cluster: &Cluster,
+        last_copies: &BTreeMap<i32, Lineage>,
+        whole: &[Span],
+    ) -> Result<Gaps, CliError> {
+        let selection = &self.options.selection;
+        let mut gaps = Gaps::default();
+        for (span, log_start) in whole
+            .iter()
+            .zip(log_starts(cluster, &self.options.topic, whole)?)
+        {
+            let Some(last) = last_copies.get(&span.partition) else {
+                continue;
+            };
+            let next = last.offset + 1;
+            // With a later start, the records before it are not selected.
+            let has_later_start =
+                span.from > log_start || selection.first_offset(span.partition) >= Some(log_start);
+            if next < log_start && !has_later_start && selection.may_reach(span.partition, next) {
+                gaps.note(span.partition, log_start);
+            }
+        }
+        Ok(gaps)
     }
 
     /// The part of `whole` that earlier processes with the same name have not copied. Each span has a scope.
     fn remaining_spans(
         &self,
-        target: &mut Target,
+        last_copies: &BTreeMap<i32, Lineage>,
         whole: &[Span],
         scopes: &[Scope],
     ) -> Result<Vec<Span>, CliError> {
-        let last_copies = resume::last_copies(&target.cluster, &self.options, whole)?;
         for (span, scope) in whole.iter().zip(scopes) {
             if let Some(last) = last_copies.get(&span.partition) {
                 resume::check_continuation(last, scope)?;
             }
         }
-        target.continue_after(&last_copies);
         if !last_copies.is_empty() {
             let name = &self.options.name;
             note(&format!("continuing {name} where it was interrupted"));
@@ -131,16 +178,19 @@ impl Run {
         cluster: &Cluster,
         spans: &[Span],
         interrupt: &Interrupt,
-    ) -> Result<(), CliError> {
+    ) -> Result<Gaps, CliError> {
         let mut counts = vec![(0_u64, 0_u64); spans.len()];
         let progress = Progress::with_bar(spans, spans);
-        self.read_plan(cluster, spans)
-            .for_each_record(progress, interrupt, |index, message| {
+        let gaps = self.read_plan(cluster, spans).for_each_record(
+            progress,
+            interrupt,
+            |index, message| {
                 let (records, bytes) = &mut counts[index];
                 *records += 1;
                 *bytes += size(message);
                 Ok(())
-            })?;
+            },
+        )?;
         let rows = spans.iter().zip(counts).map(|(span, (records, bytes))| {
             json!({
                 "partition": span.partition,
@@ -151,7 +201,12 @@ impl Run {
             })
         });
         let rows: Vec<_> = rows.collect();
-        Printer::new(self.connection.output).rows(COLUMNS, &rows, "the topic has no such partition")
+        Printer::new(self.connection.output).rows(
+            COLUMNS,
+            &rows,
+            "the topic has no such partition",
+        )?;
+        Ok(gaps)
     }
 
     fn copy(
@@ -162,14 +217,14 @@ impl Run {
         scopes: &[Scope],
         progress: Progress<'_>,
         interrupt: &Interrupt,
-    ) -> Result<u64, CliError> {
+    ) -> Result<RunResult, CliError> {
         let read_plan = self.read_plan(cluster, spans);
         let copied = read_plan.for_each_record(progress, interrupt, |index, message| {
             target.send(&self.options, &scopes[index], message, interrupt)
         });
         // Wait for the copies in flight even if reading has failed, so that the next run finds all of them.
         let delivered = target.finish()?;
-        copied?;
+        let gaps = copied?;
         if interrupt.is_requested() {
             let time_arguments = self.options.selection.time_arguments();
             let time_arguments = if time_arguments.is_empty() {
@@ -182,7 +237,7 @@ impl Run {
                 counted_were(delivered, "record")
             )));
         }
-        Ok(delivered)
+        Ok(RunResult { delivered, gaps })
     }
 
     /// Prints the result. `delivered` counts only the copies that this process has made.
@@ -191,6 +246,7 @@ impl Run {
         target: &Target,
         delivered: u64,
         warning: Option<String>,
+        gaps: &Gaps,
     ) -> Result<(), CliError> {
         let Options {
             name, topic, to, ..
@@ -198,7 +254,10 @@ impl Run {
         let mut printer = Printer::new(self.connection.output);
         let mut overall = target.copy_count();
         if self.led {
-            overall.trouble = Some(warning);
+            // With an exit code, the broker would try again, and the next process could not see all gaps.
+            let missing = gaps.describe(topic);
+            overall.is_incomplete = missing.is_some();
+            overall.trouble = Some(missing.or(warning));
             return printer.say(&to_json(&overall), "");
         }
         let mut sentence = format!("{} of {topic} copied to {to}", counted(delivered, "record"));
@@ -208,7 +267,8 @@ impl Run {
             sentence += &format!("; {total} with those of earlier runs");
         }
         let object = json!({"name": name, "topic": topic, "to": to, "copied": delivered});
-        printer.say(&object, &sentence)
+        printer.say(&object, &sentence)?;
+        gaps.check(topic)
     }
 
     fn read_plan<'a>(&'a self, cluster: &'a Cluster, spans: &'a [Span]) -> ReadPlan<'a> {

@@ -135,9 +135,19 @@ impl Selection {
             topic_id,
             from: self.from,
             until: self.until,
-            from_offset: offset_in(&self.from_offset, partition),
+            from_offset: self.first_offset(partition),
             filters: self.checksum_of_filters(),
         }
+    }
+
+    /// `--from-offset` for a partition.
+    pub(super) fn first_offset(&self, partition: i32) -> Option<i64> {
+        offset_in(&self.from_offset, partition)
+    }
+
+    /// Whether `--until-offset` allows a record at this offset.
+    pub(super) fn may_reach(&self, partition: i32, offset: i64) -> bool {
+        offset_in(&self.until_offset, partition).is_none_or(|end| offset < end)
     }
 
     /// `None` if there are no filters. The order of the headers does not matter.
@@ -192,7 +202,7 @@ impl Selection {
         let ends = cluster.offsets(&named, self.end_of_search(settings).unwrap_or(END))?;
         let found = partitions.iter().zip(starts.into_iter().zip(ends));
         let spans = found.map(|(&partition, (from, to))| {
-            let begin = offset_in(&self.from_offset, partition).unwrap_or(from);
+            let begin = self.first_offset(partition).unwrap_or(from);
             let end = offset_in(&self.until_offset, partition).unwrap_or(to);
             Span {
                 partition,

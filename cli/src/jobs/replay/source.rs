@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
-use rdkafka::error::KafkaError;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{BorrowedMessage, Message as _};
 use rdkafka::{Offset, TopicPartitionList};
 
+use super::gaps::{Gaps, log_starts};
 use super::lineage::Lineage;
 use super::progress::Progress;
 use super::selection::Selection;
-use crate::cluster::{self, Cluster, ErrorRecorder};
+use crate::cluster::{self, Cluster, END, ErrorRecorder};
 use crate::connection::Connection;
 use crate::consume::is_permanent;
 use crate::error::CliError;
@@ -66,13 +67,14 @@ pub(super) struct ReadPlan<'a> {
 }
 
 impl ReadPlan<'_> {
-    /// Calls `handle` for each selected record, with the index of its partition in `spans`.
+    /// Calls `handle` for each selected record, with the index of its partition in `spans`. Returns the partitions
+    /// in which retention was faster.
     pub(super) fn for_each_record(
         &self,
         mut progress: Progress<'_>,
         interrupt: &Interrupt,
         mut handle: impl FnMut(usize, &BorrowedMessage<'_>) -> Result<(), CliError>,
-    ) -> Result<(), CliError> {
+    ) -> Result<Gaps, CliError> {
         let mut source = Source::open(self.cluster, self.topic, self.spans)?;
         while !interrupt.is_requested() {
             match source.next()? {
@@ -88,7 +90,7 @@ impl ReadPlan<'_> {
             progress.update(source.passed())?;
         }
         progress.finish();
-        Ok(())
+        Ok(source.gaps)
     }
 }
 
@@ -100,6 +102,10 @@ pub(super) struct Source<'a> {
     spans: &'a [Span],
     /// The partitions that are not read to the end yet.
     unfinished: BTreeMap<i32, Cursor>,
+    /// The records that were deleted before they could be read.
+    gaps: Gaps,
+    /// Whether the client has stopped reading a partition, because it lacks the next offset.
+    is_out_of_range: bool,
 }
 
 /// The read position in one partition.
@@ -129,8 +135,8 @@ impl<'a> Source<'a> {
         // A follower may report its end before it has all records of the span.
         config.remove("client.rack");
         config.set("enable.auto.commit", "false");
-        // Continue with the oldest record if retention has deleted the next one.
-        config.set("auto.offset.reset", "earliest");
+        // The client must not skip deleted records by itself, because they have to be reported.
+        config.set("auto.offset.reset", "error");
         // librdkafka requires a group id even of a consumer that joins no group.
         config.set("group.id", "klamm-replay");
         let consumer: BaseConsumer<ErrorRecorder> = cluster::client(&config)?;
@@ -147,22 +153,62 @@ impl<'a> Source<'a> {
                 (span.partition, cursor)
             })
             .collect();
-        let mut begin_at = TopicPartitionList::new();
-        let failed = |error: KafkaError| cluster.failed(format!("topic {topic}"), &error);
-        for (partition, cursor) in &unfinished {
-            let from = Offset::Offset(cursor.next_offset);
-            begin_at
-                .add_partition_offset(topic, *partition, from)
-                .map_err(failed)?;
-        }
-        consumer.assign(&begin_at).map_err(failed)?;
-        Ok(Self {
+        let source = Self {
             cluster,
             topic: topic.to_owned(),
             consumer,
             spans,
             unfinished,
-        })
+            gaps: Gaps::default(),
+            is_out_of_range: false,
+        };
+        source.assign()?;
+        Ok(source)
+    }
+
+    /// Lets the client read from the cursors on.
+    fn assign(&self) -> Result<(), CliError> {
+        let mut begin_at = TopicPartitionList::new();
+        let topic = &self.topic;
+        let failed = |error: KafkaError| self.cluster.failed(format!("topic {topic}"), &error);
+        for (partition, cursor) in &self.unfinished {
+            let from = Offset::Offset(cursor.next_offset);
+            begin_at
+                .add_partition_offset(topic, *partition, from)
+                .map_err(failed)?;
+        }
+        self.consumer.assign(&begin_at).map_err(failed)
+    }
+
+    /// Continues after an offset was out of range. The error does not say in which partition.
+    fn skip_deleted(&mut self) -> Result<(), CliError> {
+        let log_starts = log_starts(self.cluster, &self.topic, self.spans)?;
+        let partitions = self
+            .spans
+            .iter()
+            .map(|span| (self.topic.clone(), span.partition));
+        let log_ends = self.cluster.offsets(&Vec::from_iter(partitions), END)?;
+        for (partition, cursor) in &mut self.unfinished {
+            let log_start = log_starts[cursor.span_index];
+            if cursor.next_offset < log_start {
+                self.gaps.note(*partition, log_start);
+                cursor.next_offset = log_start;
+            }
+            // Waiting for the offset would end with other records, or never.
+            if cursor.next_offset > log_ends[cursor.span_index] {
+                return Err(CliError::Refused {
+                    what: format!("{}-{partition}", self.topic),
+                    why: format!(
+                        "it no longer has offset {}: it was truncated or created again",
+                        cursor.next_offset
+                    ),
+                });
+            }
+        }
+        let spans = self.spans;
+        self.unfinished
+            .retain(|_, cursor| cursor.next_offset < spans[cursor.span_index].to);
+        self.assign()
     }
 
     /// The number of offsets that have been passed.
@@ -183,11 +229,19 @@ impl<'a> Source<'a> {
         if self.unfinished.is_empty() {
             return Ok(ReadOutcome::End);
         }
+        if std::mem::take(&mut self.is_out_of_range) {
+            self.skip_deleted()?;
+            return Ok(ReadOutcome::Nothing);
+        }
         let message = match self.consumer.poll(INTERRUPT_CHECK_INTERVAL) {
             None => return Ok(ReadOutcome::Nothing),
             Some(Err(KafkaError::PartitionEOF(partition))) => {
                 // The last offsets of a partition may have no records, so the end is reached here.
                 self.unfinished.remove(&partition);
+                return Ok(ReadOutcome::Nothing);
+            }
+            Some(Err(KafkaError::MessageConsumption(RDKafkaErrorCode::AutoOffsetReset))) => {
+                self.is_out_of_range = true;
                 return Ok(ReadOutcome::Nothing);
             }
             Some(Err(error)) if is_permanent(&error) => {
@@ -200,7 +254,7 @@ impl<'a> Source<'a> {
         let Some(cursor) = self.unfinished.get_mut(&message.partition()) else {
             return Ok(ReadOutcome::Nothing);
         };
-        // After `auto.offset.reset` has moved the client to the oldest record, it may return records twice.
+        // After a new assignment, the client may still return records of the old one.
         if message.offset() < cursor.next_offset {
             return Ok(ReadOutcome::Nothing);
         }
@@ -225,7 +279,7 @@ mod tests {
     use crate::mock::{Mock, NO_ERROR, OUT_OF_RANGE, TOPIC};
 
     #[test]
-    fn each_record_is_read_once_although_retention_overtakes_the_client() {
+    fn each_record_is_read_once_although_an_offset_is_out_of_range_for_a_moment() {
         let mock = Mock::start();
         mock.fill(3);
         let cluster = mock.connect();
@@ -234,7 +288,7 @@ mod tests {
             from: 0,
             to: 6,
         }];
-        // The first batch is read. Then the client starts again at the oldest record.
+        // The first batch is read. Then the client stops, and is assigned again.
         mock.0.request_errors(Fetch, &[NO_ERROR, OUT_OF_RANGE]);
         let mut source = Source::open(&cluster, TOPIC, &spans).expect("it opens");
         let mut read = Vec::new();

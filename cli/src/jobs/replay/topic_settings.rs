@@ -52,6 +52,12 @@ impl TopicSettings {
         (lead_ms < i64::MAX).then_some(lead_ms)
     }
 
+    /// Whether records are known to expire only by age, and not before this one.
+    pub(super) fn keeps_all_for(&self, age_ms: u64) -> bool {
+        let has_size_limit = self.limit("retention.bytes").is_some();
+        !has_size_limit && self.retention_ms().is_some_and(|kept_ms| age_ms <= kept_ms)
+    }
+
     /// The age at which records are deleted; `None` if they are not, or that is unknown.
     pub(super) fn retention_ms(&self) -> Option<u64> {
         let deletes = self.text("cleanup.policy")?.contains("delete");

@@ -464,3 +464,77 @@ fn a_used_name_is_refused_if_continuing_would_skip_records() {
     produce_at(&world, &[start + 4 * HOUR]);
     replay(&world, "run", &last_hour).refused(1, &["another topic with the same name"]);
 }
+
+#[test]
+fn a_window_that_has_partly_expired_is_copied_but_does_not_succeed() {
+    const MISSING: &str = "expired or deleted in orders-0 before offset 2";
+    let world = World::start();
+    world.out(&["topic", "create", "orders", "-c", "retention.ms=-1"]);
+    let start = now().millis() - 10 * HOUR;
+    produce_at(
+        &world,
+        &[start, start + HOUR, start + 2 * HOUR, start + 3 * HOUR],
+    );
+    assert_eq!(world.broker.client().delete_records("orders", 2), (0, 2));
+
+    let export = |words: &str| {
+        let words = format!("replay export orders {words}");
+        world.run(&Vec::from_iter(words.split_whitespace()))
+    };
+    export("").refused(0, &[]);
+    export("--from-offset 0:2").refused(0, &[]);
+    export("--from-offset 0:1").refused(4, &[MISSING]);
+    export(&format!("--from {}", start + 3 * HOUR)).refused(0, &[]);
+    let first_hour = format!("--from {start} --until {}", start + HOUR);
+    export(&first_hour).refused(4, &[MISSING]);
+    replay(&world, "run", &format!("{first_hour} --dry-run")).refused(4, &[MISSING]);
+
+    replay(&world, "run", &format!("--from {start}")).refused(4, &[MISSING]);
+    assert_eq!(copy_count(&world), 2);
+    replay(&world, "create", &format!("--from {start}")).refused(0, &[]);
+    let followed = world.run(&["replay", "status", "x", "--follow"]);
+    followed.refused(1, &["2 records copied", MISSING]);
+
+    // Retention keeps a week, so a quiet partition had no record in the time before its first.
+    world.out(&["config", "unset", "topic", "orders", "retention.ms"]);
+    export(&format!("--from {}", start + 90 * MINUTE)).refused(0, &[]);
+}
+
+#[test]
+fn records_that_are_deleted_while_a_replay_is_interrupted_are_reported() {
+    let world = World::start();
+    world.out(&["topic", "create", "orders"]);
+    let time = now().millis();
+    produce_at(&world, &[time]);
+    replay(&world, "run", "").refused(0, &[]);
+    produce_at(&world, &[time, time]);
+    assert_eq!(world.broker.client().delete_records("orders", 2), (0, 2));
+    replay(&world, "run", "").refused(4, &["orders-0 before offset 2"]);
+    assert_eq!(copy_count(&world), 2);
+}
+
+#[test]
+fn records_that_are_deleted_ahead_of_a_running_replay_are_reported() {
+    const COUNT: i64 = 200;
+    let world = World::start();
+    world.out(&["topic", "create", "orders", "again"]);
+    let mut client = world.broker.client();
+    for _ in 0..COUNT {
+        let produced = client.produce("orders", &crate::requests::batch(&[&[b'x'; 2000]]));
+        produced.expect("it is accepted");
+    }
+    // The client fetches one record ahead, and the rate would need 40 s for all.
+    let slowly = "--rate 5 -X queued.min.messages=1 -X max.partition.fetch.bytes=1000";
+    let words = format!("replay run orders --to again --name x {slowly}");
+    let mut command = super::limited();
+    command
+        .args(words.split(' '))
+        .env("KLAMM_BOOTSTRAP", world.bootstrap());
+    std::thread::scope(|scope| {
+        let running = scope.spawn(|| super::did(&mut command));
+        wait_for_copies(&world, 1);
+        assert_eq!(client.delete_records("orders", COUNT - 1), (0, COUNT - 1));
+        let result = running.join().expect("it does not panic");
+        result.refused(4, &["orders-0 before offset 199"]);
+    });
+}

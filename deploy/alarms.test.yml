@@ -390,6 +390,47 @@ tests:
         exp_samples:
           - {labels: '{alertname="KlammDiskNearlyFull", cluster="a"}', value: 1}
 
+  - name: an archive that cannot be opened, or a partition that keeps failing
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="a", instance="b1"}'
+        values: 1x120
+      - series: 'klamm_archive_unusable{job="klamm", cluster="a", instance="b1"}'
+        values: 1x11 0x30
+      - series: 'klamm_archive_failing_partitions{job="klamm", cluster="a", instance="b2"}'
+        values: 0x19 2x20
+    promql_expr_test:
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 10m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammArchiveFailing", cluster="a"}', value: 1}
+      - eval_time: 29m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 30m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammArchiveFailing", cluster="a"}', value: 1}
+
+  - name: records may be late for the archive by 15 minutes
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="a", instance="b1"}'
+        values: 1x120
+      - series: 'klamm_archive_overdue_seconds{job="klamm", cluster="a", instance="b1"}'
+        values: 0+60x20
+    promql_expr_test:
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 16m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammArchiveIsLate", cluster="a"}', value: 1}
+
   - name: a move may wait for 15 minutes
     interval: 1m
     input_series:

@@ -130,6 +130,10 @@ Resources:
                   regex: "\
                     klamm_acknowledged_losses_total|\
                     klamm_appended_bytes_total|\
+                    klamm_archive_failing_partitions|\
+                    klamm_archive_freshness_seconds|\
+                    klamm_archive_overdue_seconds|\
+                    klamm_archive_unusable|\
                     klamm_certificates_to_renew|\
                     klamm_controller|\
                     klamm_fetched_bytes_total|\
@@ -162,6 +166,7 @@ Resources:
                     klamm_relay_fallbacks_total|\
                     klamm_relay_requests_total|\
                     klamm_relay_suspended|\
+                    klamm_table_freshness_seconds|\
                     klamm_unclean_elections_total|\
                     klamm_under_replicated_partitions|\
                     klamm_version_pending_seconds"
@@ -608,6 +613,60 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  ArchiveFailing:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-ArchiveFailing
+      AlarmDescription: >-
+        ticket: The archive or a table has been failing for 10 minutes. `klamm archive status` and `klamm cluster status`
+        give the reason.
+      Metrics:
+        - Id: result
+          Expression: FILL(unusable, 0) + FILL(failing, 0)
+        - Id: unusable
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_archive_unusable
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Maximum
+            Period: 60
+        - Id: failing
+          ReturnData: false
+          MetricStat:
+            Metric:
+              Namespace: Klamm
+              MetricName: klamm_archive_failing_partitions
+              Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+            Stat: Maximum
+            Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 10
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  ArchiveIsLate:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-ArchiveIsLate
+      AlarmDescription: >-
+        ticket: Records should have reached the archive or a table more than 15 minutes ago. Run `klamm archive status`,
+        and look for open transactions.
+      Namespace: Klamm
+      MetricName: klamm_archive_overdue_seconds
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 900
+      EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
   MoveStuck:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -942,6 +1001,8 @@ Resources:
               "${PartitionsOffline.Arn}",
               "${DiskFillsUp.Arn}",
               "${DiskNearlyFull.Arn}",
+              "${ArchiveFailing.Arn}",
+              "${ArchiveIsLate.Arn}",
               "${MoveStuck.Arn}",
               "${GroupFallsBehind.Arn}",
               "${PushIsLate.Arn}",
@@ -987,6 +1048,11 @@ Resources:
             {"type": "metric", "width": 8, "height": 6, "properties": {
               "title": "Moves of replicas", "region": "${AWS::Region}", "period": 60, "metrics": [
                 ["Klamm", "klamm_moves", "ClusterName", "${ClusterName}", {"stat": "Sum", "label": "running or waiting"}]
+            ]}},
+            {"type": "metric", "width": 8, "height": 6, "properties": {
+              "title": "Longest wait of a record, in seconds", "region": "${AWS::Region}", "period": 60, "metrics": [
+                ["Klamm", "klamm_archive_freshness_seconds", "ClusterName", "${ClusterName}", {"stat": "Maximum", "label": "for the archive"}],
+                ["Klamm", "klamm_table_freshness_seconds", "ClusterName", "${ClusterName}", {"stat": "Maximum", "label": "for a table"}]
             ]}},
             {"type": "metric", "width": 8, "height": 6, "properties": {
               "title": "Relay, per minute", "region": "${AWS::Region}", "period": 60, "metrics": [

@@ -127,6 +127,25 @@ groups:
           summary: "{{ $labels.dir }} on {{ $labels.instance }} has less than 10 % free"
           action: Add disk space or a broker, or reduce retention. At 5 %, other brokers take over.
 
+      # The archive is the backup. Records are safe on the disks meanwhile, and KlammDiskFillsUp pages before they are full.
+      - alert: KlammArchiveFailing
+        expr: |
+          max by (cluster) (klamm_archive_unusable) > 0
+          or max by (cluster) (klamm_archive_failing_partitions) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The archive or a table has been failing for 10 minutes
+          action: Run `klamm archive status` and `klamm cluster status`, which give the reason.
+
+      # Nothing fails if a request hangs, the store is too slow, or a transaction stays open. That may last 15 minutes.
+      - alert: KlammArchiveIsLate
+        expr: max by (cluster) (klamm_archive_overdue_seconds) > 900
+        labels: {severity: ticket}
+        annotations:
+          summary: Records should have reached the archive or a table more than 15 minutes ago
+          action: Run `klamm archive status`, and look for open transactions.
+
       - alert: KlammMoveStuck
         expr: max by (cluster) (klamm_move_stuck_seconds) > 900
         labels: {severity: ticket}

@@ -48,9 +48,6 @@ pub fn start_due_tasks(archiver: &Rc<Archiver>) {
             continue;
         }
         archiver.open_when_needed();
-        let Some(archive) = archiver.opened() else {
-            return;
-        };
         // Every task changes the archive or a catalogue.
         if archiver.shard.config().archive.is_drill() {
             return;
@@ -60,10 +57,14 @@ pub fn start_due_tasks(archiver: &Rc<Archiver>) {
             continue;
         }
         let partition = archiver.partition(&partition);
+        // Records also wait while the archive cannot be opened.
+        note_waiting(&partition, now);
+        let Some(archive) = archiver.opened() else {
+            continue;
+        };
         table::start_when_due(archiver, &archive, &partition);
         table::maintenance::start_when_due(archiver, &archive, &partition);
         compaction::start_when_due(archiver, &archive, &partition);
-        note_waiting(&partition, now);
         note_end(archiver, &partition);
         if !is_idle(archiver, &partition) {
             start_task(archiver, &archive, &partition, log_task, archive_log);

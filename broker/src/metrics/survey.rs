@@ -106,6 +106,7 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
         certificates_to_renew: alarms.count() as u64,
         certificates,
         cluster: ClusterSurvey::take(broker).await,
+        archive: ArchiveSurvey::of(&broker.archiver),
         ..Survey::default()
     };
     let writers = shard.log_dirs.writers();

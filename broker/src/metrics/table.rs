@@ -433,6 +433,15 @@ const BROKER: &[Metric] = &[
         to.add(&[], from.survey.archive.failing);
     })
     .says("Partitions that this broker leads and currently cannot archive. The broker's log gives the reason."),
+    gauge("klamm_archive_unusable", |from, to| {
+        to.add(&[], u64::from(from.survey.archive.is_unusable));
+    })
+    .says("1 if this broker cannot use the archive, or is the controller and may not update the archive's list of topics. `klamm cluster status` gives the reason."),
+    gauge("klamm_archive_overdue_seconds", |from, to| {
+        to.add_real(&[], from.survey.archive.overdue_by.as_secs_f64());
+    })
+    .unit(Unit::Seconds)
+    .says("How much longer than `klamm.archive.interval.ms` a record has been waiting for the archive, or than `klamm.table.flush.ms` for its table. Covers the partitions that this broker leads. The time restarts at 0 after a leader change."),
     counter("klamm_archive_dropped_records_total", |from, to| {
         to.add(&[], from.counters.archive_dropped_records.get());
     })

@@ -110,6 +110,12 @@ def test_cloudwatch_compares_the_failures_of_the_relay_with_its_reads():
     assert not fires("RelayUnreliable", [{}] * 3), "with a release that has no relay"
 
 
+def test_cloudwatch_reports_a_stopped_archive_whatever_has_stopped_it():
+    for series in ["klamm_archive_unusable", "klamm_archive_failing_partitions"]:
+        assert fires("ArchiveFailing", [{series: 1}] * 10), series
+        assert not fires("ArchiveFailing", [{series: 1}] * 9 + [{series: 0}]), series
+
+
 def test_a_failing_relay_does_not_roll_back_a_deployment():
     assert "Relay" not in resources("AWS::CloudWatch::CompositeAlarm")["Unhealthy"]["AlarmRule"]
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::admin_port::port_of;
+use super::admin_port::{port_of, scrape};
 use super::archive::{EARLIEST_LOCAL, LATEST_ARCHIVED, offset_of};
 use super::lost_cluster::{klamm, ready};
 use crate::broker::{Broker, serve};
@@ -213,6 +213,25 @@ fn a_damaged_list_of_topics_is_replaced_only_by_order() {
     klamm(&broker, &["recover", "--keep-disks"]).expect("it is ordered");
     await_listed(&site, "invoices");
     klamm(&broker, &["cluster", "health", "--wait", "30s"]).expect("the problem is gone");
+}
+
+#[test]
+fn the_metrics_show_an_archive_that_cannot_be_opened() {
+    let site = Site::new();
+    let broker = site.start(&[]);
+    broker.client().create_topic("orders", &ARCHIVED);
+    archive(&broker, "orders", "old");
+    assert_eq!(scrape(broker.admin_port())["klamm_archive_unusable"], 0.0);
+    broker.stop();
+    std::fs::remove_dir_all(site.copies.join("archive")).expect("it exists");
+
+    let broker = site.start(&[]);
+    assert_eq!(broker.client().produce("orders", &batch(&[b"new"])), Ok(1));
+    eventually("both gauges rise", || {
+        let metrics = scrape(broker.admin_port());
+        let gauges = ["klamm_archive_unusable", "klamm_archive_overdue_seconds"];
+        gauges.iter().all(|name| metrics[*name] > 0.0).then_some(())
+    });
 }
 
 #[test]

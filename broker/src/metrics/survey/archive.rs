@@ -17,6 +17,10 @@ pub(crate) struct ArchiveSurvey {
     pub(crate) waits_for: Duration,
     /// How long the oldest records have waited to become rows of tables.
     pub(crate) table_waits_for: Duration,
+    /// How much longer than their settings allow records have waited for the archive or a table.
+    pub(crate) overdue_by: Duration,
+    /// Whether the archive cannot be opened, or its list of topics is not replaced.
+    pub(crate) is_unusable: bool,
     /// Partitions whose archiving currently fails.
     pub(crate) failing: u64,
     /// The tables of the partitions that are led here.
@@ -35,6 +39,15 @@ pub(crate) struct TableSurvey {
 }
 
 impl ArchiveSurvey {
+    /// A survey without partitions yet.
+    pub(super) fn of(archiver: &Archiver) -> Self {
+        Self {
+            is_unusable: archiver.trouble.borrow().is_some()
+                || archiver.list_trouble.get().is_some(),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn add(&mut self, archiver: &Archiver, partition: &Rc<Partition>) {
         let driver = partition.driver();
         if !partition.config().remote.is_enabled || !driver.is_leader() {
@@ -48,8 +61,17 @@ impl ArchiveSurvey {
         let archive = partition.local();
         self.waits_for = self.waits_for.max(archive.log.waits_for(now));
         self.table_waits_for = self.table_waits_for.max(archive.table.waits_for(now));
+        let config = partition.config();
+        if !config.remote.copy_disabled {
+            let interval = archiver.shard.config().archive.interval;
+            self.note_wait(archive.log.waits_for(now), interval);
+        }
+        if config.table.is_enabled {
+            let interval = Duration::from_millis(config.table.flush_ms);
+            self.note_wait(archive.table.waits_for(now), interval);
+        }
         self.failing += u64::from(archive.log_failure().or(archive.table_failure()).is_some());
-        if partition.config().table.is_enabled
+        if config.table.is_enabled
             && let Some(counts) = table::counts::current(&partition)
         {
             let table = self.tables.entry(partition.id().topic.clone()).or_default();
@@ -59,5 +81,9 @@ impl ArchiveSurvey {
             let last_error = counts.last_error.map(|error| (error.timestamp, error.code));
             table.last_error = table.last_error.take().max(last_error);
         }
+    }
+
+    fn note_wait(&mut self, wait: Duration, interval: Duration) {
+        self.overdue_by = self.overdue_by.max(wait.saturating_sub(interval));
     }
 }

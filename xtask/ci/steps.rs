@@ -268,7 +268,7 @@ pub(crate) const STEPS: &[Step] = &[
     archive("merges", &["commits. frozen_leader.", "large_files. skipping."])
         .what("merges keep each row once while leaders fail; merged files reach their full size, and filters skip them")
         .takes(600, 450),
-    archive("merges-engines", &["engines.", "shared_table."])
+    archive("merges-engines", &["engines.", "shared_table.", "copied_shared_table."])
         .what("engines read and change an Iceberg table while brokers are killed and files are merged")
         .takes(1090, 1050),
     archive("archive-speed", &["cpu_time. freshness. latency. read_speed.", "sink."])
@@ -430,7 +430,7 @@ const ARCHIVE_PARTS: &[&str] = &[
     "errors. schemas. value_types. decoding. registries. columns. wide_table.",
     "damage. recreated_topic. credentials. folders. finalizing. switching. compacted. applications.",
     "releases. openapi. generated_requests.",
-    "iceberg. converted_table. glue. recovered_table. rebuild. glue_schemas. glue_serializers.",
+    "iceberg. converted_table. glue. recovered_table. copied_archive. rebuild. glue_schemas. glue_serializers.",
     "erasure. erasure_beside_engine. deleted_records.",
 ];
 

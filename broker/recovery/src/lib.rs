@@ -27,6 +27,7 @@
 
 mod acls;
 mod claim;
+mod copied_tables;
 mod deleted;
 mod documents;
 mod drill;
@@ -370,8 +371,13 @@ async fn recover_cluster(
     let refused = restore::restore_topics(recovery, &store, &survey.topics, scope).await?;
     drop(clients_wait);
 
-    // 8. The leaders add the other replicas on their own. This wait only serves the report.
+    // 8. If the archive is a copy, give its Iceberg tables the new URIs.
     let mut report = cluster_report(recovery, &survey, &refused, &groups);
+    report
+        .warnings
+        .extend(copied_tables::register(recovery).await);
+
+    // 9. The leaders add the other replicas on their own. This wait only serves the report.
     report
         .warnings
         .extend(replicas::await_copies(recovery, &survey.topics).await);

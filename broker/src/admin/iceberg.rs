@@ -102,8 +102,11 @@ pub(super) async fn register(call: Call<'_>) -> Outcome {
             .iter()
             .filter(|table| table.topic.as_str() == topic)
         {
-            let Registration { version, ignored } =
-                iceberg::register(&broker.archiver, table).await?;
+            let Registration {
+                version,
+                ignored,
+                is_relocated,
+            } = iceberg::register(&broker.archiver, table).await?;
             for uri in ignored {
                 lines += &format!("ignored, because nothing shows that it was committed: {uri}\n");
             }
@@ -113,6 +116,10 @@ pub(super) async fn register(call: Call<'_>) -> Outcome {
                 version.file_count(),
                 version.location()
             );
+            if is_relocated {
+                lines += "it now uses this copy of the archive, without its earlier snapshots\n";
+                lines.extend(version.incompleteness().map(|error| format!("{error}\n")));
+            }
         }
         Ok::<_, klamm_archive::table::TableError>(lines)
     });

@@ -40,8 +40,8 @@ pub enum LakeError {
     InOtherCatalog(String),
     /// The table refers to a file that the broker cannot reach.
     #[error(
-        "the table refers to a file outside klamm.archive.url: all brokers need the URL that the table \
-         was created with, and no engine may change its location file={0}"
+        "the table refers to a file outside klamm.archive.url: if the archive was moved, run `klamm table \
+         register`; otherwise all brokers need the same URL, and no engine may change the table's location file={0}"
     )]
     OutsideArchive(String),
     /// A column of new files does not fit the table's column with the same id.

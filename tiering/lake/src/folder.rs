@@ -132,6 +132,25 @@ impl Folder {
             .is_ok_and(|key| key.as_str().starts_with(&self.root))
     }
 
+    /// This folder in the archive that a URI names, if that is another one. The archive was then copied from there.
+    pub(crate) fn original(&self, uri: &str) -> Option<Self> {
+        // A table's location has no slash at the end.
+        let uri = format!("{}/", uri.trim_end_matches('/'));
+        let (archive, _) = uri.split_once(&format!("/{}", self.root))?;
+        let original = Self {
+            archive: format!("{archive}/"),
+            ..self.clone()
+        };
+        (!self.contains(&original.uri(&self.hint_key()))).then_some(original)
+    }
+
+    /// The URI in this archive of a file of this folder, even if `uri` names the archive from which it was copied.
+    pub(crate) fn uri_of_copy(&self, uri: &str) -> String {
+        let original = self.original(uri);
+        let key = original.and_then(|original| original.key_of(uri).ok());
+        key.map_or(uri.to_owned(), |key| self.uri(&key))
+    }
+
     pub(crate) fn rewritten_key(
         &self,
         day: Option<i32>,
@@ -275,6 +294,22 @@ mod tests {
         check("file:///d", "/d/x", Some("x"));
         check("s3://b/k", "s3://b/k2/x", None);
         check("file:///d", "file:///d/../x", None);
+    }
+
+    #[test]
+    fn a_uri_shows_whether_the_archive_is_a_copy() {
+        let check = |original: &str, copy: &str, is_copy: bool| {
+            let original = folder(original);
+            let copy = folder(copy);
+            assert_eq!(copy.original(&original.location()).is_some(), is_copy);
+            let uri = copy.uri_of_copy(&original.uri(&original.hint_key()));
+            assert_eq!(copy.key_of(&uri), Ok(copy.hint_key()));
+        };
+        check("s3://b/k", "s3://other/k", true);
+        check("s3://b/k", "s3://b", true);
+        check("s3://b", "s3://b/k", true);
+        check("file:///d", "s3://b", true);
+        check("s3a://b/k", "s3://b/k", false);
     }
 
     #[test]

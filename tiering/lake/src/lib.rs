@@ -11,6 +11,7 @@
 //! | commit new rows | [`Lake::list_plan`], then `table/append.rs`, then `Table::commit` |
 //! | merge small files, delete unused ones | [`TableMaintenance::run`] |
 //! | convert the records again | [`Rebuild`] |
+//! | continue in another catalogue, or in a copy of the archive | [`Table::register_again`] |
 //! | erase rows, also from tables that are only folders | [`RowSearch::erase`] |
 //!
 //! `format` reads and writes Iceberg's files, in versions 2 and 3 of its specification. `rewrite` turns Parquet

@@ -10,6 +10,7 @@ mod manifests;
 mod merge;
 mod reading;
 mod registration;
+mod relocation;
 mod replace;
 mod rollback;
 mod snapshot;

@@ -179,7 +179,12 @@ impl Version {
     /// So a broker that was paused never commits a deleted file. The garbage collector raises the generation by
     /// one, which lets running work finish. An erasure or a rebuild raises it by two, which makes that work fail.
     pub(crate) fn generation(&self) -> u64 {
-        let text = self.metadata.property(GENERATION_PROPERTY);
-        text.and_then(|text| text.parse().ok()).unwrap_or(0)
+        generation_of(&self.metadata)
     }
+}
+
+/// See [`Version::generation`].
+pub(crate) fn generation_of(metadata: &Metadata) -> u64 {
+    let text = metadata.property(GENERATION_PROPERTY);
+    text.and_then(|text| text.parse().ok()).unwrap_or(0)
 }

@@ -70,18 +70,18 @@ impl ManifestIndex {
             deletes: BTreeMap::new(),
             committed: ObjectKeys::new(),
         };
+        // In a copy of an archive, the earlier manifests still have the original's URIs.
+        let key_of = |uri: &str| files.folder.key_of(&files.folder.uri_of_copy(uri));
         for (manifest, references) in read.await? {
             let described = index.files.entry(manifest).or_default();
             for reference in references {
-                let Ok(key) = files.folder.key_of(&reference.uri) else {
+                let Ok(key) = key_of(&reference.uri) else {
                     continue;
                 };
                 if reference.has_deletes {
                     index.deletes.insert(
                         key.clone(),
-                        reference
-                            .target
-                            .and_then(|uri| files.folder.key_of(&uri).ok()),
+                        reference.target.and_then(|uri| key_of(&uri).ok()),
                     );
                 }
                 if reference.is_committed {

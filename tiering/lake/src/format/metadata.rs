@@ -82,6 +82,16 @@ impl Metadata {
         self
     }
 
+    /// The table in another folder, with only these snapshots.
+    #[must_use]
+    pub(crate) fn moved_to(mut self, location: &str, snapshots: Vec<Arc<Snapshot>>) -> Self {
+        self.document.move_to(location);
+        self.snapshots = snapshots;
+        // The last entry is that of the current snapshot.
+        self.history.drain(..self.history.len().saturating_sub(1));
+        self
+    }
+
     pub(crate) fn parse(mut document: Document) -> Result<Self, LakeError> {
         let unsupported = |feature: &str| LakeError::Unsupported(feature.to_owned());
         if !matches!(document.format_version(), Some(2 | 3)) {
@@ -137,6 +147,11 @@ impl Metadata {
         self.document.to_text(&self.snapshots, &self.history)
     }
 
+    /// The URI of the table's folder.
+    pub(crate) fn location(&self) -> &str {
+        self.document.location()
+    }
+
     pub(crate) fn property(&self, name: &str) -> Option<&str> {
         self.document.property(name)
     }
@@ -165,6 +180,14 @@ impl Metadata {
         self.snapshot_by_id(self.document.current_snapshot_id()?)
     }
 
+    /// The current snapshot, and those of tags and other branches.
+    pub(crate) fn referenced_snapshots(&self) -> impl Iterator<Item = &Snapshot> {
+        let mut ids: BTreeSet<_> = self.document.pinned_snapshot_ids().collect();
+        ids.extend(self.document.current_snapshot_id());
+        let snapshots = self.snapshots.iter().map(Arc::as_ref);
+        snapshots.filter(move |snapshot| ids.contains(&snapshot.id))
+    }
+
     pub(crate) fn snapshot_by_id(&self, id: i64) -> Option<&Snapshot> {
         self.snapshots
             .iter()
@@ -189,6 +212,19 @@ impl Metadata {
             parent_id: self.snapshot().map(|parent| parent.id),
             sequence: self.sequence() + 1,
             first_row_id: self.document.next_row_id(),
+        }
+    }
+
+    /// The numbers of an existing snapshot, for writing its manifests again.
+    pub(crate) fn numbers_of(&self, snapshot: &Snapshot) -> SnapshotNumbers {
+        SnapshotNumbers {
+            id: snapshot.id,
+            parent_id: snapshot.parent_id,
+            sequence: snapshot.sequence,
+            first_row_id: self
+                .document
+                .next_row_id()
+                .map(|next| snapshot.first_row_id().unwrap_or(next)),
         }
     }
 

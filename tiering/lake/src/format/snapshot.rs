@@ -31,6 +31,22 @@ impl Snapshot {
         })
     }
 
+    /// The same snapshot, with its manifest list at another URI.
+    pub(crate) fn with_manifest_list(&self, uri: &str) -> Self {
+        let mut json = self.to_json();
+        json["manifest-list"] = uri.into();
+        Self::parse(&json).expect("the other fields are unchanged")
+    }
+
+    /// The id of the first row that it has added; `None` before format version 3.
+    pub(super) fn first_row_id(&self) -> Option<i64> {
+        self.to_json()["first-row-id"].as_i64()
+    }
+
+    fn to_json(&self) -> Value {
+        serde_json::from_str(&self.text).expect("the text was made from JSON")
+    }
+
     /// Whether Klamm has added it, according to the name of its manifest list.
     pub(crate) fn is_own(&self) -> bool {
         let name = self.manifest_list.rsplit('/').next().unwrap_or_default();
@@ -39,9 +55,7 @@ impl Snapshot {
     }
 
     pub(crate) fn summary(&self) -> Summary {
-        let mut json: Value =
-            serde_json::from_str(&self.text).expect("the text was made from JSON");
-        Summary(json["summary"].take())
+        Summary(self.to_json()["summary"].take())
     }
 }
 

@@ -13,12 +13,10 @@ use crate::files::Files;
 use crate::format::data_file::{Content, DataFile};
 use crate::format::deletion_vector;
 use crate::format::name_mapping::NameMapping;
+use crate::format::position_deletes::DeletedRows;
 use crate::format::schema::Field;
 use crate::rewrite::{Input, RecordId, Rewriter};
 use crate::version::{LiveFile, Version};
-
-/// The positions of deleted rows, by the URI of their file.
-type DeletedRows = BTreeMap<Vec<u8>, RoaringTreemap>;
 
 impl Table {
     /// The records that are rows in a file, in its order.
@@ -156,7 +154,11 @@ pub(crate) fn rewriter_for(columns: &[Field]) -> Result<Rewriter, LakeError> {
     Rewriter::new(columns).map_err(|error| LakeError::Unsupported(format!("this schema ({error})")))
 }
 
-async fn open(files: Files, key: ObjectKey, mapping: NameMapping) -> Result<Input, LakeError> {
+pub(super) async fn open(
+    files: Files,
+    key: ObjectKey,
+    mapping: NameMapping,
+) -> Result<Input, LakeError> {
     let content = files.get_listed(&key).await?;
     run_blocking(&key.clone(), move || Input::open(key, content, &mapping)).await
 }

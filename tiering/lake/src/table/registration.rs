@@ -1,5 +1,7 @@
-//! Creates a table in its catalogue, and adds it again after it was dropped there or from another one.
+//! Creates a table in its catalogue, and adds it again: after it was dropped there, from another catalogue, or in a copy of
+//! the archive.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -15,12 +17,17 @@ use crate::format::metadata::Metadata;
 use crate::progress::{self, Progress};
 use crate::version::{INCOMPLETE_PROPERTY, Version};
 
+/// How to remove a table from a catalogue.
+pub(super) const KEEP_FILES: &str = "without deleting files; in Glue with `aws glue delete-table`, because Athena's DROP TABLE deletes them";
+
 /// The result of adding a table to a catalogue again.
 pub struct Registration {
     /// The current version.
     pub version: Arc<Version>,
     /// The URIs of later metadata files, which were ignored because nothing shows that they were committed.
     pub ignored: Vec<String>,
+    /// Whether the archive is a copy, and the table now has its URIs.
+    pub is_relocated: bool,
 }
 
 impl Table {
@@ -63,7 +70,7 @@ impl Table {
     }
 
     /// Adds the table to the catalogue: after it was dropped there, or to move it from the `previous` one, which
-    /// [`noted_catalog`](Self::noted_catalog) names.
+    /// [`noted_catalog`](Self::noted_catalog) names. A table in a copy of its archive gets the URIs of the copy.
     ///
     /// # Errors
     /// A catalogue or the store fails, files are missing, or the catalogue still has the table from before an
@@ -79,13 +86,24 @@ impl Table {
             .as_ref()
             .is_some_and(|noted_catalog| *noted_catalog != self.catalog.setting());
         let resolution = self.resolve().await?;
-        let newest = self.newest_metadata().await?;
         let is_missing = matches!(resolution, Resolution::Free(_));
+        let relocation = self.relocate(&resolution).await?;
+        let is_relocated = relocation.is_some();
+        ignored.extend(
+            relocation
+                .into_iter()
+                .flat_map(|relocation| relocation.ignored),
+        );
+        let newest = with_highest_version(self.metadata_uris().await?);
+        let resolution = match is_relocated {
+            true => self.resolve().await?,
+            false => resolution,
+        };
         if newest.is_empty() && is_missing {
             // The table was dropped with its files, so it begins again.
             let note = files.folder.catalog_note_key();
             delete_object(&*files.store, &note, DeletionReason::Unregistered).await?;
-        } else if is_moving || noted_catalog.is_some() && is_missing {
+        } else if is_moving || is_missing && (noted_catalog.is_some() || is_relocated) {
             let location = match self.location_in(previous).await? {
                 Some(location) => location,
                 None => {
@@ -113,6 +131,7 @@ impl Table {
         Ok(Registration {
             version: self.current().await?,
             ignored,
+            is_relocated,
         })
     }
 
@@ -127,11 +146,7 @@ impl Table {
                 if version_of(&pointer.location) < version_of(location) =>
             {
                 Err(LakeError::Refused {
-                    remedy: format!(
-                        "remove its outdated entry {} without deleting files; in Glue with `aws glue delete-table`, because \
-                     Athena's DROP TABLE deletes them",
-                        pointer.name
-                    ),
+                    remedy: format!("remove its outdated entry {} {KEEP_FILES}", pointer.name),
                     reason: "the table was in this catalogue before".to_owned(),
                 })
             }
@@ -154,7 +169,11 @@ impl Table {
         })
         .await
         {
-            Ok(Resolution::Found(entry)) => Ok(Some(entry.pointer.location)),
+            Ok(Resolution::Found(CatalogEntry { pointer, .. })) => {
+                // If this archive is a copy, that catalogue may still have the table of the original.
+                let is_of_original = self.files.folder.original(&pointer.location).is_some();
+                Ok((!is_of_original).then_some(pointer.location))
+            }
             Ok(Resolution::Free(_)) => Ok(None),
             // A failure of the previous catalogue may be the reason for the move.
             Err(LakeError::Unavailable(_) | LakeError::Refused { .. } | LakeError::Foreign(_)) => {
@@ -164,8 +183,8 @@ impl Table {
         }
     }
 
-    /// The URIs of the metadata files with the highest number. At most one of them was committed.
-    async fn newest_metadata(&self) -> Result<Vec<String>, LakeError> {
+    /// The URIs of all metadata files in the table's folder, the newest first.
+    pub(super) async fn metadata_uris(&self) -> Result<Vec<String>, LakeError> {
         let folder = &self.files.folder;
         let mut uris = Vec::new();
         self.files
@@ -173,21 +192,22 @@ impl Table {
                 uris.push(folder.uri(&object.key))
             })
             .await?;
-        let highest = uris.iter().filter_map(|uri| version_of(uri)).max();
-        uris.retain(|uri| highest.is_some() && version_of(uri) == highest);
+        uris.retain(|uri| version_of(uri).is_some());
+        uris.sort_by_key(|uri| Reverse(version_of(uri)));
         Ok(uris)
     }
 
     /// The URI of the last metadata that is safe to continue from, if no catalogue knows it.
-    async fn last_committed(&self, newest: &[String]) -> Result<String, LakeError> {
+    pub(super) async fn last_committed(&self, newest: &[String]) -> Result<String, LakeError> {
         let files = &self.files;
         let noted = files
             .get_if_exists(&files.folder.committed_key())
             .await?
             .unwrap_or_default();
+        let noted = files.folder.uri_of_copy(&String::from_utf8_lossy(&noted));
         let noted = files
             .folder
-            .key_of(&String::from_utf8_lossy(&noted))
+            .key_of(&noted)
             .map(|key| files.folder.uri(&key));
         if let Some(noted) = noted.ok().filter(|noted| newest.contains(noted)) {
             return Ok(noted);
@@ -199,16 +219,17 @@ impl Table {
         let Some(base) = metadata.previous_files().last() else {
             return Ok(first.clone());
         };
+        let base = files.folder.uri_of_copy(base);
         // A commit by Klamm is safe even if it takes effect late. So its file can be used, unless a competing file
         // with the same number may have won.
-        let base_sequence = files.metadata(base).await?.sequence();
+        let base_sequence = files.metadata(&base).await?.sequence();
         let is_own = metadata
             .snapshot()
             .is_some_and(|snapshot| snapshot.is_own() && snapshot.sequence > base_sequence);
         Ok(if is_own && newest.len() == 1 {
             first.clone()
         } else {
-            base.to_owned()
+            base
         })
     }
 
@@ -302,7 +323,7 @@ impl Table {
         }
     }
 
-    async fn resolve(&self) -> Result<Resolution<CatalogEntry>, LakeError> {
+    pub(super) async fn resolve(&self) -> Result<Resolution<CatalogEntry>, LakeError> {
         let find = |name| self.catalog.find(&self.files, name);
         resolve(&self.name, self.files.folder.topic_id, find).await
     }
@@ -338,4 +359,11 @@ impl Table {
     fn catalog_note(&self) -> Bytes {
         format!("{}\n", self.catalog.setting()).into()
     }
+}
+
+/// The metadata files with the highest number, given all with the newest first. At most one of them was committed.
+pub(super) fn with_highest_version(mut uris: Vec<String>) -> Vec<String> {
+    let highest = uris.first().and_then(|uri| version_of(uri));
+    uris.retain(|uri| version_of(uri) == highest);
+    uris
 }

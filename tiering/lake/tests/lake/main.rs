@@ -7,6 +7,7 @@
 )]
 
 mod commits;
+mod copies;
 mod engines;
 mod erasure;
 mod keeping;

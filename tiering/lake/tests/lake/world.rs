@@ -29,6 +29,7 @@ use tokio::sync::Semaphore;
 
 use crate::memory_store::MemoryStore;
 
+const ARCHIVE: &str = "s3://bucket";
 pub(crate) const TOPIC_ID: TopicId = TopicId::from_bytes([7; 16]);
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 pub(crate) const START: Progress = Progress {
@@ -71,18 +72,28 @@ impl World {
 
     /// The same, for a broker that knows the committer.
     pub(crate) fn broker_with(self: &Arc<Self>, committer: Option<&Arc<Lake>>) -> Arc<Lake> {
-        self.lake(Catalog::Store, committer)
+        self.lake(ARCHIVE, Catalog::Store, committer)
     }
 
     /// The same, for tables in another catalogue than the archive.
     pub(crate) fn broker_in(self: &Arc<Self>, catalog: Catalog) -> Arc<Lake> {
-        self.lake(catalog, None)
+        self.lake(ARCHIVE, catalog, None)
     }
 
-    fn lake(self: &Arc<Self>, catalog: Catalog, committer: Option<&Arc<Lake>>) -> Arc<Lake> {
+    /// The same, for a broker that knows the store under another name, as if it were a copy.
+    pub(crate) fn broker_at(self: &Arc<Self>, archive: &str) -> Arc<Lake> {
+        self.lake(archive, Catalog::Store, None)
+    }
+
+    fn lake(
+        self: &Arc<Self>,
+        archive: &str,
+        catalog: Catalog,
+        committer: Option<&Arc<Lake>>,
+    ) -> Arc<Lake> {
         Lake::new(LakeConfig {
             store: self.clone(),
-            archive: "s3://bucket".to_owned(),
+            archive: archive.to_owned(),
             topic: topic(),
             topic_id: TOPIC_ID,
             catalog,

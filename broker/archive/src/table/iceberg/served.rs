@@ -105,6 +105,27 @@ pub fn register<'a>(
     })
 }
 
+/// Like [`register`], but only if the table was copied from another archive.
+///
+/// # Errors
+/// The archive or the catalogue fails.
+pub fn register_if_copied<'a>(
+    archiver: &'a Rc<Archiver>,
+    table: &'a ServedTable,
+) -> LocalBoxFuture<'a, Result<Option<Registration>, TableError>> {
+    Box::pin(async move {
+        let (archive, lake) = open(archiver, table)?;
+        let side = table.side;
+        match archive
+            .run(async move { lake.table(side).is_copy().await })
+            .await?
+        {
+            true => register(archiver, table).await.map(Some),
+            false => Ok(None),
+        }
+    })
+}
+
 fn open(
     archiver: &Rc<Archiver>,
     table: &ServedTable,

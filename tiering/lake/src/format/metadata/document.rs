@@ -88,6 +88,14 @@ impl Document {
         self.0["location"].as_str().unwrap_or_default()
     }
 
+    /// Sets the URI of the table's folder, and forgets the earlier metadata files and the statistics in the old one.
+    pub(super) fn move_to(&mut self, location: &str) {
+        self.0["location"] = location.into();
+        for name in ["metadata-log", "statistics", "partition-statistics"] {
+            self.list_mut(name).clear();
+        }
+    }
+
     pub(super) fn is_encrypted(&self) -> bool {
         !self.0["properties"]["encryption.key-id"].is_null()
     }

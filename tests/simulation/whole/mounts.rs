@@ -1,5 +1,6 @@
 //! The locations that brokers have as their archive. Each broker's URL names a mount point, and a
-//! simulation can put another location there at any time.
+//! simulation can put another location there at any time. The store may also delay requests, and fail before or after
+//! their effect.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,34 +10,72 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_broker::server::OpeningBucket;
+use klamm_simulation::Random;
 use klamm_tiering::{
     Completion, Crc64Nvme, ListedObject, ObjectBody, ObjectHead, ObjectKey, ObjectStore, ObjectTag,
     S3Settings, StoreError,
 };
 
-use super::relay_store::{self, RelayStore};
+use super::relay_store::{self, Condition, RelayStore};
+use crate::heap::uncounted;
 
-/// The time that each request takes.
+/// The time that each request takes, unless it is delayed.
 const LATENCY: Duration = Duration::from_millis(5);
+const DELAY_MAX_MS: u64 = 3_000;
 
 /// The objects of a location.
 pub(super) type Location = BTreeMap<ObjectKey, Bytes>;
 
-#[derive(Default)]
 struct Mounts {
     /// The cluster's archive, which is at every mount point unless `wrong` has another location there.
     archive: Location,
     wrong: BTreeMap<usize, Location>,
+    condition: Condition,
+    random: Random,
 }
 
 thread_local! {
     // Brokers open their archive through a plain function, and each simulation has a thread.
-    static MOUNTS: RefCell<Mounts> = RefCell::default();
+    static MOUNTS: RefCell<Mounts> = RefCell::new(Mounts::new(0));
 }
 
-/// Empties the archive, and mounts it everywhere.
-pub(super) fn reset() {
-    MOUNTS.take();
+impl Mounts {
+    fn new(seed: u64) -> Self {
+        Self {
+            archive: Location::new(),
+            wrong: BTreeMap::new(),
+            condition: Condition::Good,
+            random: Random::new(seed),
+        }
+    }
+}
+
+/// Empties the archive, and mounts it everywhere. The seed decides which requests have faults.
+pub(super) fn reset(seed: u64) {
+    MOUNTS.set(Mounts::new(seed));
+}
+
+pub(super) fn set_condition(condition: Condition) {
+    MOUNTS.with_borrow_mut(|mounts| mounts.condition = condition);
+}
+
+fn has_fault() -> bool {
+    MOUNTS.with_borrow_mut(|mounts| matches!(mounts.condition, Condition::Flaky { one_in } if mounts.random.one_in(one_in)))
+}
+
+/// One direction of a request.
+async fn travel() -> Result<(), StoreError> {
+    if has_fault() {
+        let delay_ms = MOUNTS.with_borrow_mut(|mounts| mounts.random.below(DELAY_MAX_MS));
+        tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+    }
+    let is_down = MOUNTS.with_borrow(|mounts| mounts.condition == Condition::Down);
+    match is_down || has_fault() {
+        true => Err(StoreError::Unavailable {
+            reason: "a simulated fault".to_owned(),
+        }),
+        false => Ok(()),
+    }
 }
 
 /// A copy of the cluster's archive.
@@ -75,9 +114,12 @@ impl MountPoint {
     ) -> Completion<'a, T> {
         Box::pin(async move {
             tokio::time::sleep(LATENCY).await;
-            MOUNTS.with_borrow_mut(|Mounts { archive, wrong }| {
+            travel().await?;
+            let result = MOUNTS.with_borrow_mut(|Mounts { archive, wrong, .. }| {
                 work(wrong.get_mut(&self.0).unwrap_or(archive))
-            })
+            });
+            travel().await?;
+            result
         })
     }
 }
@@ -89,8 +131,24 @@ fn get<'a>(location: &'a Location, key: &ObjectKey) -> Result<&'a Bytes, StoreEr
 }
 
 fn put(location: &mut Location, key: &ObjectKey, body: Bytes) -> ObjectTag {
-    location.insert(key.clone(), body.clone());
+    // The store's memory is not the broker's.
+    let own_key = || ObjectKey::new(key.as_str()).expect("it is a key");
+    uncounted(|| location.insert(own_key(), Bytes::copy_from_slice(&body)));
     tag_of(&body)
+}
+
+/// If the response to a conditional write is lost, the SDK repeats the request, whose condition then fails.
+fn may_be_repeated<'a>(
+    key: &'a ObjectKey,
+    write: Completion<'a, ObjectTag>,
+) -> Completion<'a, ObjectTag> {
+    Box::pin(async move {
+        let tag = write.await?;
+        match has_fault() {
+            true => Err(StoreError::ConditionFailed(key.clone())),
+            false => Ok(tag),
+        }
+    })
 }
 
 pub(super) fn list(
@@ -119,13 +177,14 @@ impl ObjectStore for MountPoint {
         key: &'a ObjectKey,
         body: Arc<dyn ObjectBody>,
     ) -> Completion<'a, ObjectTag> {
-        self.run(move |location| match body.read(0..body.size_bytes()) {
+        let write = self.run(move |location| match body.read(0..body.size_bytes()) {
             _ if location.contains_key(key) => Err(StoreError::ConditionFailed(key.clone())),
             Ok(body) => Ok(put(location, key, body)),
             Err(error) => Err(StoreError::Unavailable {
                 reason: error.to_string(),
             }),
-        })
+        });
+        may_be_repeated(key, write)
     }
 
     fn put_if_match<'a>(
@@ -134,10 +193,11 @@ impl ObjectStore for MountPoint {
         tag: &'a ObjectTag,
         body: Bytes,
     ) -> Completion<'a, ObjectTag> {
-        self.run(move |location| match tag_of(get(location, key)?) == *tag {
+        let write = self.run(move |location| match tag_of(get(location, key)?) == *tag {
             true => Ok(put(location, key, body)),
             false => Err(StoreError::ConditionFailed(key.clone())),
-        })
+        });
+        may_be_repeated(key, write)
     }
 
     fn get_range<'a>(&'a self, key: &'a ObjectKey, range: Range<u64>) -> Completion<'a, Bytes> {

@@ -124,13 +124,19 @@ impl Observer {
                 .shows(group, &batches, world.wall());
             seen.shown = shown;
         }
+        if let Some(state) = driver.archive() {
+            world
+                .model
+                .borrow_mut()
+                .note_archived(group, state.end().get());
+        }
         let start = driver.log_start_offset();
         if std::mem::replace(&mut seen.start, start) != start {
             world.note(format!("{}: {id} starts at {start}", place + 1));
             world
                 .model
                 .borrow_mut()
-                .check_start(group, start.get(), world.wall());
+                .check_local_start(group, start.get(), world.wall());
         }
         if std::mem::replace(&mut seen.end, end) > end {
             world.note(format!("{}: truncates {id} to {end}", place + 1));

@@ -83,7 +83,7 @@ impl World {
     /// Only the store has faults, so no append may be rejected: that would show that one has overtaken another. The
     /// topics are compacted, or have transactions and a table.
     pub(super) async fn run_with_a_faulty_store(self: Rc<Self>) -> RunResult {
-        mounts::reset();
+        mounts::reset(0);
         self.set_clocks_right();
         self.begin_quietly(BEGINNING).await;
         admin::create(&mut Client::new(&self, "creator"), (COMPACTED, 1)).await;

@@ -5,8 +5,8 @@
 //! | check | where |
 //! |---|---|
 //! | Records vanish only with a permission, and never return. | [`model`], [`workload`] |
-//! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`] |
-//! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`] |
+//! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`] |
+//! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
 //! | Work ends. | [`watch`], [`lone_faults`], [`ending`] |
 //! | Health agrees with clients. | [`watch`], [`ending`] |
@@ -14,6 +14,7 @@
 //! A new feature adds its actions and its rules for the model, instead of a scenario.
 
 mod actions;
+mod archive;
 mod cluster;
 pub(super) mod drawing;
 mod ending;
@@ -45,7 +46,7 @@ use super::faults::Pace;
 use super::rules::Rules;
 use super::settle::RunResult;
 use super::world::World;
-use super::{copying, relay_store};
+use super::{copying, mounts, relay_store};
 
 /// The names of the topics that come and go. There are few, so that they are reused.
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -85,6 +86,14 @@ fn rules_of(plan: &Plan) -> Rules {
     rules.set("log.retention.check.interval.ms", 500);
     rules.set("log.segment.delete.delay.ms", 0);
     rules.set("log.cleaner.backoff.ms", 1_000);
+    if plan.has(Feature::Archive) {
+        rules.is_archived = true;
+        // An Iceberg table stores this URL, so all brokers need the same.
+        rules.set("klamm.archive.url", mounts::url(0));
+        // The cache is on the real disk.
+        rules.set("klamm.archive.cache.bytes", 0);
+        rules.set("klamm.archive.interval.ms", archive::INTERVAL_MAX_MS);
+    }
     let is_possible = |name: &str| plan.has(Feature::Relay) || !name.starts_with("klamm.relay");
     for (name, value) in plan.settings.iter().filter(|(name, _)| is_possible(name)) {
         rules.set(name, value);
@@ -122,7 +131,9 @@ fn pace_of(plan: &Plan) -> Pace {
 impl Swarm {
     /// Starts the brokers, and waits until the cluster is healthy and has the topics that are never deleted.
     async fn found(world: Rc<World>, plan: Plan) -> Rc<Self> {
-        relay_store::reset(world.below(u64::MAX));
+        let store_seed = world.below(u64::MAX);
+        relay_store::reset(store_seed);
+        mounts::reset(store_seed);
         world.set_clocks_right();
         world.clients.keeps_replicas.set(true);
         for place in world.in_use() {
@@ -174,7 +185,7 @@ impl Swarm {
             sleep_until(self.begun + step.at).await;
             world.note(format!("plan: {step}"));
             self.running_steps.update(|count| count + 1);
-            if step.action.kind != Kind::Command {
+            if !matches!(step.action.kind, Kind::Command | Kind::OfArchive) {
                 self.note_fault(&step);
             }
             let swarm = self.clone();

@@ -26,7 +26,7 @@ const CATCHING_UP: Duration = Duration::from_secs(60);
 
 impl World {
     pub(super) async fn run_with_wrong_archives(self: Rc<Self>) -> RunResult {
-        mounts::reset();
+        mounts::reset(0);
         self.set_clocks_right();
         self.begin_quietly(BEGINNING).await;
         let older = mounts::copy();

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use self::Argument::*;
-use self::Kind::{Command, Fault, LastingFault, Special};
+use self::Kind::{Command, Fault, LastingFault, OfArchive, Special};
 use super::Swarm;
 use super::plan::Step;
 
@@ -26,6 +26,8 @@ type Work<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Command,
+    /// A command or fault that only plans with an archive have.
+    OfArchive,
     Fault,
     /// A fault that can last for a minute.
     LastingFault,
@@ -52,6 +54,8 @@ pub(super) enum Argument {
     Settings,
     /// One setting of a topic.
     Setting,
+    /// The settings that archive a topic, and may give it a table. A plan without an archive gets none.
+    Archiving,
     /// `for`: how long a fault lasts.
     For,
     /// An argument with this name, and one of these values.
@@ -65,6 +69,7 @@ pub(super) const FLOOD: &str = "flood";
 
 const DRY_RUN: Argument = OneOf("dry", &["no", "no", "no", "no", "no", "no", "yes"]);
 const PARTITION: Argument = OneOf("partition", &["0", "0", "0", "1"]);
+const STORE_CONDITION: Argument = OneOf("is", &["good", "flaky", "flaky", "very-flaky", "down"]);
 const SYNC: Argument = OneOf("fsync", &["500", "1000", "2000", "2000", "5000"]);
 
 macro_rules! actions {
@@ -81,7 +86,7 @@ macro_rules! actions {
 }
 
 pub(super) static ACTIONS: &[Action] = actions! {
-    CREATE, Command 8, [Name, OneOf("partitions", &["1", "1", "2"]), Replicas, DRY_RUN, Settings], "" => create;
+    CREATE, Command 8, [Name, OneOf("partitions", &["1", "1", "2"]), Replicas, DRY_RUN, Settings, Archiving], "" => create;
     "delete", Command 4, [Name], "" => delete;
     "configure", Command 10, [Name, DRY_RUN, Setting], "" => configure;
     "grow", Command 2, [Name, OneOf("partitions", &["2", "3"]), DRY_RUN], "" => grow;
@@ -96,6 +101,12 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "check-logs", Command 1, [], "POST /cluster/log-check" => give_order;
     "finalize", Command 1, [], "POST /cluster/version" => give_order;
     "reserve-stop", Command 1, [], "POST /cluster/stop-reservation" => give_order;
+
+    "archive", OfArchive 3, [Name, Archiving], "" => configure;
+    "verify", OfArchive 2, [Name], "POST /archive/verification" => verify;
+    "erase", OfArchive 4, [Name, OneOf("key", &["0", "1", "2", "3"])], "POST /archive/erasure" => erase;
+    "rebuild", OfArchive 2, [Name], "POST /iceberg/rebuild" => rebuild;
+    "archive-store", OfArchive 4, [STORE_CONDITION], "" => disturb_archive_store;
 
     "kill", LastingFault 4, [Broker, For], "" => kill;
     "halt", LastingFault 2, [Broker, For], "" => halt;
@@ -117,7 +128,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "fail-write", Fault 2, [Broker], "" => fail_write;
     "reset", Fault 3, [Broker], "" => reset;
     "hand-over", Fault 4, [Broker], "" => hand_over;
-    "relay-store", Fault 3, [OneOf("is", &["good", "flaky", "flaky", "very-flaky", "down"])], "" => disturb_relay_store;
+    "relay-store", Fault 3, [STORE_CONDITION], "" => disturb_relay_store;
 
     DAYS_PASS, Special 0, [OneOf("days", &["1", "3", "8"])], "" => let_days_pass;
     BREAK, Special 0, [Broker, OneOf("how", &["down", "isolated", "hanging"])], "" => break_for_good;
@@ -127,11 +138,16 @@ pub(super) static ACTIONS: &[Action] = actions! {
 
 /// The beginnings of the paths whose routes change something, but have no action. Each has its reason.
 const EXCEPTIONS: &[(&str, &str)] = &[
-    ("/archive/", "the swarm has no archive"),
-    ("/recovery", "the swarm has no archive"),
-    ("/tables/", "the swarm has no archive"),
-    ("/table-proposals/", "the swarm has no archive"),
-    ("/iceberg/", "the swarm has no archive"),
+    (
+        "/recovery",
+        "the swarm has only one cluster, and its model knows no topic that returns",
+    ),
+    ("/tables/", "all records of the swarm become rows"),
+    ("/table-proposals/", "it only computes settings"),
+    (
+        "/iceberg/registration",
+        "the swarm has no external catalogue",
+    ),
     ("/mirror", "the swarm has only one cluster"),
     ("/push", "its workers are processes"),
     ("/replays", "its workers are processes"),

@@ -47,13 +47,26 @@ pub(super) fn admin_request(line: &str, body: &Value) -> AdminRequest {
 
 impl World {
     pub(super) async fn ask_admin(&self, place: usize, line: &str, body: Value) -> Outcome {
-        let request = admin_request(line, &body);
+        match self.query_admin(place, line, &body).await {
+            Ok(_) => Outcome::Done,
+            Err(outcome) => outcome,
+        }
+    }
+
+    /// Like [`ask_admin`](Self::ask_admin), but returns the body of a successful response.
+    pub(super) async fn query_admin(
+        &self,
+        place: usize,
+        line: &str,
+        body: &Value,
+    ) -> Result<Value, Outcome> {
+        let request = admin_request(line, body);
         let asking = self.at_broker(place, async |broker: SimulatedBroker| {
             broker.ask_admin(request).await
         });
         let Ok(Some(Some(response))) = timeout(TIMEOUT, asking).await else {
             self.note(format!("{}: {line}: no response", place + 1));
-            return Outcome::Unknown;
+            return Err(Outcome::Unknown);
         };
         let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         self.note(format!(
@@ -63,9 +76,9 @@ impl World {
             body["reasons"]
         ));
         match response.status {
-            200 => Outcome::Done,
-            404 | 409 => Outcome::Refused,
-            503 => Outcome::Unknown,
+            200 => Ok(body),
+            404 | 409 => Err(Outcome::Refused),
+            503 => Err(Outcome::Unknown),
             status => panic!("the admin port fails: {line}: {status} {body}"),
         }
     }

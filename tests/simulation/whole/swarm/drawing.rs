@@ -36,6 +36,16 @@ const SETTINGS: &[(&str, &[&str])] = &[
 /// How often each of [`SETTINGS`] is changed.
 const SETTING_WEIGHTS: [u64; 7] = [6, 4, 2, 1, 1, 1, 2];
 
+/// The brokers' settings in a plan with an archive.
+const ARCHIVE_SETTINGS: &[(&str, &[&str])] = &[
+    ("klamm.archive.interval.ms", &["500", "3000"]),
+    ("klamm.archive.delete.delay.ms", &["0", "3000", "20000"]),
+    ("log.local.retention.ms", &["500", "500", "-2"]),
+];
+const ARCHIVED: &str = "remote.storage.enable=true";
+const WITH_TABLE: &str =
+    "klamm.table.enable=true klamm.table.value.format=raw klamm.table.flush.ms=1000";
+
 /// How long the first part of an old cluster's plan lasts.
 const YOUTH_MS: u64 = 10_000;
 
@@ -93,6 +103,7 @@ impl Draft {
             Acls,
             Registry,
             Relay,
+            Archive,
             TwoDirectories,
         ] {
             if self.selects(3) {
@@ -110,6 +121,11 @@ impl Draft {
         rules.draw_planner(&mut self.random);
         if self.plan.has(Relay) {
             rules.draw_relay(&mut self.random);
+        }
+        if self.plan.has(Archive) {
+            for (name, values) in ARCHIVE_SETTINGS {
+                rules.set(name, self.any_of(values));
+            }
         }
         self.plan.settings = rules.settings().to_vec();
     }
@@ -136,6 +152,11 @@ impl Draft {
         self.plan.length = Duration::from_millis(end_ms);
         let pause_ms = self.between(400, 2_500);
         self.add_some(&commands, begin_ms..end_ms, pause_ms);
+        if self.plan.has(Feature::Archive) {
+            let actions = self.select(&[Kind::OfArchive]);
+            let pause_ms = self.between(1_000, 5_000);
+            self.add_some(&actions, 1_000..end_ms, pause_ms);
+        }
         if has_long_faults {
             // Some limits are only reached after half a minute, and progress is only due beside one broken broker.
             let faults = self.select(&[Kind::LastingFault]);
@@ -213,10 +234,11 @@ impl Draft {
         let words = action.arguments.iter();
         let words =
             Vec::from_iter(words.map(|argument| self.draw_argument(*argument, &mut brokers)));
+        let words = Vec::from_iter(words.into_iter().filter(|word| !word.is_empty()));
         self.plan.steps.push(Step {
             at: Duration::from_millis(at_ms),
             action,
-            arguments: words.join(" ").trim_end().to_owned(),
+            arguments: words.join(" "),
         });
     }
 
@@ -257,6 +279,13 @@ impl Draft {
                 let (name, values) = SETTINGS[self.random.weighted(&SETTING_WEIGHTS)];
                 format!("{name}={}", self.any_of(values))
             }
+            Argument::Archiving if !self.plan.has(Feature::Archive) => String::new(),
+            Argument::Archiving => match self.random.below(5) {
+                0 => String::new(),
+                1 => ARCHIVED.to_owned(),
+                2 => format!("{ARCHIVED} {WITH_TABLE}"),
+                _ => format!("{ARCHIVED} {WITH_TABLE} klamm.table.format=iceberg"),
+            },
             Argument::For => format!("for={}", self.between(self.fault_ms / 20, self.fault_ms)),
             Argument::OneOf(name, values) => format!("{name}={}", self.any_of(values)),
         }

@@ -7,6 +7,7 @@ use klamm_metadata::Duty;
 use tokio::time::{Instant, sleep};
 
 use super::super::clients::Client;
+use super::super::mounts;
 use super::super::relay_store::{self, Condition};
 use super::super::rules::{broker_id, place_of};
 use super::super::settle::RunResult;
@@ -17,18 +18,21 @@ use super::workload::{locate, scan};
 use super::{NAMES, Swarm};
 
 /// The limit for each kind of work. A disk that has refused a write counts as nearly full for a minute.
-const PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(500);
 /// The connections of an idle broker with each other one: in each direction for replicas, forwarded requests and bulk data.
 const SOCKETS_PER_PEER_MAX: usize = 6;
 /// The periodic tasks of an idle broker, and those of its connections with each other broker.
 const TASKS_MAX: usize = 56;
 const TASKS_PER_PEER_MAX: usize = 2;
+/// Each topic with an Iceberg table has a task that forwards its commits.
+const TASKS_OF_TABLES_MAX: usize = NAMES.len();
 
 impl Swarm {
     pub(super) async fn finish(self: &Rc<Self>) -> RunResult {
         let world = &self.world;
         relay_store::set_condition(Condition::Good);
+        mounts::set_condition(Condition::Good);
         if let Some(broken) = self.troubles.broken.get() {
             self.finish_without(broken).await;
             self.repair(broken);
@@ -39,6 +43,9 @@ impl Swarm {
         self.finish_drains().await;
         for name in NAMES {
             self.check_records(name).await;
+        }
+        if self.plan.has(Feature::Archive) {
+            self.check_archive().await;
         }
         if self.plan.has(Feature::Registry) {
             self.check_schemas().await;
@@ -191,7 +198,8 @@ impl Swarm {
                 ));
             }
             let tasks = world.hosts[place].tasks();
-            (tasks > TASKS_MAX + TASKS_PER_PEER_MAX * peers)
+            let of_tables = TASKS_OF_TABLES_MAX * usize::from(self.plan.has(Feature::Archive));
+            (tasks > TASKS_MAX + TASKS_PER_PEER_MAX * peers + of_tables)
                 .then(|| format!("tasks are left: {tasks} at {}", place + 1))
         })
     }

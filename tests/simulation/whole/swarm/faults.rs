@@ -8,6 +8,7 @@ use klamm_storage::Crash;
 use tokio::time::{Instant, sleep_until};
 
 use super::super::links::TimedFault;
+use super::super::mounts;
 use super::super::relay_store::{self, Condition};
 use super::super::rules::broker_id;
 use super::super::standing::METADATA;
@@ -210,12 +211,11 @@ impl Swarm {
     }
 
     pub(super) async fn disturb_relay_store(&self, step: &Step) {
-        relay_store::set_condition(match step.text("is") {
-            "good" => Condition::Good,
-            "flaky" => Condition::Flaky { one_in: 60 },
-            "very-flaky" => Condition::Flaky { one_in: 15 },
-            _ => Condition::Down,
-        });
+        relay_store::set_condition(store_condition(step));
+    }
+
+    pub(super) async fn disturb_archive_store(&self, step: &Step) {
+        mounts::set_condition(store_condition(step));
     }
 
     // ---- Disks ----
@@ -325,5 +325,14 @@ impl Swarm {
         host.down_until.set(Instant::now());
         host.disk_stalls_until.set(Instant::now());
         self.world.restart(place);
+    }
+}
+
+fn store_condition(step: &Step) -> Condition {
+    match step.text("is") {
+        "good" => Condition::Good,
+        "flaky" => Condition::Flaky { one_in: 60 },
+        "very-flaky" => Condition::Flaky { one_in: 15 },
+        _ => Condition::Down,
     }
 }

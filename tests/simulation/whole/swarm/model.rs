@@ -36,6 +36,8 @@ struct Topic {
     is_deleted: bool,
     /// When a client was told that the topic is deleted.
     deletion_confirmed_at: Option<Timestamp>,
+    /// For each key, the beginning of its last successful erasure.
+    erased: BTreeMap<u8, Timestamp>,
     logs: BTreeMap<i32, Log>,
 }
 
@@ -61,6 +63,8 @@ struct Log {
     open_transactions: BTreeMap<ProducerId, Vec<i64>>,
     /// All records before this offset may be lost.
     permitted_start: i64,
+    /// The highest end that the archive has had.
+    archived_end: i64,
     /// The highest start offset that clients have been told in each leader epoch.
     told_starts: BTreeMap<i32, i64>,
 }
@@ -102,7 +106,12 @@ struct Deletion {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     Topic,
-    Records { partition: i32, before: i64 },
+    Records {
+        partition: i32,
+        before: i64,
+    },
+    /// An erasure.
+    Key(u8),
 }
 
 /// The records of a batch that is no marker, by offset.
@@ -193,8 +202,24 @@ impl Model {
         }
     }
 
-    /// Checks that a replica may have lost all records before `start`.
-    pub(in super::super) fn check_start(&mut self, group: Group, start: i64, now: Timestamp) {
+    /// Notes that a group has agreed that its archive reaches to `end`.
+    pub(in super::super) fn note_archived(&mut self, group: Group, end: i64) {
+        if self.topics.contains_key(&group.topic_id) {
+            let log = self.log_mut(group);
+            log.archived_end = end.max(log.archived_end);
+        }
+    }
+
+    /// Checks that a replica may have removed all records before `start` from its disk. Whether the archive really has
+    /// them is for the scanners to find out.
+    pub(in super::super) fn check_local_start(&mut self, group: Group, start: i64, now: Timestamp) {
+        if self.log(group).is_some_and(|log| log.archived_end < start) {
+            self.check_start(group, start, now);
+        }
+    }
+
+    /// Checks that a partition may have lost all records before `start`.
+    pub(super) fn check_start(&mut self, group: Group, start: i64, now: Timestamp) {
         let Some(log) = self.log(group).filter(|log| log.permitted_start < start) else {
             return;
         };
@@ -280,6 +305,33 @@ impl Model {
         told.map(|(_, start)| *start).max().unwrap_or(0)
     }
 
+    /// Notes that an operator was told that a key's records from before this time are erased.
+    pub(super) fn confirm_erasure(&mut self, id: TopicId, key: u8, begun: Timestamp) {
+        if let Some(topic) = self.topics.get_mut(&id) {
+            topic.erased.insert(key, begun);
+        }
+    }
+
+    /// The offsets that no request from now on may return.
+    pub(super) fn erased_offsets(&self, group: Group) -> Vec<i64> {
+        let Some(topic) = self
+            .topics
+            .get(&group.topic_id)
+            .filter(|topic| !topic.erased.is_empty())
+        else {
+            return Vec::new();
+        };
+        let is_erased = |record: &VisibleRecord| {
+            let erased_at = topic.erased.get(&record.content.key);
+            erased_at.is_some_and(|at| record.visible_at < *at)
+        };
+        let records = self.log(group).into_iter().flat_map(|log| &log.records);
+        records
+            .filter(|(_, record)| is_erased(record))
+            .map(|(offset, _)| *offset)
+            .collect()
+    }
+
     /// Checks all that a client has got for a range of offsets. It reads only committed records.
     pub(super) fn check_read(
         &self,
@@ -315,14 +367,19 @@ impl Model {
     /// The offset of a record in a whole log that outlives its tombstone.
     pub(super) fn find_revived(&self, group: Group, read: &BTreeMap<i64, Content>) -> Option<i64> {
         let log = self.log(group)?;
+        let name = &self.topics[&group.topic_id].name;
         let is_revived = |offset: i64, key: u8| {
+            // An erasure that has failed halfway may have removed only the tombstone.
+            let is_erasure =
+                |deletion: &Deletion| deletion.target == Target::Key(key) && deletion.name == *name;
             let mut later = log.records.range(offset..);
-            later.any(|(at, record)| {
-                record.state == State::Committed
-                    && record.content.key == key
-                    && record.content.number.is_none()
-                    && !read.contains_key(at)
-            })
+            !self.deletions.iter().any(is_erasure)
+                && later.any(|(at, record)| {
+                    record.state == State::Committed
+                        && record.content.key == key
+                        && record.content.number.is_none()
+                        && !read.contains_key(at)
+                })
         };
         let mut values = read.iter().filter(|(_, content)| content.number.is_some());
         values
@@ -342,9 +399,14 @@ impl Model {
         let log = &topic.logs[&group.partition.0];
         let record = &log.records[&offset];
         let is_deleted = self.deletions.iter().any(|deletion| {
-            let is_meant = |partition, before| partition == group.partition.0 && offset < before;
-            matches!(deletion.target, Target::Records { partition, before } if is_meant(partition, before))
-                && deletion.covers(&topic.name, record.visible_at)
+            let is_meant = match deletion.target {
+                Target::Topic => false,
+                Target::Records { partition, before } => {
+                    partition == group.partition.0 && offset < before
+                }
+                Target::Key(key) => key == record.content.key,
+            };
+            is_meant && deletion.covers(&topic.name, record.visible_at)
         });
         let permits = |policy: &Policy| {
             let until = policy

@@ -33,6 +33,8 @@ pub(super) enum Feature {
     Acls,
     Registry,
     Relay,
+    /// Topics may be archived, and may have tables.
+    Archive,
     /// Each broker has two log directories.
     TwoDirectories,
     /// Records are acknowledged only after a majority has fsynced them.
@@ -43,13 +45,14 @@ pub(super) enum Feature {
 }
 
 impl Feature {
-    const NAMES: [(Self, &str); 11] = [
+    const NAMES: [(Self, &str); 12] = [
         (Self::Producers, "producers"),
         (Self::Transactions, "transactions"),
         (Self::Groups, "groups"),
         (Self::Acls, "acls"),
         (Self::Registry, "registry"),
         (Self::Relay, "relay"),
+        (Self::Archive, "archive"),
         (Self::TwoDirectories, "two-directories"),
         (Self::Strict, "strict"),
         (Self::DistantBrokers, "distant-brokers"),

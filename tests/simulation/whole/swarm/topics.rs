@@ -133,7 +133,7 @@ impl Swarm {
             may_refuse: &|topic| {
                 topic.is_some()
                     || self.lacks_brokers(step.number("replicas"))
-                    || self.lacks_relay(step)
+                    || self.lacks_feature(step)
             },
             is_done: &|topic| {
                 topic.is_some_and(|topic| {
@@ -188,7 +188,7 @@ impl Swarm {
             .with_resources(vec![resource])
             .with_validate_only(step.is("dry", "yes"));
         let expectation = Expectation {
-            may_refuse: &|topic| topic.is_none() || self.lacks_relay(step),
+            may_refuse: &|topic| topic.is_none() || self.lacks_feature(step),
             is_done: &|topic| topic.is_some_and(|topic| topic.has_settings_of(step)),
         };
         let sending = async { Some(self.ask_any(1, &request).await?.responses[0].error_code) };
@@ -300,7 +300,7 @@ impl Swarm {
             .await;
     }
 
-    fn end_deletion(&self, deletion: usize, result: Option<ErrorCode>) {
+    pub(super) fn end_deletion(&self, deletion: usize, result: Option<ErrorCode>) {
         let open_for = match is_unknown(result) {
             true => self.end() - Instant::now() + LATENESS,
             false => Duration::ZERO,
@@ -392,8 +392,10 @@ impl Swarm {
             < replicas
     }
 
-    fn lacks_relay(&self, step: &Step) -> bool {
-        step.optional("klamm.relay").is_some() && !self.plan.has(Feature::Relay)
+    /// Whether a step has a setting whose feature is off, as in a plan that has shrunk.
+    fn lacks_feature(&self, step: &Step) -> bool {
+        let lacks = |setting, feature| step.optional(setting).is_some() && !self.plan.has(feature);
+        lacks("klamm.relay", Feature::Relay) || lacks("remote.storage.enable", Feature::Archive)
     }
 
     async fn ask_any<R: Request>(&self, version: i16, request: &R) -> Option<R::Response> {

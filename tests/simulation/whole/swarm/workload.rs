@@ -279,6 +279,7 @@ pub(super) async fn scan(client: &mut Client, name: &str, leader: Leader) -> Opt
     let mut records = BTreeMap::new();
     loop {
         let told_start = world.model.borrow().told_start(group, leader.epoch);
+        let erased = world.model.borrow().erased_offsets(group);
         let mut response = client
             .call(leader.place, FETCH_VERSION, &fetch(leader, position))
             .await?;
@@ -306,6 +307,14 @@ pub(super) async fn scan(client: &mut Client, name: &str, leader: Leader) -> Opt
                 records.extend(contents(&batch).filter(|(offset, _)| *offset >= from));
             }
             position = batch.next_offset().get();
+        }
+        let is_read = |offset: &&i64| **offset >= from && records.contains_key(offset);
+        if let Some(offset) = erased.iter().find(is_read) {
+            panic!(
+                "an erased record returns: {name}-{} at {offset}, from {}",
+                group.partition.0,
+                leader.place + 1
+            );
         }
         let mut model = world.model.borrow_mut();
         model.check_start(group, found.log_start_offset, world.wall());

@@ -231,7 +231,9 @@ async fn write_planned(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
-    let Some(state) = partition.driver().archive() else {
+    let known = partition.driver().archive();
+    let Some(state) = known.filter(|state| state.plan().is_some()) else {
+        tracing::debug!(partition = %partition.id(), "a deletion has dropped the plan since it was chosen");
         return Ok(false);
     };
     // 1. Compare the archive with the group's state. If the disks are a backup, nothing may be written.

@@ -195,31 +195,52 @@ async fn read_from(
         .archived_objects(archive, wanted.from.plus(1))
         .await?;
     let reader = archive.reader.clone();
-    archive
-        .run(async move {
-            let group = objects.group();
-            let mut from = wanted.from;
-            let records = loop {
-                let object = objects.find(from).await?;
-                let object = object.ok_or(ReadError::OffsetNotArchived)?;
-                let records = reader.read(group, &object, from, wanted.bytes_max).await?;
-                from = records.next_offset;
-                let is_skipped = records.records.is_empty()
-                    || wanted.wants_records
-                        && without_empty_batches(&records.records).is_empty()
-                        && objects.find(from).await?.is_some();
-                if !is_skipped {
-                    break records;
-                }
-            };
-            let range = wanted.from..records.next_offset;
-            let aborted = match wanted.read_committed {
-                true => aborted(&reader, &objects, range).await?,
-                false => Vec::new(),
-            };
-            Ok(ArchivedBatches { records, aborted })
-        })
-        .await
+    let reading = async move {
+        loop {
+            if let Some(batches) = read_once(&reader, &objects, wanted).await? {
+                return Ok(batches);
+            }
+        }
+    };
+    archive.run(reading).await
+}
+
+/// `None` if the object was replaced or removed during the read.
+async fn read_once(
+    reader: &Arc<klamm_tiering::ArchiveReader>,
+    objects: &PartitionArchive,
+    wanted: ArchiveFetch,
+) -> Result<Option<ArchivedBatches>, ReadError> {
+    let mut from = wanted.from;
+    let (object, records) = loop {
+        let object = objects.find(from).await?;
+        let object = object.ok_or(ReadError::OffsetNotArchived)?;
+        let records = reader
+            .read(objects.group(), &object, from, wanted.bytes_max)
+            .await?;
+        let next = records.next_offset;
+        let is_skipped = records.records.is_empty()
+            || wanted.wants_records
+                && without_empty_batches(&records.records).is_empty()
+                && objects.find(next).await?.is_some();
+        if !is_skipped {
+            break (object, records);
+        }
+        from = next;
+    };
+    if !wanted.read_committed {
+        let aborted = Vec::new();
+        return Ok(Some(ArchivedBatches { records, aborted }));
+    }
+    let aborted = aborted(reader, objects, wanted.from..records.next_offset).await?;
+    // A compaction removes aborted records together with their entries in the index. With the old records and the new
+    // index, they would look committed.
+    let current = objects.find(from).await?;
+    if current.is_none_or(|current| current.name != object.name) {
+        tracing::debug!(offset = %from, "an archived object has left the archive while it was read");
+        return Ok(None);
+    }
+    Ok(Some(ArchivedBatches { records, aborted }))
 }
 
 /// Aborted transactions that a reader of these offsets has to skip, each of them once.

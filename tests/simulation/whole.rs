@@ -188,6 +188,19 @@ fn a_revert_is_given_up_if_a_producer_keeps_writing_at_the_source() {
 }
 
 #[test]
+fn a_mirror_follows_after_a_revert_at_whose_end_the_leader_has_changed() {
+    let meets_its_case = |seed| {
+        let mut rules = Rules::plain(3);
+        rules.set("auto.leader.rebalance.enable", false);
+        let mut pace = Pace::plain();
+        pace.message_ms = 20;
+        let run = World::run_with_an_export_that_outlasts_its_revert;
+        World::run((rules, pace, Random::new(seed)), &Trace::default(), run)
+    };
+    assert!((0..10).any(meets_its_case));
+}
+
+#[test]
 fn a_mirror_that_is_promoted_survives_a_blackout() {
     Scenario::named("mirror-blackout").run_seeds();
 }

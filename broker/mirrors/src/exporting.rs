@@ -50,7 +50,15 @@ pub(super) async fn run(mirror: Rc<Mirror>, source: Rc<Source>, led: Rc<LedParti
         MirrorPhase::Saving => export.save().await,
         _ => export.copy_back().await,
     };
-    led.release(&mirror, result.err());
+    match result {
+        // A new leader may begin an export just before the revert ends. It then takes the forwarded records at the source
+        // for those of another producer, which must not stop the mirror.
+        Err(_) if !export.is_current() => {
+            tracing::debug!(partition = %led.partition.id(), "an export has failed after the end of its command");
+            led.release(&mirror, None);
+        }
+        result => led.release(&mirror, result.err()),
+    }
 }
 
 /// One attempt to export a partition.

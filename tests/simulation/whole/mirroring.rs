@@ -1,6 +1,7 @@
 //! Simulations of a mirror. A forgotten producer writes at the [`source`] until it is fenced. Some write again
 //! whenever the fence is lifted.
 
+mod late_export;
 mod refusals;
 mod source;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::RwLock;
 
 use crate::tasks;
 
@@ -24,7 +24,9 @@ struct FlightTable<K, T, E> {
     flights: BTreeMap<K, (u64, Outcome<T, E>)>,
 }
 
-type Outcome<T, E> = watch::Receiver<Option<Result<T, E>>>;
+/// The work holds this lock until it has stored its result. Unlike a `watch` channel, a lock wakes its waiters in a fixed
+/// order, which a simulation needs.
+type Outcome<T, E> = Arc<RwLock<Option<Result<T, E>>>>;
 
 /// A result to wait for.
 #[derive(Debug)]
@@ -64,12 +66,13 @@ where
         if let Some((_, flight)) = running.flights.get(key) {
             return Flight(flight.clone());
         }
-        let (sender, receiver) = watch::channel(None);
+        let flight = Outcome::default();
+        let mut result = flight.clone().try_write_owned().expect("the lock is new");
         running.next += 1;
         let number = running.next;
         running
             .flights
-            .insert(key.clone(), (number, receiver.clone()));
+            .insert(key.clone(), (number, flight.clone()));
         drop(running);
         let guard = InFlightGuard {
             flights: self.clone(),
@@ -83,17 +86,18 @@ where
                 let guard = guard;
                 match work.await {
                     Ok(outcome) => {
-                        sender.send_replace(Some(Ok(outcome.clone())));
+                        *result = Some(Ok(outcome.clone()));
+                        drop(result);
                         cache(outcome, guard).await;
                     }
                     Err(error) => {
                         drop(guard);
-                        sender.send_replace(Some(Err(error)));
+                        *result = Some(Err(error));
                     }
                 }
             }),
         );
-        Flight(receiver)
+        Flight(flight)
     }
 
     /// Removes the work in progress for this key: new callers do not join it, and its result is not
@@ -139,9 +143,8 @@ impl<K: Ord, T, E> Drop for InFlightGuard<K, T, E> {
 
 impl<T: Clone, E: Clone> Flight<T, E> {
     /// The result; `None` if the work was cancelled, for example because the runtime has stopped.
-    pub(crate) async fn outcome(mut self) -> Option<Result<T, E>> {
-        let result = self.0.wait_for(Option::is_some).await.ok()?;
-        (*result).clone()
+    pub(crate) async fn outcome(self) -> Option<Result<T, E>> {
+        self.0.read().await.clone()
     }
 }
 

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_model::PartitionIndex;
-use tokio::sync::watch;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// A round stays open for this fraction of its first announcement's `wait_max`, because the clocks of brokers
@@ -15,7 +16,12 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 const GRACE_DIVISOR: u32 = 25;
 
 #[derive(Default)]
-pub(crate) struct Round(watch::Sender<Announcements>);
+pub(crate) struct Round {
+    announcements: Mutex<Announcements>,
+    /// Signals that no partition is awaited any more. A `watch` channel would wake its waiters in a random order, which a
+    /// simulation cannot repeat.
+    completed: Notify,
+}
 
 #[derive(Default)]
 struct Announcements {
@@ -28,35 +34,37 @@ struct Announcements {
 impl Round {
     pub(crate) fn expect(&self, partition: PartitionIndex, wait_max: Duration) {
         let now = Instant::now();
-        self.0.send_modify(|round| {
-            round.deadlines.retain(|_, deadline| *deadline > now);
-            if round.deadlines.is_empty() && round.open_until < Some(now) {
-                round.open_until = Some(now + wait_max / GRACE_DIVISOR);
-            }
-            round.deadlines.insert(partition, now + wait_max);
-        });
+        let mut round = self.announcements.lock();
+        round.deadlines.retain(|_, deadline| *deadline > now);
+        if round.deadlines.is_empty() && round.open_until < Some(now) {
+            round.open_until = Some(now + wait_max / GRACE_DIVISOR);
+        }
+        round.deadlines.insert(partition, now + wait_max);
     }
 
     /// Notes that the files of a partition are there, and waits for those of the others.
     pub(crate) async fn arrive(&self, partition: PartitionIndex) {
-        self.0.send_modify(|round| {
-            round.deadlines.remove(&partition);
-        });
-        let open_until = self.0.borrow().open_until;
+        let open_until = self.note_arrival(partition);
         if let Some(end) = open_until.filter(|end| *end > Instant::now()) {
             sleep_until(end).await;
         }
+        // This comes before the deadlines are read, so that no signal is missed.
+        let completed = self.completed.notified();
         // The deadline is read once, so the wait ends even if announcements keep arriving.
-        let last = self.0.borrow().deadlines.values().max().copied();
+        let last = self.announcements.lock().deadlines.values().max().copied();
         if let Some(deadline) = last {
-            let mut changes = self.0.subscribe();
             #[expect(clippy::unused_result_ok, reason = "either event ends the wait")]
-            timeout_at(
-                deadline,
-                changes.wait_for(|round| round.deadlines.is_empty()),
-            )
-            .await
-            .ok();
+            timeout_at(deadline, completed).await.ok();
         }
+    }
+
+    /// Returns the time until which the round is open.
+    fn note_arrival(&self, partition: PartitionIndex) -> Option<Instant> {
+        let mut round = self.announcements.lock();
+        round.deadlines.remove(&partition);
+        if round.deadlines.is_empty() {
+            self.completed.notify_waiters();
+        }
+        round.open_until
     }
 }

@@ -30,6 +30,9 @@ use crate::table::{self, TableError};
 /// Maximum number of problems that the report lists for each partition.
 const DAMAGES_MAX: usize = 100;
 
+/// How often a topic is read while its archive keeps changing.
+const PASSES_MAX: usize = 3;
+
 /// Temporary directory in the first log directory.
 pub(crate) const DIRECTORY: &str = "archive-verification";
 
@@ -56,14 +59,50 @@ async fn verify(archiver: Rc<Archiver>, topic: String) -> Result<Value, Verifica
     }
     let archive = archiver.opened().ok_or(VerificationError::NoArchive)?;
     let reader = Arc::new(reader(&archiver, &archive));
-    let mut tables = tables(&archiver, &archive, &topic).await?;
+    let states = || {
+        Vec::from_iter(
+            led_partitions(&archiver, &topic).map(|partition| partition.driver().archive()),
+        )
+    };
+    let mut earlier_damages = Vec::new();
+    // Retention, compaction and erasures remove objects during a pass, which looks like damage. Real damage is the same in
+    // the next pass.
+    for _ in 0..PASSES_MAX {
+        let states_before = states();
+        let rows = verify_partitions(&archiver, &archive, &reader, &topic).await?;
+        let damages = Vec::from_iter(rows.iter().flat_map(|(_, row)| row.damages.clone()));
+        let is_confirmed = damages
+            .iter()
+            .any(|damage| earlier_damages.contains(damage));
+        if damages.is_empty() || is_confirmed || states() == states_before {
+            return Ok(to_json(&report_on_led(&archiver, &topic, rows)));
+        }
+        tracing::debug!(
+            topic,
+            "a verification is repeated, because the archive has changed meanwhile"
+        );
+        earlier_damages = damages;
+    }
+    Err(VerificationError::KeepsChanging(
+        earlier_damages.swap_remove(0),
+    ))
+}
+
+/// One pass over the partitions of a topic that are led here.
+async fn verify_partitions(
+    archiver: &Archiver,
+    archive: &OpenArchive,
+    reader: &Arc<ArchiveReader>,
+    topic: &str,
+) -> Result<Vec<(PartitionIndex, Verification)>, VerificationError> {
+    let mut tables = tables(archiver, archive, topic).await?;
     let mut rows = Vec::new();
-    for partition in led_partitions(&archiver, &topic) {
+    for partition in led_partitions(archiver, topic) {
         let table = tables.remove(&partition.id().partition);
-        let result = verify_partition(&archive, &reader, &partition, table).await?;
+        let result = verify_partition(archive, reader, &partition, table).await?;
         rows.push((partition.id().partition, result));
     }
-    Ok(to_json(&report_on_led(&archiver, &topic, rows)))
+    Ok(rows)
 }
 
 /// Lists or reads the table's files for each partition that is led here.

@@ -13,6 +13,10 @@ pub(super) enum VerificationError {
     /// An empty result would look like success.
     #[error("the topic {0} is not archived: see its setting remote.storage.enable")]
     NotArchived(String),
+    #[error(
+        "the archive kept changing, and each pass has found another problem: run the command again last={0:?}"
+    )]
+    KeepsChanging(String),
     #[error(transparent)]
     Records(#[from] ArchiveReadError),
     #[error(transparent)]

@@ -112,6 +112,13 @@ impl ObjectList {
             .map(|(name, files)| (*name, files.log_bytes))
     }
 
+    /// Only the objects that have been selected.
+    pub(crate) fn only(&self, is_selected: impl Fn(&ObjectName) -> bool) -> Self {
+        let mut objects = self.objects.clone();
+        objects.retain(|name, _| is_selected(name));
+        Self { objects }
+    }
+
     /// The first offset of all complete objects.
     pub(crate) fn start(&self) -> Option<Offset> {
         self.complete_objects().map(|(name, _)| name.base()).next()
@@ -153,7 +160,7 @@ impl ObjectList {
     }
 
     /// The complete objects, sorted by start offset.
-    fn complete_objects(&self) -> impl DoubleEndedIterator<Item = (ObjectName, u64)> {
+    pub(crate) fn complete_objects(&self) -> impl DoubleEndedIterator<Item = (ObjectName, u64)> {
         self.objects.iter().filter_map(|(name, files)| {
             let bytes = files.log_bytes.filter(|_| files.has_index)?;
             Some((*name, bytes))

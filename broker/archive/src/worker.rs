@@ -12,7 +12,9 @@ use klamm_tiering::DeletionReason;
 use crate::objects::agreement::{agree, agree_on_start, wait_until_settled};
 use crate::objects::copying::{self, CopyError};
 use crate::objects::next::{Situation, Step};
-use crate::objects::reconciling::{discard_foreign_objects, matching_objects};
+use crate::objects::reconciling::{
+    discard_foreign_objects, has_foreign_objects_to_discard, matching_objects,
+};
 use crate::objects::step_error::StepError;
 use crate::objects::{compaction, pressure, removing};
 use crate::state::completeness::Moment;
@@ -107,6 +109,7 @@ fn is_idle(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
     partition.driver().can_change_archive()
         && next(archiver, partition) == Step::Rest
         && !removing::has_removed_objects(partition)
+        && !has_foreign_objects_to_discard(archiver, partition)
         && !wants_publishing(archiver, partition)
         && !removing::is_due(archiver, partition)
 }

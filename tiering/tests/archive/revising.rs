@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use klamm_model::record_batch::Compression;
-use klamm_model::{LeaderEpoch, RecordBatch};
+use klamm_model::{LeaderEpoch, Offset, RecordBatch};
 use klamm_tiering::layout::log_key;
 use klamm_tiering::{BatchFilter, ObjectStore, PartitionArchive, RewriteError};
 
@@ -134,5 +134,45 @@ fn unchanged_and_damaged_objects_are_not_rewritten() {
             rewrite(&revision.objects[..]).await,
             Err(RewriteError::Damaged(key))
         );
+    });
+}
+
+#[test]
+fn the_own_records_outlast_a_foreign_revision_that_has_joined_them_with_others() {
+    block_on(async {
+        for are_originals_deleted in [true, false] {
+            let world = World::new();
+            let mut objects = world.small(&[0, 10, 20], 1).await;
+            objects.extend(world.small(&[20, 30, 40], 2).await);
+            let other = world.archive_of(&objects);
+            let revision = other.survey(EPOCH).await.unwrap();
+            let (_, joined) = other
+                .rewrite(&revision, &revision.objects, u64::MAX, Odd)
+                .await
+                .unwrap();
+            let originals = other.adopt(EPOCH, joined).await.unwrap();
+            for key in originals.iter().filter(|_| are_originals_deleted) {
+                world.store.delete(key).await.unwrap();
+            }
+
+            let end = Offset::new(20);
+            let own = world.archive_of(&objects[..2]);
+            let foreign = own
+                .find_foreign(Offset::ZERO..end, LeaderEpoch(1))
+                .await
+                .unwrap();
+            own.discard_foreign(foreign, end).await.unwrap();
+            let expected: &[i64] = if are_originals_deleted {
+                &[0]
+            } else {
+                &[0, 10]
+            };
+            assert_eq!(batches(&world.load(0..20).await.unwrap()).await, expected);
+            let left = own
+                .find_foreign(Offset::ZERO..end, LeaderEpoch(1))
+                .await
+                .unwrap();
+            assert_eq!(left.keys, []);
+        }
     });
 }

@@ -11,7 +11,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_model::archive::ArchiveState;
 use klamm_model::{Instant, LeaderEpoch};
 use klamm_partition::PartitionDriver;
-use klamm_tiering::{ArchiveError, DeletionReason, PartitionArchive, delete_objects};
+use klamm_tiering::{ArchiveError, PartitionArchive};
 
 use super::agreement::{agree, agree_on_start};
 use super::step_error::{Difference, StepError};
@@ -96,6 +96,8 @@ pub(crate) async fn matching_objects(
     local.unload();
     local.differs_from_disks.set(true);
     let rewind_to = match (&difference, archiver.current_order()) {
+        // The records that seem to be missing may be in an object that also has foreign ones.
+        _ if has_foreign_objects_to_discard(archiver, partition) => return Err(difference.into()),
         (Difference::Older(end), Some(_)) => *end,
         (Difference::Lost { from, .. }, Some(order)) if order.accepts_loss => *from,
         // A newer archive is left to `discard_foreign_objects`.
@@ -109,6 +111,15 @@ pub(crate) async fn matching_objects(
     Ok(None)
 }
 
+/// Whether [`discard_foreign_objects`] has yet to carry out the current order.
+pub(crate) fn has_foreign_objects_to_discard(
+    archiver: &Archiver,
+    partition: &ArchivedPartition,
+) -> bool {
+    let order = archiver.order_to_discard();
+    order.is_some() && partition.local().discarded_for.get() != order
+}
+
 /// Deletes what another cluster or a later run has added to the archive, once for each order that accepts this loss.
 /// Returns `false` if the caller has to begin again.
 ///
@@ -119,11 +130,12 @@ pub(crate) async fn discard_foreign_objects(
     archive: &OpenArchive,
     partition: &Rc<ArchivedPartition>,
 ) -> Result<bool, StepError> {
-    let local = partition.local();
-    let order = archiver.order_to_discard();
-    if order.is_none() || local.discarded_for.get() == order {
+    if !has_foreign_objects_to_discard(archiver, partition) {
         return Ok(true);
     }
+    let local = partition.local();
+    let order = archiver.order_to_discard();
+    let _revising = local.revising.lock().await;
     let archived_end = || {
         let driver = partition.driver();
         let end = driver.archive().map(|state| state.end());
@@ -133,9 +145,16 @@ pub(crate) async fn discard_foreign_objects(
     // 1. Find the objects.
     let end = archived_end();
     let epoch = partition.driver().leader_epoch();
-    let store = archive.store.clone();
-    let owner = partition.owner(archive);
-    let finding = async move { PartitionArchive::find_foreign(&*store, &owner, end, epoch).await };
+    let known_start = || partition.driver().archive().map(|state| state.start());
+    let range = known_start().unwrap_or(end)..end;
+    // The objects cannot be loaded while some are foreign.
+    let objects = Arc::new(PartitionArchive::empty(
+        archive.store.clone(),
+        partition.owner(archive),
+        end,
+    ));
+    let searched = objects.clone();
+    let finding = async move { searched.find_foreign(range, epoch).await };
     let foreign = archive.run(finding).await?;
 
     if !foreign.keys.is_empty() {
@@ -150,8 +169,7 @@ pub(crate) async fn discard_foreign_objects(
         }
 
         // 3. Follow the other writer's retention. Without its manifest, the missing objects would look like damage.
-        let known_start = partition.driver().archive().map(|state| state.start());
-        if let Some(start) = foreign.start.filter(|start| Some(*start) > known_start)
+        if let Some(start) = foreign.start.filter(|start| Some(*start) > known_start())
             && !agree_on_start(archiver, partition, start).await
         {
             return Ok(false);
@@ -160,12 +178,11 @@ pub(crate) async fn discard_foreign_objects(
         // 4. Delete them.
         tracing::warn!(partition = %partition.id(), from = %end, objects = foreign.keys.len(),
             "the archive gives up what another cluster or run has added, as ordered");
-        let store = archive.store.clone();
-        let reason = DeletionReason::GivenUp;
-        let deleting = async move { delete_objects(&*store, &foreign.keys, reason).await };
-        let deleted = archive.run(deleting).await;
+        let deleted = archive
+            .run(async move { objects.discard_foreign(foreign, end).await })
+            .await;
         local.unload();
-        deleted.map_err(ArchiveError::from)?;
+        deleted?;
     }
     local.discarded_for.set(order);
     Ok(true)

@@ -1,7 +1,7 @@
 //! Why a step of the archive worker fails.
 
 use klamm_model::Offset;
-use klamm_tiering::{ArchiveError, PublishError, SequenceError};
+use klamm_tiering::{ArchiveError, PublishError, RewriteError, SequenceError};
 
 use super::copying::CopyError;
 use crate::store::open_error::OpenError;
@@ -9,6 +9,8 @@ use crate::store::open_error::OpenError;
 /// Why a step failed. Every failure is retried.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StepError {
+    #[error(transparent)]
+    Rewrite(#[from] RewriteError),
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     #[error(transparent)]

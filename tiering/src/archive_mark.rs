@@ -96,6 +96,16 @@ impl ArchiveMark {
         self.cluster_id != cluster_id && earlier_owners.any(|owner| owner == cluster_id)
     }
 
+    /// When the archive was last taken from this cluster; 0 if a release that did not record it has done so.
+    pub fn taken_from_at(&self, cluster_id: &str) -> Option<Timestamp> {
+        let last = self
+            .takeovers
+            .iter()
+            .rfind(|takeover| takeover.from == cluster_id);
+        let unrecorded = self.was_taken_from(cluster_id).then_some(Timestamp(0));
+        last.map(|takeover| takeover.at).or(unrecorded)
+    }
+
     /// A generation above all that this archive has had.
     fn unused_generation(&self) -> u64 {
         let recovered = self.takeovers.iter().map(|takeover| takeover.generation);

@@ -24,7 +24,7 @@ use klamm_tiering::{Document, ObjectStore, raise_generation};
 use serde_json::Value;
 
 use super::owner::{self, IfOwnerRuns};
-use super::{Recovery, RecoveryError, documents, old_disks};
+use super::{Recovery, RecoveryError, documents, foreign_state, old_disks};
 
 /// Writes the claim if this is the controller, and the claim is missing or due to be renewed.
 pub(super) async fn renew(recovery: &Rc<Recovery>, archive: &OpenArchive) {
@@ -187,6 +187,7 @@ pub(super) async fn keep_disks(
     // 2. The archive has to be this cluster's, or has to have been.
     let store = owner::open_any_archive(recovery).await?;
     let policy = ConflictPolicy::KeepDisks { accepts_loss };
+    let mut added = Vec::new();
     match archiver.read_mark(&store).await? {
         Some(mark) if location::has_unfinished_recovery(shard, &mark) => {
             return Err(OpenError::from(WrongLocation::UnfinishedRecovery).into());
@@ -197,10 +198,16 @@ pub(super) async fn keep_disks(
             }
             level_check.clone()?;
             owner::await_silence(recovery, &store, if_owner_runs).await?;
+            // This comes first, because this cluster's brokers read the saved offsets, and replace the topic list, as soon
+            // as they have the archive.
+            added = foreign_state::added_partitions(recovery, &store).await?;
+            foreign_state::remove(recovery, &store, &added).await?;
             // The leaders need the order before they can open the archive. Otherwise they could archive past the other
             // cluster's objects, and these would stay.
             raise(recovery, &store, 0, policy).await?;
             owner::take_back(recovery, &store).await?;
+            // After an order with `--force`, the other cluster may have written again until now.
+            foreign_state::remove(recovery, &store, &added).await?;
         }
         _ => drop(start_archive(archiver, place).await?),
     }
@@ -230,6 +237,9 @@ pub(super) async fn keep_disks(
         Ok(()) => raise(recovery, &store, list_generation, policy).await?,
         Err(_) => archiver.keep_disks(accepts_loss),
     }
+
+    // The order has made this broker open the archive again.
+    foreign_state::remove_iceberg_rows(recovery, &added).await;
 
     // 5. Let clients in, if they were waiting for this decision.
     if old_disks::is_awaiting_order(recovery) {

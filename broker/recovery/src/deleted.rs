@@ -116,15 +116,25 @@ async fn remove_objects(
             topic_id,
             partition: PartitionIndex(partition),
         };
-        // Delete the manifest last: if this is interrupted, the next sweep finds the marker and the
-        // remaining objects.
-        for prefix in [
-            layout::objects_prefix(group),
-            layout::manifest_prefix(group),
-        ] {
-            let keys = list_keys(store, &prefix, |_| true).await?;
-            delete_objects(store, &keys, DeletionReason::TopicDeleted).await?;
-        }
+        remove_partition(store, group, DeletionReason::TopicDeleted).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the archived records of a partition.
+pub(super) async fn remove_partition(
+    store: &dyn ObjectStore,
+    group: GroupId,
+    reason: DeletionReason,
+) -> Result<(), StoreError> {
+    // Delete the manifest last: if this is interrupted, the next sweep finds the marker and the
+    // remaining objects.
+    for prefix in [
+        layout::objects_prefix(group),
+        layout::manifest_prefix(group),
+    ] {
+        let keys = list_keys(store, &prefix, |_| true).await?;
+        delete_objects(store, &keys, reason).await?;
     }
     Ok(())
 }

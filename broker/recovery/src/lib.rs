@@ -31,6 +31,7 @@ mod copied_tables;
 mod deleted;
 mod documents;
 mod drill;
+mod foreign_state;
 mod groups;
 mod history;
 pub mod lost_cluster;

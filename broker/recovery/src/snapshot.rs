@@ -79,6 +79,16 @@ pub fn tick(recovery: &Rc<Recovery>) {
     }
 }
 
+/// Makes this broker write its snapshots again at once. Call it on an order to keep the disks: another cluster or run may
+/// have replaced them without this broker noticing.
+pub fn write_again(recovery: &Recovery) {
+    let snapshots = &recovery.snapshots;
+    snapshots.topics.take();
+    snapshots.groups.take();
+    snapshots.topics_checked_at.take();
+    snapshots.groups_checked_at.take();
+}
+
 /// Whether the cluster has archived topics. Then this broker needs the archive even without a replica of
 /// them: it may be the controller, or coordinate groups.
 ///
@@ -323,7 +333,8 @@ async fn write_groups(
         partition.is_some_and(|partition| groups.partitions.contains(&partition))
     };
     history.record(&groups.offsets, is_coordinated, at.millis());
-    let content = history.object_with(&groups.offsets);
+    let mut content = history.object_with(&groups.offsets);
+    content["cluster_id"] = recovery.shard.cluster_id().into();
     snapshots.history.replace(Some(history));
     if *snapshots.groups.borrow() != content {
         documents::write_with_time(archive, key, content.clone(), at).await?;

@@ -142,6 +142,7 @@ fn notify_features(
                 ..
             } => {
                 broker.archiver.keep_disks(*accepts_loss);
+                snapshot::write_again(&broker.recovery);
                 if *accepts_loss {
                     old_replicas::release_withheld(shard);
                 }

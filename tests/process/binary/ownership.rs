@@ -219,6 +219,58 @@ fn a_takeover_is_undone_with_all_that_the_other_cluster_has_added() {
     }
 }
 
+#[test]
+fn a_recovery_after_an_undone_takeover_finds_nothing_of_the_other_cluster() {
+    let archive = Archive::new();
+    let production_dir = TempDir::new();
+    let production = start_production(&production_dir, &archive);
+    let other_dir = TempDir::new();
+    let other = start(&other_dir, &archive.url, &[("node.id", "2")]);
+    klamm(&other, &["recover", "--force"]).expect("it is forced");
+    klamm(&other, &["topic", "partitions", "orders", "2"]).expect("it grows");
+    let file = other_dir.join("records.txt");
+    std::fs::write(&file, "of the other cluster\n").expect("it can be written");
+    let file = file.to_str().expect("it is text");
+    let added = ["produce", "orders", "--partition", "1", "--file", file];
+    klamm(&other, &added).expect("it is written");
+    let reset = [
+        "group",
+        "reset",
+        "app",
+        "--topic",
+        "orders",
+        "--to",
+        "7",
+        "--execute",
+    ];
+    klamm(&other, &reset).expect("it is committed");
+    let has_added_partition = || {
+        let topics = std::fs::read_dir(archive.dir.join("manifest")).expect("it exists");
+        topics
+            .flatten()
+            .any(|topic| topic.path().join("1/head.json").exists())
+    };
+    archive.await_listed("\"partitions\":2");
+    eventually("the archive has the group and the partition", || {
+        (archive.text("cluster/groups-2.json").contains("app") && has_added_partition())
+            .then_some(())
+    });
+    other.kill();
+
+    // Production has had no reason to look at the archive meanwhile.
+    let take_back = ["recover", "--keep-disks", "--accept-loss", "--force"];
+    klamm(&production, &take_back).expect("it is taken back");
+    archive.await_listed("\"partitions\":1");
+    assert!(!has_added_partition());
+    production.kill();
+    let last_dir = TempDir::new();
+    let last = start(&last_dir, &archive.url, &[]);
+    let report =
+        klamm(&last, &["recover", "--force", "--output", "json"]).expect("the archive is complete");
+    assert!(!report.contains("\"app\""), "{report}");
+    assert_eq!(last.client().values("orders", 0).len(), 10);
+}
+
 fn await_rows(broker: &Broker, end: i64) {
     eventually("the records are rows", || {
         let status = klamm(broker, &["archive", "status", "--output", "json"]).ok()?;

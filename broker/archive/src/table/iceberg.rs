@@ -15,11 +15,12 @@ pub(crate) mod verifying;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use klamm_data_plane::clock::Clock;
 use klamm_data_plane::entropy;
-use klamm_lake::{Catalog, Glue, Host, Lake, LakeConfig, NewFile, Progress, Rest};
+use klamm_lake::{Catalog, Glue, Host, Lake, LakeConfig, LakeError, NewFile, Progress, Rest};
 use klamm_metadata::TableSettings;
-use klamm_model::{Timestamp, TopicId, TopicName};
+use klamm_model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use klamm_settings::ArchivePlace;
 use klamm_table::TableFile;
 use klamm_tiering::ObjectName;
@@ -102,6 +103,42 @@ impl Archiver {
             },
         )
     }
+}
+
+/// Removes the rows of partitions that the topic does not have.
+///
+/// # Errors
+/// The archive or the catalogue fails.
+pub fn remove_partitions<'a>(
+    archiver: &'a Rc<Archiver>,
+    topic: &'a TopicName,
+    topic_id: TopicId,
+    settings: &'a TableSettings,
+    partitions: Vec<PartitionIndex>,
+) -> LocalBoxFuture<'a, Result<(), TableError>> {
+    Box::pin(async move {
+        let archive = archiver
+            .await_opened()
+            .await
+            .ok_or(TableError::ArchiveUnavailable)?;
+        let lake = archiver.lake(&archive, topic, topic_id, settings)?;
+        let removing = async move {
+            for partition in partitions {
+                let Some(listed) = lake.rows.current().await?.progress(partition) else {
+                    continue;
+                };
+                let empty = Progress {
+                    end: Offset::ZERO,
+                    ..listed
+                };
+                if !lake.reset(partition, Some(listed), empty).await? {
+                    return Err(LakeError::Contended);
+                }
+            }
+            Ok(())
+        };
+        Ok(archive.run(removing).await?)
+    })
 }
 
 /// Whether a partition that is led here has an Iceberg table, and does not know its position there.

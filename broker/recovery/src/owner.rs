@@ -28,6 +28,9 @@ const MARGIN: Duration = Duration::from_secs(3);
 /// How long an order waits for the owner's silence. A longer wait is left to the operator, who may know better.
 const WAIT_MAX: Duration = Duration::from_secs(15);
 
+/// The usual time from a takeover until the new owner first writes its progress.
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
+
 /// What to do if the archive's owner may still be running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfOwnerRuns {
@@ -51,7 +54,7 @@ pub(super) struct RunningOwner {
     overdue_in: Duration,
 }
 
-/// The last write of a broker's progress.
+/// The last write of a broker's progress, or the takeover itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct SignOfLife {
     /// When a running broker would have written again.
@@ -65,13 +68,17 @@ impl SignOfLife {
         let written = Timestamp(progress["written"].as_i64()?);
         let interval = progress["interval_ms"].as_u64();
         let interval = interval.map_or(default_interval, Duration::from_millis);
+        Some(Self::at(written, interval))
+    }
+
+    fn at(written: Timestamp, interval: Duration) -> Self {
         // A write that is due just after a check waits for the next one.
         let patience = interval.saturating_mul(2).saturating_add(MARGIN);
         let patience_ms = i64::try_from(patience.as_millis()).unwrap_or(i64::MAX);
-        Some(Self {
+        Self {
             overdue_at: Timestamp(written.millis().saturating_add(patience_ms)),
             written,
-        })
+        }
     }
 }
 
@@ -95,6 +102,12 @@ pub(super) async fn find_running(
         .filter(|(_, object)| object["cluster_id"] != own_id);
     let interval = shard.config().archive.interval;
     let signs = of_others.filter_map(|(_, object)| SignOfLife::of(object, interval));
+    let takeover = mark
+        .takeovers
+        .last()
+        .filter(|takeover| takeover.generation > 0);
+    let signs = signs
+        .chain(takeover.map(|takeover| SignOfLife::at(takeover.at, interval.min(RECOVERY_TIME))));
     let now = shard.checked_wall();
     let last = signs.max().filter(|sign| sign.overdue_at > now);
     Ok(last.map(|sign| RunningOwner {

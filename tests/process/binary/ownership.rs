@@ -174,6 +174,17 @@ fn a_running_cluster_keeps_its_archive() {
 }
 
 #[test]
+fn a_cluster_that_has_just_recovered_keeps_its_archive() {
+    let archive = Archive::new();
+    lose_cluster(&TempDir::new(), archive.dir.path(), &archive.url);
+    let dirs = [TempDir::new(), TempDir::new()];
+    let [first, second] = dirs.each_ref().map(|dir| start(dir, &archive.url, &[]));
+    klamm(&first, &["recover"]).expect("its owner is silent");
+    let refusal = klamm(&second, &["recover"]).expect_err("it has a new owner");
+    assert!(refusal.contains("may still be running"), "{refusal}");
+}
+
+#[test]
 fn a_takeover_is_undone_with_all_that_the_other_cluster_has_added() {
     const TAKE_BACK: [&str; 3] = ["recover", "--keep-disks", "--accept-loss"];
     for other_value in [None, Some("of the other cluster")] {

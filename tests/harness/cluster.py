@@ -134,6 +134,12 @@ class Cluster:
         admin = ",".join(broker.admin_address for broker in self.brokers)
         return attempt(binary(), *words, stdin=stdin, limit=None, KLAMM_BOOTSTRAP=self.addresses, KLAMM_ADMIN=admin)
 
+    def recover(self):
+        """Recovers a cluster that has just been killed, and returns the warnings."""
+        done = self.try_klamm("recover", "--force")
+        assert done.returncode == 0, f"klamm recover: {done.stderr}"
+        return done.stderr
+
     def create(self, topic, partitions=1, **settings):
         """Creates an archived topic. `_` in the names of settings stands for `.`."""
         words = ["topic", "create", topic, "--partitions", partitions, "-c", "remote.storage.enable=true"]

@@ -99,6 +99,24 @@ impl ObjectList {
         Ok(chain)
     }
 
+    /// The parts of `range` that no complete object has.
+    pub(crate) fn gaps(&self, mut range: Range<Offset>) -> Vec<Range<Offset>> {
+        let mut gaps = Vec::new();
+        while let Err(Hole { from, to, .. }) = self.chain(range.clone())
+            && from < to
+        {
+            gaps.push(from..to);
+            range.start = to;
+        }
+        gaps
+    }
+
+    /// Whether both files of an object are there.
+    pub(crate) fn has(&self, name: &ObjectName) -> bool {
+        let files = self.objects.get(name);
+        files.is_some_and(|files| files.log_bytes.is_some() && files.has_index)
+    }
+
     /// The highest plan number of all objects, complete or not; 0 if there are none.
     pub(crate) fn last_plan(&self) -> u64 {
         let plans = self.objects.keys().map(ObjectName::plan);

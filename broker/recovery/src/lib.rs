@@ -32,6 +32,7 @@ mod deleted;
 mod documents;
 mod drill;
 mod foreign_state;
+mod gaps;
 mod groups;
 mod history;
 pub mod lost_cluster;
@@ -73,8 +74,8 @@ use klamm_model::{BrokerId, ProducerId, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{CopyError, DiskError, OpenLogError};
 use klamm_tiering::{
-    ArchiveError, ArchiveMarkError, DeletionReason, ObjectStore, OwnedStore, StoreError,
-    delete_objects, layout,
+    ArchiveError, ArchiveMarkError, DeletionReason, ObjectStore, OwnedStore, PublishError,
+    StoreError, delete_objects, layout,
 };
 use serde_json::Value;
 
@@ -127,6 +128,8 @@ const OPEN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
 enum RecoveryError {
+    #[error(transparent)]
+    Publish(#[from] PublishError),
     #[error("the topic {0} exists: delete it first")]
     Exists(String),
     #[error("the archive has no deleted topic {0}")]
@@ -175,6 +178,10 @@ enum RecoveryError {
     NoArchive,
     #[error("the archive has no usable list of topics: {0}")]
     Snapshot(String),
+    #[error(
+        "the archive's manifest names objects of {0} that do not exist: check the mount, or restore them"
+    )]
+    MissingEnd(String),
     #[error("the archive cannot be used: {0}")]
     Open(String),
     #[error(transparent)]
@@ -428,9 +435,12 @@ async fn acquire_archive(
 
     // 3. Clean up the table files of interrupted plans, before new leaders write their rows again.
     let unfinished = UnfinishedFiles::of(&survey.topics);
-    let store = store.clone();
-    let cleaning = async move { unfinished.clean_up(&*store).await };
+    let cleaned = store.clone();
+    let cleaning = async move { unfinished.clean_up(&*cleaned).await };
     recovery.archiver.run(cleaning).await?;
+
+    // 4. Fill the gaps of a copy that lacks some objects.
+    gaps::fill(recovery, store, &survey.topics).await?;
     Ok(AcquiredArchive { survey, generation })
 }
 
@@ -582,6 +592,8 @@ async fn undelete(
         Ok::<_, RecoveryError>(survey)
     });
     let mut survey = lookup.await?;
+    survey.warnings.extend(gaps::warnings(&survey.topics));
+    gaps::fill(recovery, &archive.store, &survey.topics).await?;
 
     // 2. Create the topic. Its retention is raised first, or its records could expire at once.
     for topic in &mut survey.topics {

@@ -219,6 +219,7 @@ pub(super) async fn survey_topics(
     store: &Arc<dyn ObjectStore>,
 ) -> Result<Survey, RecoveryError> {
     let mut survey = super::survey_cluster(recovery, store).await?;
+    super::gaps::refuse_missing_ends(&survey.topics)?;
     survey.groups.clear();
     survey.positions.clear();
     Ok(survey)

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use super::documents::{self, VERSION};
 use super::history::{History, Position};
 use super::rows::{UnfinishedFiles, find_rows};
 use super::{DeletedTopicSelector, RecoveryError};
-use super::{deleted, offsets, push};
+use super::{deleted, gaps, offsets, push};
 
 /// Maximum number of partitions to look up in the store at the same time.
 pub(super) const CONCURRENT_LOOKUPS_MAX: usize = 32;
@@ -111,9 +112,18 @@ impl SurveyedPartition {
     }
 
     /// End of the archived records; 0 if there never were any.
-    fn archived_end(&self) -> Offset {
+    pub(super) fn archived_end(&self) -> Offset {
         let records = self.records.as_ref();
         records.map_or(Offset::ZERO, |records| records.range.end)
+    }
+
+    /// The offsets within the archive whose objects are missing.
+    pub(super) fn gaps(&self) -> &[Range<Offset>] {
+        let gaps = self
+            .records
+            .as_ref()
+            .and_then(|records| records.gaps.as_deref());
+        gaps.unwrap_or_default()
     }
 
     /// Whether the archive has any record from `offset` on.
@@ -201,6 +211,7 @@ pub(super) async fn survey(
         format!("{key} is damaged: groups may repeat more work, and new records may get the offsets of lost ones")
     });
     let mut warnings = Vec::from_iter(lost_groups.chain(lost_progress));
+    warnings.extend(gaps::warnings(&topics));
     let topic_ids = topics.iter().map(|topic| topic.id.to_string()).collect();
     let mut saved = SavedGroups {
         subscription_starts: push::subscription_starts(
@@ -566,13 +577,16 @@ fn apply_progress(
             if let Some(end) = known.iter().map(|moment| moment.end).max() {
                 partition.skip_to(end);
             }
-            partition.complete_until = complete_until(&known, partition.archived_end());
+            let first_gap = partition.gaps().first().map(|gap| gap.start);
+            partition.complete_until =
+                complete_until(&known, first_gap.unwrap_or(partition.archived_end()));
             // A partition without progress is newer than the saved progress, and can be ignored. But if an
             // object is damaged, its progress may have been there, and ignoring it could let groups skip
             // work.
             let has_existed = !known.is_empty() || !progress.damaged.is_empty();
             if has_existed && !defaults.with(&topic.configs).remote.copy_disabled {
-                let newest = partition.records.as_ref().map(|records| records.newest);
+                let whole = partition.records.as_ref().filter(|_| first_gap.is_none());
+                let newest = whole.map(|records| records.newest);
                 times.push(
                     partition
                         .complete_until

@@ -1,4 +1,4 @@
-"""An Iceberg table continues after a recovery from a replica of the archive, which lags and has another name."""
+"""Tables and consumers continue after a recovery from a replica of the archive, which lags and has another name."""
 
 import shutil
 
@@ -24,7 +24,7 @@ def test_a_table_continues_after_a_recovery_from_a_replica(world):
     shutil.move(original.directory, replica.directory)
 
     new = world.cluster(replica)
-    assert "the copy of the archive lacked some of its files" in new.klamm("recover", "--force")
+    assert "the copy of the archive lacked some of its files" in new.recover()
     records.produce(new, "orders", range(1000, 1100), PARTITIONS)
     has_rows(world, new, replica, range(1100))
     new.klamm("table", "rebuild", "orders", "--yes")
@@ -32,6 +32,30 @@ def test_a_table_continues_after_a_recovery_from_a_replica(world):
     new.klamm("erase", "orders", "--offsets", "-", "--yes", stdin="0,0\n")
     has_rows(world, new, replica, range(1, 1100))
     return "the table has each row once, although the replica lacked a file"
+
+
+def test_consumers_continue_after_an_object_that_the_replica_lacks(world):
+    store = world.shared_directory()
+    old = world.cluster(store)
+    old.create("orders", 1, **lake.ICEBERG)
+    for first in range(0, 300, 100):
+        records.produce(old, "orders", range(first, first + 100), 1)
+        old.wait_until_caught_up("orders")
+
+    def is_published():
+        return any('"end":300' in head.read_text().replace(" ", "") for head in store.directory.rglob("head.json"))
+
+    eventually("the manifest names all objects", is_published)
+    old.kill()
+    (lacking,) = store.directory.rglob(f"{100:020}-*.log")
+    lost = range(100, int(lacking.name.split("-")[1]))
+    lacking.unlink()
+
+    new = world.cluster(store)
+    assert f"lacks the records of orders-0 from offset 100 to {lost[-1]}" in new.recover()
+    offsets = [message.offset() for message in records.consume_all(new, "orders", 0)]
+    assert offsets == [offset for offset in range(300) if offset not in lost]
+    return f"a consumer skips the {len(lost)} records that the replica lacks"
 
 
 def has_rows(world, cluster, store, numbers):

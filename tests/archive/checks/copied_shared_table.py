@@ -33,7 +33,7 @@ def test_deletes_and_tags_of_an_engine_outlast_a_recovery_from_a_copy(world):
     originals = copy_objects(store.client, "klamm/", "replica/")
 
     new = world.cluster(store, klamm_archive_url=f"s3://{BUCKET}/replica", **catalog.settings())
-    assert "it has the table of the archive from which this one was copied" in new.klamm("recover", "--force")
+    assert "it has the table of the archive from which this one was copied" in new.recover()
     for topic in FORMATS:
         for name in (topic, f"{topic}_errors"):
             assert "/klamm/iceberg/" in tables(catalog, store).load_table(f"lake.{name}").metadata_location

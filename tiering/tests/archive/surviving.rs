@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch};
-use klamm_tiering::layout::log_key;
+use klamm_tiering::layout::{index_key, log_key};
 use klamm_tiering::{ObjectName, ObjectStore, PartitionArchive};
 
 use crate::loading::bounds;
@@ -97,5 +97,54 @@ fn an_archive_whose_records_have_expired_still_has_an_end() {
         let found = found.unwrap().unwrap();
         assert_eq!(found.range, Offset::new(20)..Offset::new(20));
         assert_eq!(found.epoch, EPOCH);
+    });
+}
+
+#[test]
+fn a_copy_that_lacks_any_of_its_newest_objects_can_be_read_after_its_gaps_are_filled() {
+    block_on(async {
+        const BOUNDS: [i64; 5] = [0, 10, 20, 30, 40];
+        // Each bit stands for one object.
+        for lacking in 1..16 {
+            let world = World::new();
+            let objects = world.small(&BOUNDS, 1).await;
+            world.archive_of(&objects).publish(EPOCH).await.unwrap();
+            let lost = objects
+                .iter()
+                .enumerate()
+                .filter(|(nth, _)| lacking >> nth & 1 == 1);
+            let mut lost_offsets = 0;
+            for (nth, object) in lost {
+                let key_of = [log_key, index_key][nth % 2];
+                world
+                    .store
+                    .delete(&key_of(GROUP, &object.name))
+                    .await
+                    .unwrap();
+                lost_offsets += 10;
+            }
+            let survivor = async || {
+                PartitionArchive::survivor(&*world.store, &owner())
+                    .await
+                    .unwrap()
+                    .unwrap()
+            };
+            let found = survivor().await;
+            let gaps = found.gaps.iter().flatten();
+            assert_eq!(
+                gaps.map(|gap| gap.end.since(gap.start)).sum::<i64>(),
+                lost_offsets
+            );
+            found.fill_gaps(world.store.clone(), owner()).await.unwrap();
+            assert_eq!(survivor().await.gaps, None);
+
+            let archive = world.load(0..40).await.unwrap();
+            let reader = reader(&world, 0, NO_READ_AHEAD);
+            for from in BOUNDS[..4].iter().copied().map(Offset::new) {
+                let object = archive.find(from).await.unwrap().unwrap();
+                let read = reader.read(GROUP, &object, from, 1000).await.unwrap();
+                assert!(read.next_offset > from);
+            }
+        }
     });
 }

@@ -23,6 +23,8 @@ use crate::error::{CliError, PARTLY};
 use crate::files;
 use crate::output::{Printer, TypedColumn, cell, confirm, note};
 
+/// How all releases refuse a request with a field that they do not know.
+const MALFORMED: &str = "the body must be a JSON object";
 const PATH: &str = "/archive/erasure";
 
 /// `klamm erase`.
@@ -192,10 +194,24 @@ impl Erase {
         step: ErasureStep,
     ) -> Result<Erasure, CliError> {
         request.step = step;
-        let body = json!(request).to_string();
         let mut merged = Erasure::default();
         for port in self.admin.ports()? {
-            let report = self.admin.run_job(&port, PATH, PATH, &body)?;
+            let run = |request: &ErasureRequest| {
+                self.admin
+                    .run_job(&port, PATH, PATH, &json!(request).to_string())
+            };
+            let report = match run(request) {
+                Err(CliError::Refused { why, .. })
+                    if why.contains(MALFORMED) && !request.key_texts.is_empty() =>
+                {
+                    merged.notes.push(format!(
+                        "{port} has an older version, which finds a key only as text: integers and keys with a schema \
+                         need --key-base64"
+                    ));
+                    run(&with_plain_keys(request))?
+                }
+                report => report?,
+            };
             let report = BrokerResponse::<Erasure>::from_json(report)?.into_fields();
             merged.partitions.extend(report.partitions);
             merged.remains.extend(report.remains);
@@ -224,6 +240,16 @@ impl Erase {
             false => Err(CliError::Usage("nothing was erased".to_owned())),
         }
     }
+}
+
+/// The request for a release that does not know `key_texts`.
+fn with_plain_keys(request: &ErasureRequest) -> ErasureRequest {
+    let mut plain = request.clone();
+    let texts = plain.key_texts.drain(..);
+    plain
+        .keys
+        .extend(texts.map(|text| BASE64_STANDARD.encode(text)));
+    plain
 }
 
 /// A broker searches only the partitions that it leads. If a leader changes during a step, all brokers may skip

@@ -57,7 +57,10 @@ async fn verify(archiver: Rc<Archiver>, topic: String) -> Result<Value, Verifica
     if !only_local.is_empty() && !only_local.contains(&false) {
         return Err(VerificationError::NotArchived(topic));
     }
-    let archive = archiver.opened().ok_or(VerificationError::NoArchive)?;
+    let archive = archiver
+        .await_opened()
+        .await
+        .ok_or(VerificationError::NoArchive)?;
     let reader = Arc::new(reader(&archiver, &archive));
     let states = || {
         Vec::from_iter(

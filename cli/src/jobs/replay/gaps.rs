@@ -7,6 +7,7 @@ use super::source::Span;
 use super::topic_settings::TopicSettings;
 use crate::cluster::{BEGIN, Cluster, Partition};
 use crate::error::{CliError, PARTLY};
+use crate::output::note;
 
 /// Partitions that a message names.
 const NAMED_MAX: usize = 10;
@@ -17,7 +18,7 @@ pub(super) struct Gaps(BTreeMap<i32, i64>);
 
 impl Gaps {
     /// Finds the partitions in which the selection begins before the oldest remaining record. A selection without a start
-    /// begins at that record.
+    /// begins at that record, unless it ends before it.
     pub(super) fn at_start(
         cluster: &Cluster,
         topic: &str,
@@ -26,19 +27,38 @@ impl Gaps {
         spans: &[Span],
     ) -> Result<Self, CliError> {
         let mut gaps = Self::default();
-        for (span, log_start) in spans.iter().zip(log_starts(cluster, topic, spans)?) {
+        let mut doubtful = Self::default();
+        let log_starts = log_starts(cluster, topic, spans)?;
+        let first_too_late = match selection.until() {
+            Some(until) => cluster.offsets(&partitions(topic, spans), until)?,
+            None => vec![i64::MAX; spans.len()],
+        };
+        for ((span, log_start), first_too_late) in spans.iter().zip(log_starts).zip(first_too_late)
+        {
+            let partition = span.partition;
+            let first_offset = selection.first_offset(partition);
             // Otherwise an earlier record remains that is not selected.
             let begins_with_log = log_start > 0 && span.from <= log_start;
-            let first_offset = selection.first_offset(span.partition);
-            let has_start = first_offset.is_some() || selection.age().is_some();
-            let reaches_by_offset = first_offset.is_none_or(|offset| offset < log_start);
-            // A quiet partition has no record just before the window either.
-            let reaches_by_time = selection
-                .age()
-                .is_none_or(|age| !settings.keeps_all_for(age));
-            if begins_with_log && has_start && reaches_by_offset && reaches_by_time {
-                gaps.note(span.partition, log_start);
+            if !begins_with_log || first_offset.is_some_and(|offset| offset >= log_start) {
+                continue;
             }
+            let ends_before_log =
+                first_too_late <= log_start || !selection.may_reach(partition, log_start);
+            match selection.age() {
+                // A quiet partition has no record just before the window either, so this is the usual case.
+                Some(age) if settings.keeps_all_for(age) => doubtful.note(partition, log_start),
+                Some(_) => gaps.note(partition, log_start),
+                None if first_offset.is_some() || ends_before_log => {
+                    gaps.note(partition, log_start)
+                }
+                None => {}
+            }
+        }
+        if let Some(places) = doubtful.places(topic) {
+            note(&format!(
+                "the records in {places} are gone. Today's retention keeps the selected times, but if it was shorter, or \
+                 records were deleted by hand, some of them were selected"
+            ));
         }
         Ok(gaps)
     }
@@ -57,6 +77,13 @@ impl Gaps {
 
     /// A sentence about the gaps; `None` if there are none.
     pub(super) fn describe(&self, topic: &str) -> Option<String> {
+        let places = self.places(topic)?;
+        Some(format!(
+            "records may be missing, because the selection begins before the oldest remaining ones: they are expired or deleted in {places}"
+        ))
+    }
+
+    fn places(&self, topic: &str) -> Option<String> {
         let named = self.0.iter().take(NAMED_MAX);
         let named =
             named.map(|(partition, start)| format!("{topic}-{partition} before offset {start}"));
@@ -64,9 +91,7 @@ impl Gaps {
         if let unnamed @ 1.. = self.0.len().saturating_sub(NAMED_MAX) {
             places += &format!(", and {unnamed} more");
         }
-        (!self.0.is_empty()).then(|| {
-            format!("records may be missing, because the selection begins before the oldest remaining ones: they are expired or deleted in {places}")
-        })
+        (!self.0.is_empty()).then_some(places)
     }
 
     /// Fails if there are gaps, so that the exit code shows them.
@@ -84,6 +109,12 @@ pub(super) fn log_starts(
     topic: &str,
     spans: &[Span],
 ) -> Result<Vec<i64>, CliError> {
-    let partitions = spans.iter().map(|span| (topic.to_owned(), span.partition));
-    cluster.offsets(&Vec::<Partition>::from_iter(partitions), BEGIN)
+    cluster.offsets(&partitions(topic, spans), BEGIN)
+}
+
+fn partitions(topic: &str, spans: &[Span]) -> Vec<Partition> {
+    spans
+        .iter()
+        .map(|span| (topic.to_owned(), span.partition))
+        .collect()
 }

@@ -140,6 +140,11 @@ impl Selection {
         }
     }
 
+    /// `--until`, in milliseconds since 1970.
+    pub(super) fn until(&self) -> Option<i64> {
+        self.until
+    }
+
     /// `--from-offset` for a partition.
     pub(super) fn first_offset(&self, partition: i32) -> Option<i64> {
         offset_in(&self.from_offset, partition)

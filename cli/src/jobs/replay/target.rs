@@ -231,6 +231,13 @@ fn gapless_producer(
             config.set(key, bytes.to_string());
         }
     }
+    // The source may have accepted a large record only because it was compressed.
+    if ["compression.type", "compression.codec"]
+        .iter()
+        .all(|key| config.get(key).is_none())
+    {
+        config.set("compression.type", "lz4");
+    }
     for (key, value) in [
         ("enable.idempotence", "true"),
         ("acks", "all"),

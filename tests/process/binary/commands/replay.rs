@@ -487,6 +487,9 @@ fn a_window_that_has_partly_expired_is_copied_but_does_not_succeed() {
     export(&format!("--from {}", start + 3 * HOUR)).refused(0, &[]);
     let first_hour = format!("--from {start} --until {}", start + HOUR);
     export(&first_hour).refused(4, &[MISSING]);
+    export(&format!("--until {}", start + HOUR)).refused(4, &[MISSING]);
+    export(&format!("--until {}", start + 3 * HOUR)).refused(0, &[]);
+    export("--until-offset 0:2").refused(4, &[MISSING]);
     replay(&world, "run", &format!("{first_hour} --dry-run")).refused(4, &[MISSING]);
 
     replay(&world, "run", &format!("--from {start}")).refused(4, &[MISSING]);
@@ -497,7 +500,25 @@ fn a_window_that_has_partly_expired_is_copied_but_does_not_succeed() {
 
     // Retention keeps a week, so a quiet partition had no record in the time before its first.
     world.out(&["config", "unset", "topic", "orders", "retention.ms"]);
-    export(&format!("--from {}", start + 90 * MINUTE)).refused(0, &[]);
+    export(&format!("--from {}", start + 90 * MINUTE)).refused(0, &["before offset 2 are gone"]);
+}
+
+#[test]
+fn a_record_that_fits_only_if_it_is_compressed_is_copied() {
+    let world = World::start();
+    world.out(&["topic", "create", "orders"]);
+    let value = format!("{}\n", "x".repeat(2_000_000));
+    let produce = [
+        "produce",
+        "orders",
+        "--compression",
+        "gzip",
+        "-X",
+        "message.max.bytes=3000000",
+    ];
+    world.feed(&produce, value.as_bytes()).refused(0, &[]);
+    replay(&world, "run", "").refused(0, &[]);
+    assert!(world.out(&["consume", "again", "--exit-at-end"]) == value);
 }
 
 #[test]

@@ -191,7 +191,8 @@ impl<'a> Reader<'a> {
         partition: &Rc<Partition>,
     ) -> Result<RawRead, String> {
         let from = partition.driver().after_gap(self.offsets.start);
-        let (batches, mut aborted) = if partition.driver().needs_archive(from) {
+        let is_archived = partition.driver().needs_archive(from);
+        let (batches, mut aborted) = if is_archived {
             let wanted = ArchiveFetch {
                 from,
                 bytes_max: READ_BYTES,
@@ -213,7 +214,8 @@ impl<'a> Reader<'a> {
                 Vec::new(),
             )
         };
-        if let Some(last) = batches.last().filter(|_| self.is_committed) {
+        // The log may still list a transaction whose marker has left the archive, and that would hide later records.
+        if let Some(last) = batches.last().filter(|_| self.is_committed && !is_archived) {
             let here = partition
                 .driver_mut()
                 .log_mut()

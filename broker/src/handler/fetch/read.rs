@@ -1,5 +1,7 @@
 //! Reads the partitions of a fetch once.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use klamm_archive::reading::ArchiveFetch;
 use klamm_data_plane::partition::errors;
@@ -320,7 +322,12 @@ fn read_from(
     };
     let read = records::read(plan, planned, driver, from..upper, limits)?;
     if plan.read_committed {
-        found.aborted_transactions = Some(aborted(planned, driver, from, read.next_offset)?);
+        found.aborted_transactions = Some(aborted(
+            planned,
+            driver,
+            &read.source,
+            from..read.next_offset,
+        )?);
     }
     found.records = read.pieces;
     let found = PartitionReadResult::from(found);
@@ -353,29 +360,30 @@ impl From<FetchablePartition> for PartitionReadResult {
     }
 }
 
+/// The aborted transactions among the offsets that were read.
+///
+/// They have to come from the same place as the records. The log and the archive are compacted at different times, and
+/// a client that is told of a transaction whose marker is gone skips its producer's later records, too.
 fn aborted(
     planned: &PlannedPartition,
     driver: &mut PartitionDriver,
-    from: Offset,
-    next_offset: Offset,
+    source: &Source,
+    offsets: Range<Offset>,
 ) -> Result<Vec<AbortedTransaction>, ErrorCode> {
-    if next_offset <= from {
+    if offsets.is_empty() {
         return Ok(Vec::new());
     }
-    let here = driver
-        .log_mut()
-        .aborted_transactions(from, next_offset)
-        .map_err(|error| of_read(planned, &error))?;
-    let archived = planned.archived.borrow();
-    let archived = match &*archived {
-        Some(Ok(Some(archived))) => archived.aborted.as_slice(),
-        Some(Ok(None) | Err(_)) | None => &[],
+    let mut all = match (source, &*planned.archived.borrow()) {
+        (Source::Archive, Some(Ok(Some(archived)))) => archived.aborted.clone(),
+        _ => {
+            let in_log = driver
+                .log_mut()
+                .aborted_transactions(offsets.start, offsets.end);
+            in_log.map_err(|error| of_read(planned, &error))?
+        }
     };
-    let mut all: Vec<_> = archived.iter().chain(&here).collect();
-    // The archive and the log may both have a transaction. Clients expect each of them once, in the
-    // order in which they began.
+    // Clients expect them in the order in which they began.
     all.sort_unstable_by_key(|transaction| (transaction.first_offset, transaction.producer_id));
-    all.dedup_by_key(|transaction| (transaction.first_offset, transaction.producer_id));
     let told = all.into_iter().map(|transaction| {
         let ProducerId(producer_id) = transaction.producer_id;
         AbortedTransaction {

@@ -381,7 +381,14 @@ impl Model {
                         && !read.contains_key(at)
                 })
         };
-        let mut values = read.iter().filter(|(_, content)| content.number.is_some());
+        // The archive is compacted at other times than the log, so it may keep a value whose tombstone a newer value has
+        // replaced in the log.
+        let is_outdated = |offset: i64, key: u8| {
+            log.archived_end > offset && read.range(offset + 1..).any(|(_, later)| later.key == key)
+        };
+        let mut values = read.iter().filter(|(offset, content)| {
+            content.number.is_some() && !is_outdated(**offset, content.key)
+        });
         values
             .find(|(offset, content)| is_revived(**offset, content.key))
             .map(|(offset, _)| *offset)

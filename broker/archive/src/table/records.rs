@@ -8,6 +8,7 @@ use bytes::Bytes;
 use klamm_data_plane::background::POPULATE_ROUNDS_MAX;
 use klamm_data_plane::partition::Partition;
 use klamm_model::{Offset, RecordBatch, Timestamp};
+use klamm_partition::PartitionDriver;
 use klamm_storage::{AbortedTransaction, Attempt, ExportReader, ReadError};
 
 use super::error::TableError;
@@ -110,7 +111,7 @@ pub(super) async fn read(
     // The first records may have been deleted since the plan was made.
     let mut next = range.start.max(partition.driver().earliest_offset());
     while next < range.end {
-        if !partition.driver().needs_archive(next) {
+        if !is_read_from_archive(&partition.driver(), next) {
             let logged = archive.export(partition, next..range.end).await?;
             records.aborted.extend_from_slice(logged.aborted());
             records.logged = Some(logged);
@@ -122,6 +123,19 @@ pub(super) async fn read(
         records.aborted.extend(archived.aborted);
     }
     Ok(records)
+}
+
+/// A log that was compacted before the topic got its table may lack records that the archive still has. These need rows,
+/// too.
+fn is_read_from_archive(driver: &PartitionDriver, offset: Offset) -> bool {
+    let is_compacted_in_log = driver
+        .log()
+        .cleaned_to()
+        .is_some_and(|cleaned_to| offset < cleaned_to);
+    let is_archived = driver
+        .archive()
+        .is_some_and(|archive| archive.contains(offset));
+    driver.needs_archive(offset) || is_compacted_in_log && is_archived
 }
 
 async fn read_archived(

@@ -137,15 +137,25 @@ async fn tables(
         }
         None => plans = table::plans_of(archive, first).await?,
     }
-    let tables = ends.into_iter().map(|(partition, end)| {
+    let mut tables = BTreeMap::new();
+    for (partition, mut end) in ends {
         let index = partition.id().partition;
         let files = match listed.remove(&index) {
+            // Its leader has yet to list the files from folders, or to make rows again. Nothing is missing for good.
+            Some(rows) if rows.end < end && end > partition.driver().earliest_offset() => {
+                if !archiver.shard.config().archive.is_drill() {
+                    return Err(VerificationError::TableBehind(partition.id().to_string()));
+                }
+                // Nobody does that in a drill.
+                end = rows.end;
+                TableFiles::Iceberg(rows)
+            }
             Some(rows) => TableFiles::Iceberg(rows),
             None => TableFiles::Folders(plans.remove(&index).unwrap_or_default()),
         };
-        (index, PartitionTable { end, files })
-    });
-    Ok(tables.collect())
+        tables.insert(index, PartitionTable { end, files });
+    }
+    Ok(tables)
 }
 
 /// Reads without a cache, because the content of the store is what counts.

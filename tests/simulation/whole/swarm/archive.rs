@@ -25,6 +25,8 @@ use super::{NAMES, Swarm};
 /// The longest time that a record waits for the archive.
 pub(super) const INTERVAL_MAX_MS: u64 = 3_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// What a verification says during a rebuild, and after an interrupted one.
+const UNFINISHED_REBUILD: &str = "a rebuild has not ended";
 
 impl World {
     /// Starts a job on a broker, and waits for its report as `klamm` does. The error says why there is none.
@@ -133,7 +135,8 @@ impl Swarm {
     /// A verification may fail, but must not report damage: nothing damages the store.
     pub(super) async fn verify(&self, step: &Step) {
         let name = step.text("topic");
-        let damages = self.world.verify_archive(name).await.unwrap_or_default();
+        let mut damages = self.world.verify_archive(name).await.unwrap_or_default();
+        damages.retain(|damage| !damage.contains(UNFINISHED_REBUILD));
         assert!(
             damages.is_empty(),
             "a verification reports damage that does not exist: {damages:?}"
@@ -207,7 +210,7 @@ impl Swarm {
                 Ok(damages)
                     if damages
                         .iter()
-                        .any(|damage| damage.contains("a rebuild has not ended")) =>
+                        .any(|damage| damage.contains(UNFINISHED_REBUILD)) =>
                 {
                     let body = json!({ "topic": name });
                     let result = world

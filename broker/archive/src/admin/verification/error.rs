@@ -17,6 +17,10 @@ pub(super) enum VerificationError {
         "the archive kept changing, and each pass has found another problem: run the command again last={0:?}"
     )]
     KeepsChanging(String),
+    #[error(
+        "the table has not caught up with {0} yet: see `klamm archive status`, and run the command again"
+    )]
+    TableBehind(String),
     #[error(transparent)]
     Records(#[from] ArchiveReadError),
     #[error(transparent)]

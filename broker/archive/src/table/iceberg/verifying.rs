@@ -16,6 +16,8 @@ pub(crate) struct ListedRows {
     pub(crate) is_shared: bool,
     /// The first offset that was found twice.
     pub(crate) repeated: Option<Offset>,
+    /// The partition's position in the table of rows.
+    pub(crate) end: Offset,
 }
 
 /// Offsets, as the starts and ends of ranges.
@@ -61,7 +63,10 @@ pub(crate) async fn read(
     for side in [Side::Errors, Side::Rows] {
         let table = lake.table(side);
         let version = table.current().await?;
-        for listed in found.values_mut() {
+        for (partition, listed) in &mut found {
+            if let Some(progress) = version.progress(*partition).filter(|_| side == Side::Rows) {
+                listed.end = progress.end;
+            }
             listed.is_shared |= version.is_shared();
             listed
                 .damages

@@ -97,9 +97,22 @@ async fn run(
         clock: archiver.shard.clock,
     };
     let selection = selection.decoding_keys(&request, Arc::new(schemas));
-    let mut report = take_step(archiver, request, selection.clone()).await?;
+    // A step that is given up is like one that a crash has interrupted, and can be repeated.
+    let mut report = tokio::select! {
+        biased;
+        report = take_step(archiver.clone(), request, selection.clone()) => report?,
+        () = await_hanging_disk(&archiver) => return Err(ErasureError::DiskHangs),
+    };
     selection.report_unknown_keys(&mut report);
     Ok(to_json(&report))
+}
+
+/// An erasure reads and changes the disks, and would wait for a hanging one without end.
+async fn await_hanging_disk(archiver: &Archiver) {
+    while archiver.shard.disks.hanging().next().is_none() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    tracing::debug!("an erasure is given up, because a disk hangs");
 }
 
 async fn take_step(

@@ -15,6 +15,10 @@ pub(super) enum ErasureError {
     #[error("the archive is unavailable at the moment")]
     NoArchive,
     #[error(
+        "a disk of this broker hangs: see `klamm cluster health`, and run the command again once it works"
+    )]
+    DiskHangs,
+    #[error(
         "records can only be erased from an archived topic: set remote.storage.enable=true and remote.log.copy.disable=false"
     )]
     NotArchived,

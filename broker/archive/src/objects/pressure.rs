@@ -28,7 +28,10 @@ pub fn on(archiver: &Archiver, partition: &Partition) -> Pressure {
     if !archiver.pressures.is_any() || !partition.config().remote.is_enabled {
         return Pressure::None;
     }
-    let directory = archiver.shard.log_dirs.number_of(partition.id());
+    let Some(directory) = archiver.shard.log_dirs.find(partition.id()) else {
+        tracing::debug!(partition = %partition.id(), "a partition has left this broker while its disk was freed");
+        return Pressure::None;
+    };
     let known = archiver.pressures.by_directory.borrow();
     known.get(directory).copied().unwrap_or_default()
 }
@@ -145,7 +148,7 @@ async fn drop_oldest(archiver: &Rc<Archiver>, partition: &Rc<Partition>) {
 /// Whether half of the space above `klamm.archive.disk.full.percent` is used.
 fn is_about_to_fill_up(archiver: &Archiver, partition: &Partition) -> bool {
     let full = f64::from(archiver.shard.config().archive.disk.full);
-    let directory = archiver.shard.log_dirs.number_of(partition.id());
-    let space = archiver.shard.disks.space(directory);
+    let directory = archiver.shard.log_dirs.find(partition.id());
+    let space = directory.and_then(|directory| archiver.shard.disks.space(directory));
     space.is_some_and(|space| space.used_percent() >= f64::midpoint(full, 100.0))
 }

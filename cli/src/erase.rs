@@ -14,7 +14,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::{ArgGroup, Args};
 use klamm_admin_api::cluster::{Broker, Brokers};
-use klamm_admin_api::job::{Erasure, ErasureRequest, ErasureStep, FoundRecords, PartitionResult};
+use klamm_admin_api::job::{
+    Erasure, ErasureRequest, ErasureStep, FoundRecords, PartitionResult, SearchedFiles,
+};
 use klamm_model::wording::counted;
 use serde_json::json;
 
@@ -58,8 +60,8 @@ pub struct Erase {
 const EXAMPLES: &str = "Examples:\n  \
     klamm erase orders --key customer-3179 -b broker1:9092\n  \
     klamm erase orders --offsets found.csv --yes -b broker1:9092\n\n\
-    All brokers take part: use -b, or name all ports in --admin. A search by key reads the whole archive of the\n\
-    topic three times. The exit code is 0 only if none of the records is left. If it fails, run it again.";
+    All brokers take part: use -b, or name all ports in --admin. A search by key reads the archived records of the\n\
+    topic three times, and its table. The exit code is 0 only if none of the records is left. If it fails, run it again.";
 
 type Row = PartitionResult<FoundRecords>;
 
@@ -201,14 +203,14 @@ impl Erase {
                     .run_job(&port, PATH, PATH, &json!(request).to_string())
             };
             let report = match run(request) {
-                Err(CliError::Refused { why, .. })
-                    if why.contains(MALFORMED) && !request.key_texts.is_empty() =>
-                {
-                    merged.notes.push(format!(
-                        "{port} has an older version, which finds a key only as text: integers and keys with a schema \
-                         need --key-base64"
-                    ));
-                    run(&with_plain_keys(request))?
+                Err(CliError::Refused { why, .. }) if why.contains(MALFORMED) => {
+                    if !request.key_texts.is_empty() {
+                        merged.notes.push(format!(
+                            "{port} has an older version, which finds a key only as text: integers and keys with a \
+                             schema need --key-base64"
+                        ));
+                    }
+                    run(&for_older_release(request))?
                 }
                 report => report?,
             };
@@ -216,6 +218,7 @@ impl Erase {
             merged.partitions.extend(report.partitions);
             merged.remains.extend(report.remains);
             merged.notes.extend(report.notes);
+            request.searched_files.add(report.searched_files.0);
         }
         // A roll searches nothing, so its reports list no partitions.
         if request.step != ErasureStep::Roll {
@@ -242,9 +245,10 @@ impl Erase {
     }
 }
 
-/// The request for a release that does not know `key_texts`.
-fn with_plain_keys(request: &ErasureRequest) -> ErasureRequest {
+/// The request for a release that knows neither `key_texts` nor `searched_files`.
+fn for_older_release(request: &ErasureRequest) -> ErasureRequest {
     let mut plain = request.clone();
+    plain.searched_files = SearchedFiles::default();
     let texts = plain.key_texts.drain(..);
     plain
         .keys

@@ -1,5 +1,7 @@
 //! Jobs that take longer than a request, and the reports of those that work on partitions.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -75,6 +77,9 @@ pub struct ErasureRequest {
     pub offsets: Vec<(i32, i64)>,
     /// The partitions with such records, each with the last of their offsets. Only `roll` and `check` need it.
     pub found: Vec<(i32, i64)>,
+    /// What the earlier reports of this erasure have found out. It is valid only for the same keys.
+    #[serde(skip_serializing_if = "SearchedFiles::is_empty")]
+    pub searched_files: SearchedFiles,
 }
 
 names! {
@@ -91,6 +96,41 @@ impl ErasureRequest {
     pub const RECORDS_MAX: usize = 100_000;
 }
 
+/// The merged files of a table that were searched for the keys of an erasure: by name, each with the partitions in which
+/// it has one of the keys. Such a file never changes, so other brokers and later steps need not read it again.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SearchedFiles(pub BTreeMap<String, Vec<i32>>);
+
+impl SearchedFiles {
+    /// Limit for the size as JSON. It is enough for about 40,000 files.
+    const BYTES_MAX: usize = 2 << 20;
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Adds files as far as they fit into a request. The others are searched again.
+    pub fn add(&mut self, files: impl IntoIterator<Item = (String, Vec<i32>)>) {
+        const PUNCTUATION_BYTES: usize = 6;
+        const PARTITION_BYTES: usize = 6;
+        let size_of = |name: &String, partitions: &Vec<i32>| {
+            name.len() + PUNCTUATION_BYTES + PARTITION_BYTES * partitions.len()
+        };
+        let sizes = self
+            .0
+            .iter()
+            .map(|(name, partitions)| size_of(name, partitions));
+        let mut bytes: usize = sizes.sum();
+        for (name, partitions) in files {
+            bytes += size_of(&name, &partitions);
+            if bytes > Self::BYTES_MAX {
+                return;
+            }
+            self.0.insert(name, partitions);
+        }
+    }
+}
+
 /// One broker's result of such a step.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -102,6 +142,9 @@ pub struct Erasure {
     /// Warnings about places that were not checked, such as the table of a deleted topic with the same name. Unlike
     /// `remains`, they do not make the command fail.
     pub notes: Vec<String>,
+    /// The files that this step has searched, and that the request did not name. Add them to the next requests.
+    #[serde(skip_serializing_if = "SearchedFiles::is_empty")]
+    pub searched_files: SearchedFiles,
 }
 
 /// The selected records that a partition had when the step began.

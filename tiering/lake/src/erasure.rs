@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use klamm_model::TopicId;
+use klamm_model::{PartitionIndex, TopicId};
 use klamm_tiering::{ObjectKey, ObjectStore, layout};
 use roaring::RoaringTreemap;
 
@@ -31,6 +31,12 @@ use crate::table::{Replacement, Table, run_blocking};
 use crate::version::Version;
 
 type ObjectKeys = BTreeSet<ObjectKey>;
+
+/// For each merged file that was searched by key, the partitions in which it has a selected key.
+///
+/// A merged file has rows of all partitions, so every broker would read it in every step of an erasure. Its name is
+/// random and never used again, so the result of one search stays true.
+pub type KeyLocations = BTreeMap<String, BTreeSet<PartitionIndex>>;
 
 /// Limit for the rounds of replacing files. Another round is needed if an engine copies selected rows meanwhile.
 const ROUNDS_MAX: usize = 20;
@@ -47,6 +53,16 @@ pub trait RowFilter: Send + Sync {
 
     /// Whether a record with a partition and an offset in these ranges may be selected.
     fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool;
+
+    /// Like [`may_select`](Self::may_select), for records that have none of the selected keys.
+    fn may_select_by_offset(
+        &self,
+        partitions: RangeInclusive<i64>,
+        offsets: RangeInclusive<i64>,
+    ) -> bool;
+
+    /// Whether a key is selected, even in a partition that is not searched here.
+    fn has_key(&self, key: Option<&[u8]>) -> bool;
 
     /// Whether the selection depends on keys.
     fn needs_keys(&self) -> bool;
@@ -67,6 +83,8 @@ pub struct RowSearch {
     /// Records that have a selected key only in files that are not live. An engine may have changed the key in
     /// their live rows, so these are selected by offset.
     with_changed_keys: Arc<BTreeSet<RecordId>>,
+    /// The results of earlier searches for the same keys. This search adds its own.
+    pub key_locations: KeyLocations,
     /// The files with selected rows.
     pub found: BTreeMap<ObjectKey, FoundRows>,
     /// Messages for the user about places that may have selected rows, and could not be searched or erased.
@@ -81,6 +99,9 @@ pub struct FoundRows {
     pub records: Vec<RecordId>,
     /// Number of rows that engines have added.
     pub foreign_row_count: u64,
+    /// All partitions in which the file has a selected key. `None` if its keys were not read, or if such a row belongs to
+    /// no partition.
+    partitions_with_keys: Option<BTreeSet<PartitionIndex>>,
 }
 
 impl RowSearch {
@@ -106,6 +127,7 @@ impl RowSearch {
             found: BTreeMap::new(),
             replaced: BTreeSet::new(),
             with_changed_keys: Arc::default(),
+            key_locations: KeyLocations::new(),
             unresolved: BTreeSet::new(),
         }
     }

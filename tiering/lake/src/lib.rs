@@ -53,7 +53,7 @@ pub use catalog::{
     Catalog, CatalogClient, CatalogReply, CatalogRequest, ClientFuture, Glue, Rest, send_to_glue,
 };
 pub use committer::{CommitterAnswer, CommitterLink, LockGuard};
-pub use erasure::{FoundRows, RowFilter, RowSearch};
+pub use erasure::{FoundRows, KeyLocations, RowFilter, RowSearch};
 pub use error::LakeError;
 pub use files::Host;
 pub use folder::{Side, data_prefix, folder_of};

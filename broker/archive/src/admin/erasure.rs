@@ -17,6 +17,9 @@
 //! Records flow in this direction, so each place is erased after those from which it could be filled again. `find`,
 //! `erase` and `check` each run a new search, so an erasure that has failed can simply be repeated. The request is
 //! never stored, because a stored key would be another record of the person whose data is erased.
+//!
+//! Only the results for the merged files of a table are reused: the client passes them from each report to the next
+//! request, as [`SearchedFiles`](klamm_admin_api::job::SearchedFiles).
 
 mod deleted;
 mod encoded_keys;
@@ -164,7 +167,7 @@ async fn take_step(
             &archive,
             &led,
             selection.clone(),
-            &request.step,
+            &request,
             &mut report,
         )
         .await?;
@@ -228,7 +231,7 @@ async fn search_or_erase(
     archive: &OpenArchive,
     led: &[Rc<ArchivedPartition>],
     selection: Selection,
-    step: &ErasureStep,
+    request: &ErasureRequest,
     report: &mut Erasure,
 ) -> Result<Vec<(PartitionIndex, FoundRecords)>, ErasureError> {
     // 1. Fix the end of each partition, so that all places erase the same records while new ones arrive.
@@ -242,7 +245,7 @@ async fn search_or_erase(
     for partition in led {
         let mut search = RecordSearch::new(archiver, archive, partition, record_selection.clone());
         search.search().await?;
-        if *step == ErasureStep::Erase {
+        if request.step == ErasureStep::Erase {
             search.erase().await?;
         }
         report.remains.append(&mut search.damages);
@@ -269,7 +272,7 @@ async fn search_or_erase(
         lake,
         Arc::new(row_selection),
     );
-    tables::take_step(archive, rows, step, &mut matches, report).await?;
+    tables::take_step(archive, rows, request, &mut matches, report).await?;
     if settings.prefix.contains("partitionKeyFromQuery") {
         let note = "folders of the table are named after fields of records, and keep their names";
         report.notes.push(note.to_owned());

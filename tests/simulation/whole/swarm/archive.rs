@@ -83,6 +83,7 @@ impl World {
                 .await?;
             merged.partitions.extend(report.partitions);
             merged.remains.extend(report.remains);
+            request.searched_files.add(report.searched_files.0);
         }
         let searched: BTreeSet<_> = merged.partitions.iter().map(|row| row.partition).collect();
         let count = merged.partitions.first().and_then(|row| row.partitions);

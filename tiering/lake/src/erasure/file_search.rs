@@ -1,6 +1,7 @@
 //! Finds the selected rows in Parquet files. A file is read only if its name or its footer allows such a row.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use klamm_model::TopicId;
@@ -19,12 +20,16 @@ use crate::version::Version;
 
 /// The total size of the files that are in memory at the same time. A larger file is read alone.
 const BYTES_IN_MEMORY_MAX: u32 = 16 << 20;
+/// All partitions, or all offsets.
+const ALL: RangeInclusive<i64> = 0..=i64::MAX;
 
 /// A file that may have selected rows.
 #[derive(Clone)]
 pub(super) struct Candidate {
     pub(super) key: ObjectKey,
     pub(super) bytes: u64,
+    /// False if an earlier search has shown that the partitions of this search have no selected key in the file.
+    pub(super) may_have_keys: bool,
 }
 
 /// The state that the searches of single files share.
@@ -97,11 +102,14 @@ impl FileSearch {
         if file.bytes == 0 {
             return Ok(false);
         }
-        if self.filter.needs_keys() {
+        if self.filter.needs_keys() && file.may_have_keys {
             return Ok(true);
         }
+        if !self.filter.may_select_by_offset(ALL, ALL) {
+            return Ok(false);
+        }
         let footer = read_footer(&*self.store, &file.key, file.bytes).await?;
-        Ok(bounds_allow(&*self.filter, &Metrics::of_footer(&footer)))
+        Ok(offsets_allow(&*self.filter, &Metrics::of_footer(&footer)))
     }
 
     /// Reads a file, and finds its selected rows.
@@ -139,7 +147,16 @@ impl FileSearch {
         } else {
             KeyColumn::Skip
         };
+        let mut partitions_with_keys = self.filter.needs_keys().then(BTreeSet::new);
         input.scan_with(keys, |row| {
+            if let Some(partitions) = &mut partitions_with_keys
+                && self.filter.has_key(row.key)
+            {
+                match row.record.filter(|record| is_listed(*record)) {
+                    Some(record) => partitions.extend([record.partition]),
+                    None => partitions_with_keys = None,
+                }
+            }
             let is_selected = |record| {
                 self.filter.selects(record, row.key) || self.with_changed_keys.contains(&record)
             };
@@ -154,12 +171,17 @@ impl FileSearch {
             }
             found.positions.insert(row.position);
         })?;
+        found.partitions_with_keys = partitions_with_keys;
         Ok(found)
     }
 }
 
 /// Whether the bounds of a file allow a selected row. An engine may have added a key with any offset.
 pub(super) fn bounds_allow(filter: &dyn RowFilter, metrics: &Metrics) -> bool {
-    let range_of = |id| metrics.range(id).unwrap_or(0..=i64::MAX);
-    filter.needs_keys() || filter.may_select(range_of(PARTITION_ID), range_of(OFFSET_ID))
+    filter.needs_keys() || offsets_allow(filter, metrics)
+}
+
+fn offsets_allow(filter: &dyn RowFilter, metrics: &Metrics) -> bool {
+    let range_of = |id| metrics.range(id).unwrap_or(ALL);
+    filter.may_select_by_offset(range_of(PARTITION_ID), range_of(OFFSET_ID))
 }

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use klamm_model::PartitionIndex;
 use klamm_table::TableFileName;
-use klamm_tiering::list_each;
+use klamm_tiering::{ObjectKey, list_each};
 
 use super::RowSearch;
 use super::file_search::{Candidate, FileOutcome, bounds_allow};
 use crate::error::LakeError;
-use crate::folder::Side;
+use crate::folder::{FileOrigin, Side};
 use crate::format::schema::{KEY_ID, OFFSET_ID, PARTITION_ID};
 use crate::table::{Deletes, Table};
 use crate::version::{LiveFile, Version};
@@ -34,10 +35,7 @@ impl RowSearch {
         for root in &self.roots {
             let listed = list_each(&*self.store, root, |object| {
                 if is_data(object.key.as_str(), &id) {
-                    candidates.push(Candidate {
-                        key: object.key,
-                        bytes: object.size_bytes,
-                    });
+                    candidates.push(self.candidate(object.key, object.size_bytes));
                 }
             });
             listed.await?;
@@ -61,10 +59,7 @@ impl RowSearch {
                 table.key_of(file),
                 bounds_allow(&*self.filter, &file.file().metrics),
             ) {
-                (Ok(key), true) => candidates.push(Candidate {
-                    key,
-                    bytes: file.file().bytes,
-                }),
+                (Ok(key), true) => candidates.push(self.candidate(key, file.file().bytes)),
                 (Ok(key), false) => self.searched.extend([key]),
                 (Err(_), true) => self.unresolved.extend([format!(
                     "a file of the table is outside the archive, and was not searched file={}",
@@ -158,6 +153,34 @@ impl RowSearch {
         }
     }
 
+    fn candidate(&self, key: ObjectKey, bytes: u64) -> Candidate {
+        let known = self
+            .merged_file_name(&key)
+            .and_then(|name| self.key_locations.get(name));
+        let is_searched = |partition: &PartitionIndex| {
+            let partition = i64::from(partition.0);
+            self.filter.may_select(partition..=partition, 0..=i64::MAX)
+        };
+        // A row whose key an engine has changed can be in any file.
+        let may_have_keys = !self.with_changed_keys.is_empty()
+            || known.is_none_or(|partitions| partitions.iter().any(is_searched));
+        Candidate {
+            key,
+            bytes,
+            may_have_keys,
+        }
+    }
+
+    /// The name of a file that a merge, a rebuild or an erasure has written to an Iceberg table.
+    fn merged_file_name<'a>(&self, key: &'a ObjectKey) -> Option<&'a str> {
+        let lake = self.lake.as_ref()?;
+        let is_merged = Side::ALL.into_iter().any(|side| {
+            let origin = lake.table(side).files.folder.origin(key);
+            matches!(origin, Some(FileOrigin::Rewritten { .. }))
+        });
+        key.as_str().rsplit('/').next().filter(|_| is_merged)
+    }
+
     async fn search_files(&mut self, mut candidates: Vec<Candidate>) -> Result<(), LakeError> {
         // One root may begin with another.
         let mut seen = BTreeSet::new();
@@ -169,9 +192,13 @@ impl RowSearch {
         let outcomes = search.search_all(candidates.clone()).await?;
         for (file, outcome) in candidates.into_iter().zip(outcomes) {
             match outcome {
-                FileOutcome::Searched(rows) if rows.positions.is_empty() => {}
-                FileOutcome::Searched(rows) => {
-                    self.found.insert(file.key.clone(), rows);
+                FileOutcome::Searched(mut rows) => {
+                    let name = self.merged_file_name(&file.key).map(str::to_owned);
+                    let partitions = rows.partitions_with_keys.take();
+                    self.key_locations.extend(name.zip(partitions));
+                    if !rows.positions.is_empty() {
+                        self.found.insert(file.key.clone(), rows);
+                    }
                 }
                 FileOutcome::Damaged(damage) => {
                     self.unresolved.insert(damage.to_string());

@@ -5,20 +5,20 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm_lake::{Lake, LakeError, RecordId, RowFilter, RowSearch, TableMaintenance};
+use klamm_lake::{KeyLocations, Lake, LakeError, RecordId, RowFilter, RowSearch, TableMaintenance};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_table::{PlanNote, is_whole};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore};
 
 use crate::engines::{change, snapshot_id};
-use crate::world::{TOPIC_ID, World, check_all, commits, run_maintenance};
+use crate::world::{HOUR, START, TOPIC_ID, World, check_all, commits, run_maintenance};
 
 /// The keys of the offsets 3 and 19, which is an error.
 struct Keys;
 
 impl RowFilter for Keys {
     fn selects(&self, _: RecordId, key: Option<&[u8]>) -> bool {
-        matches!(key, Some(b"k3" | b"k19"))
+        self.has_key(key)
     }
 
     fn selects_foreign(&self, _: Option<RecordId>, _: Option<&[u8]>) -> bool {
@@ -27,6 +27,14 @@ impl RowFilter for Keys {
 
     fn may_select(&self, _: RangeInclusive<i64>, _: RangeInclusive<i64>) -> bool {
         true
+    }
+
+    fn may_select_by_offset(&self, _: RangeInclusive<i64>, _: RangeInclusive<i64>) -> bool {
+        false
+    }
+
+    fn has_key(&self, key: Option<&[u8]>) -> bool {
+        matches!(key, Some(b"k3" | b"k19"))
     }
 
     fn needs_keys(&self) -> bool {
@@ -50,8 +58,57 @@ impl RowFilter for Offsets {
         partitions.contains(&0) && self.0.iter().any(|offset| offsets.contains(offset))
     }
 
+    fn may_select_by_offset(
+        &self,
+        partitions: RangeInclusive<i64>,
+        offsets: RangeInclusive<i64>,
+    ) -> bool {
+        self.may_select(partitions, offsets)
+    }
+
+    fn has_key(&self, _: Option<&[u8]>) -> bool {
+        false
+    }
+
     fn needs_keys(&self) -> bool {
         false
+    }
+}
+
+/// The selection of the broker that leads one partition: [`Keys`], and some [`Offsets`].
+struct LedPartition {
+    partition: i32,
+    offsets: Offsets,
+}
+
+impl RowFilter for LedPartition {
+    fn selects(&self, record: RecordId, key: Option<&[u8]>) -> bool {
+        record.partition.0 == self.partition && self.has_key(key)
+            || self.offsets.selects(record, key)
+    }
+
+    fn selects_foreign(&self, _: Option<RecordId>, _: Option<&[u8]>) -> bool {
+        false
+    }
+
+    fn may_select(&self, partitions: RangeInclusive<i64>, _: RangeInclusive<i64>) -> bool {
+        partitions.contains(&self.partition.into())
+    }
+
+    fn may_select_by_offset(
+        &self,
+        partitions: RangeInclusive<i64>,
+        offsets: RangeInclusive<i64>,
+    ) -> bool {
+        self.offsets.may_select(partitions, offsets)
+    }
+
+    fn has_key(&self, key: Option<&[u8]>) -> bool {
+        Keys.has_key(key)
+    }
+
+    fn needs_keys(&self) -> bool {
+        true
     }
 }
 
@@ -278,4 +335,60 @@ async fn a_damaged_list_of_kept_files_is_reported() {
         .purge_leftovers()
         .await;
     assert_eq!(repeated, Err(LakeError::DamagedErasureList(note)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_merged_file_is_read_again_only_by_a_broker_that_may_have_rows_in_it() {
+    let world = World::new(0);
+    let lake = world.broker();
+    // Only partition 1 has the offset 3, and so its key.
+    world.fill(&lake, 1, 3).await;
+    let (plan, files) = world.write(0, START, 2).await;
+    lake.reset(PartitionIndex(0), None, START).await.unwrap();
+    lake.list_plan(PartitionIndex(0), START, plan, files)
+        .await
+        .unwrap();
+    let mut maintenance = TableMaintenance::default();
+    for _ in 0..4 {
+        world.pass(24 * HOUR);
+        run_maintenance(&mut maintenance, &lake, 1 << 20)
+            .await
+            .unwrap();
+    }
+    let search_with = async |partition, offsets, known: &KeyLocations| {
+        let filter = LedPartition {
+            partition,
+            offsets: Offsets(offsets),
+        };
+        let roots = [String::new()];
+        let mut search = RowSearch::new(
+            world.clone(),
+            TOPIC_ID,
+            &roots,
+            Some(lake.clone()),
+            Arc::new(filter),
+        );
+        search.key_locations = known.clone();
+        world.read.lock().clear();
+        search.search().await.unwrap();
+        search
+    };
+    let is_merged = |key: &ObjectKey| key.as_str().contains("/r0-");
+    let has_read_merged_file = || world.read.lock().iter().any(is_merged);
+
+    let known = search_with(0, Vec::new(), &KeyLocations::new())
+        .await
+        .key_locations;
+    assert!(has_read_merged_file());
+    assert!(
+        known.values().flatten().eq([&PartitionIndex(1)]),
+        "{known:?}"
+    );
+
+    assert_eq!(search_with(0, Vec::new(), &known).await.found.len(), 0);
+    assert!(!has_read_merged_file());
+    let by_key = search_with(1, Vec::new(), &known).await;
+    assert!(by_key.found.keys().any(is_merged));
+    let by_offset = search_with(0, vec![1], &known).await;
+    assert!(by_offset.found.keys().any(is_merged));
 }

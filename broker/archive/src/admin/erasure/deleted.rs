@@ -112,7 +112,7 @@ pub(super) async fn take_step(
         .map(|partition| (partition, Matches::default()))
         .collect();
     let search = RowSearch::new(archive.store.clone(), id, &roots, lake, Arc::new(selection));
-    match tables::take_step(&archive, search, &request.step, &mut matches, &mut report).await {
+    match tables::take_step(&archive, search, request, &mut matches, &mut report).await {
         Err(LakeError::Dropped) => return Err(ErasureError::TableDropped(folder)),
         taken => taken?,
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_admin_api::job::Erasure;
+use klamm_admin_api::job::{Erasure, SearchedFiles};
 use klamm_search::{KeyDecoder, KeyText, Schemas};
 use parking_lot::Mutex;
 
@@ -67,6 +67,8 @@ impl EncodedKeys {
         if !decoding.has_unknown {
             return;
         }
+        // The last step has to meet these keys again, because its report decides whether the erasure has succeeded.
+        report.searched_files = SearchedFiles::default();
         match decoding.has_suspect || decoding.decoder.has_missed_schemas() {
             true => report.remains.push(UNKNOWN_KEYS.to_owned()),
             false => report.notes.push(UNKNOWN_KEYS.to_owned()),

@@ -101,7 +101,7 @@ impl Selection {
             .extend(offsets.iter().map(|&offset| RecordId { partition, offset }));
     }
 
-    fn has_key(&self, key: Option<&[u8]>, schema_header: Option<&[u8]>) -> bool {
+    fn has_key_with_header(&self, key: Option<&[u8]>, schema_header: Option<&[u8]>) -> bool {
         key.is_some_and(|key| {
             let mut encoded_keys = self.encoded_keys.iter();
             self.keys.contains(key) || encoded_keys.any(|keys| keys.contains(key, schema_header))
@@ -114,8 +114,11 @@ impl Selection {
         key: Option<&[u8]>,
         schema_header: Option<&[u8]>,
     ) -> bool {
-        let is_named =
-            || self.has_offset(id) || self.found.contains(&id) || self.has_key(key, schema_header);
+        let is_named = || {
+            self.has_offset(id)
+                || self.found.contains(&id)
+                || self.has_key_with_header(key, schema_header)
+        };
         Some(id.offset) < self.end_of(id.partition) && is_named()
     }
 
@@ -130,6 +133,12 @@ impl Selection {
             .map_or(Some(Offset::new(i64::MAX)), |ends| {
                 ends.get(&partition).copied()
             })
+    }
+
+    /// Those of the partitions in `ends` that are in a range.
+    fn searched_among(&self, range: RangeInclusive<i64>) -> impl Iterator<Item = PartitionIndex> {
+        let searched = self.ends.iter().flat_map(BTreeMap::keys).copied();
+        searched.filter(move |partition| range.contains(&partition.0.into()))
     }
 
     /// Whether a range of offsets can have a selected record.
@@ -194,21 +203,41 @@ impl RowFilter for Selection {
     }
 
     fn selects_foreign(&self, id: Option<RecordId>, key: Option<&[u8]>) -> bool {
-        self.has_key(key, None) && self.end_of(FOREIGN_ROWS_PARTITION).is_some()
+        self.has_key(key) && self.end_of(FOREIGN_ROWS_PARTITION).is_some()
             || id.is_some_and(|id| self.has_offset(id) && self.end_of(id.partition).is_some())
     }
 
     fn may_select(&self, partitions: RangeInclusive<i64>, offsets: RangeInclusive<i64>) -> bool {
-        let Some(ends) = &self.ends else {
-            return true;
-        };
-        let mut searched = ends
-            .keys()
-            .filter(|partition| partitions.contains(&partition.0.into()));
-        searched.any(|partition| {
-            let next = self.offsets.range((partition.0, *offsets.start())..).next();
-            self.needs_keys() || next.is_some_and(|next| *next <= (partition.0, *offsets.end()))
+        match self.needs_keys() {
+            true => self.ends.is_none() || self.searched_among(partitions).next().is_some(),
+            false => self.may_select_by_offset(partitions, offsets),
+        }
+    }
+
+    fn may_select_by_offset(
+        &self,
+        partitions: RangeInclusive<i64>,
+        offsets: RangeInclusive<i64>,
+    ) -> bool {
+        if self.ends.is_none() {
+            return !self.offsets.is_empty();
+        }
+        let first = Offset::checked(*offsets.start()).unwrap_or(Offset::ZERO);
+        self.searched_among(partitions).any(|partition| {
+            let next_named = self.offsets.range((partition.0, first.get())..).next();
+            let from = RecordId {
+                partition,
+                offset: first,
+            };
+            let next_found = self.found.range(from..).next();
+            let next_found = next_found.map(|id| (id.partition.0, id.offset.get()));
+            let mut next = next_named.copied().into_iter().chain(next_found);
+            next.any(|next| next <= (partition.0, *offsets.end()))
         })
+    }
+
+    fn has_key(&self, key: Option<&[u8]>) -> bool {
+        self.has_key_with_header(key, None)
     }
 
     fn needs_keys(&self) -> bool {

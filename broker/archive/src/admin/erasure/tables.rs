@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_admin_api::job::{Erasure, ErasureStep, FoundRecords};
+use klamm_admin_api::job::{Erasure, ErasureRequest, ErasureStep, FoundRecords};
 use klamm_lake::{FoundRows, LakeError, RowSearch};
 use klamm_model::{Offset, PartitionIndex};
 
@@ -24,14 +24,21 @@ pub(super) struct Matches {
 pub(super) async fn take_step(
     archive: &OpenArchive,
     mut search: RowSearch,
-    step: &ErasureStep,
+    request: &ErasureRequest,
     matches: &mut BTreeMap<PartitionIndex, Matches>,
     report: &mut Erasure,
 ) -> Result<(), LakeError> {
-    let erases = *step == ErasureStep::Erase;
+    let known_files = &request.searched_files.0;
+    for (name, partitions) in known_files {
+        let partitions = partitions.iter().copied().map(PartitionIndex);
+        search
+            .key_locations
+            .insert(name.clone(), partitions.collect());
+    }
+    let erases = request.step == ErasureStep::Erase;
     // Leftovers can exist even if no rows were found. They concern the whole table, so one broker purges them.
     let purges_leftovers =
-        *step == ErasureStep::Check && matches.contains_key(&FOREIGN_ROWS_PARTITION);
+        request.step == ErasureStep::Check && matches.contains_key(&FOREIGN_ROWS_PARTITION);
     let searched = archive.run(async move {
         search.search().await?;
         // Erasing changes `found`, but the report shows the rows that were there before.
@@ -50,6 +57,12 @@ pub(super) async fn take_step(
         .values()
         .for_each(|file| add_file(file, matches));
     report.remains.extend(search.unresolved);
+    let new_files = search
+        .key_locations
+        .into_iter()
+        .filter(|(name, _)| !known_files.contains_key(name))
+        .map(|(name, partitions)| (name, partitions.iter().map(|index| index.0).collect()));
+    report.searched_files.add(new_files);
 
     let store = archive.store.clone();
     match archive

@@ -50,7 +50,7 @@ pub use deletion::{DeletionReason, delete_object, delete_objects};
 pub use dir::DirStore;
 pub use document::{Document, json_object, read_document};
 pub use layout::ObjectName;
-pub use listing::{list_each, list_keys};
+pub use listing::{list_each, list_keys, list_pages};
 pub use manifest::{ArchiveOwner, ManifestError, ManifestHead, SealedList, SealedRange};
 pub use object_store::{
     Completion, InvalidObjectKey, ListedObject, ObjectHead, ObjectKey, ObjectStore, ObjectTag,

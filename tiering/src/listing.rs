@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use crate::object_store::{ListedObject, ObjectKey, ObjectStore, StoreError};
 
 /// Number of keys per page, the maximum in S3.
-pub(crate) const PAGE_KEYS: usize = 1_000;
+const PAGE_KEYS: usize = 1_000;
 
 /// The keys with this prefix, in order, up to the first one for which `is_wanted` is false.
 pub async fn list_keys(
@@ -14,11 +14,13 @@ pub async fn list_keys(
     is_wanted: impl Fn(&ObjectKey) -> bool,
 ) -> Result<Vec<ObjectKey>, StoreError> {
     let mut keys = Vec::new();
-    let listed = list_until(store, prefix, |object| {
-        if !is_wanted(&object.key) {
-            return ControlFlow::Break(());
+    let listed = list_pages(store, prefix, None, |page| {
+        for object in page {
+            if !is_wanted(&object.key) {
+                return ControlFlow::Break(());
+            }
+            keys.push(object.key);
         }
-        keys.push(object.key);
         ControlFlow::Continue(())
     });
     listed.await?;
@@ -31,25 +33,25 @@ pub async fn list_each(
     prefix: &str,
     mut each: impl FnMut(ListedObject),
 ) -> Result<(), StoreError> {
-    let listed = list_until(store, prefix, |object| {
-        each(object);
+    let listed = list_pages(store, prefix, None, |page| {
+        page.into_iter().for_each(&mut each);
         ControlFlow::Continue(())
     });
     listed.await
 }
 
-async fn list_until(
+/// Passes the pages of the objects with this prefix that sort after `after` to `each`, until it breaks.
+pub async fn list_pages(
     store: &dyn ObjectStore,
     prefix: &str,
-    mut each: impl FnMut(ListedObject) -> ControlFlow<()>,
+    mut after: Option<ObjectKey>,
+    mut each: impl FnMut(Vec<ListedObject>) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
-    let mut after = None;
     loop {
         let page = store.list(prefix, after.as_ref(), PAGE_KEYS).await?;
         // Only a full page can be followed by another.
         after = page.get(PAGE_KEYS - 1).map(|object| object.key.clone());
-        let flow = page.into_iter().try_for_each(&mut each);
-        if flow.is_break() || after.is_none() {
+        if each(page).is_break() || after.is_none() {
             return Ok(());
         }
     }

@@ -1,6 +1,6 @@
 //! The requests of an archive to its store: reading small objects, and listings.
 
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use crate::archive_view::List;
 use crate::archived_object::ArchivedObject;
 use crate::chain::{Hole, ObjectList};
 use crate::layout::{self, ObjectName};
-use crate::listing::PAGE_KEYS;
+use crate::listing::list_pages;
 use crate::manifest::{
     ArchiveOwner, MANIFEST_BYTES_MAX, ManifestError, ManifestHead, SealedList, SealedRange,
 };
@@ -132,23 +132,22 @@ pub(super) async fn whole_chain_of(
 pub(super) async fn list(
     store: &dyn ObjectStore,
     group: GroupId,
-    mut after: Option<ObjectKey>,
+    after: Option<ObjectKey>,
     end: Offset,
 ) -> Result<ObjectList, ArchiveError> {
     let prefix = layout::objects_prefix(group);
     let mut listed = ObjectList::default();
-    loop {
-        let page = store.list(&prefix, after.as_ref(), PAGE_KEYS).await?;
-        let mut is_past = false;
+    let listing = list_pages(store, &prefix, after, |page| {
+        let mut flow = ControlFlow::Continue(());
         for object in &page {
-            is_past |= listed.add(group, object, end);
+            if listed.add(group, object, end) {
+                flow = ControlFlow::Break(());
+            }
         }
-        let is_last = page.len() < PAGE_KEYS;
-        match page.into_iter().last() {
-            Some(last) if !is_last && !is_past => after = Some(last.key),
-            _ => return Ok(listed),
-        }
-    }
+        flow
+    });
+    listing.await?;
+    Ok(listed)
 }
 
 pub(super) fn hole_error(group: GroupId, hole: Hole) -> ArchiveError {

@@ -1,18 +1,16 @@
 //! Checks that a new table's prefix is free. The files of a deleted topic stay where they are, and
 //! their rows would appear in the new table.
 
+use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use klamm_model::TopicId;
 use klamm_table::{FileOwner, OwnPlaces, TableConfig};
-use klamm_tiering::{ObjectKey, StoreError};
+use klamm_tiering::{ObjectKey, StoreError, list_pages};
 
 use super::error::TableError;
 use super::settings::table_config;
 use crate::state::{ArchivedPartition, OpenArchive};
-
-/// Objects in one page of a listing.
-const PAGE_KEYS: usize = 1000;
 
 /// Checks the prefix before a partition's first files are written. They have to wait while another
 /// topic's files are there.
@@ -52,22 +50,24 @@ pub(super) async fn check_files(
     let store = archive.store.clone();
     let found = archive.run(async move {
         let mut other_topics_file = None;
+        let mut has_own_file = false;
         for root in places.roots() {
-            let mut last = None;
-            loop {
-                let page = store.list(root, last.as_ref(), PAGE_KEYS).await?;
-                for file in &page {
+            let listing = list_pages(&*store, root, None, |page| {
+                for file in page {
                     match places.owner(&file.key) {
-                        Some(FileOwner::Own) => return Ok(None),
-                        Some(FileOwner::Other) => other_topics_file = Some(file.key.clone()),
+                        Some(FileOwner::Own) => {
+                            has_own_file = true;
+                            return ControlFlow::Break(());
+                        }
+                        Some(FileOwner::Other) => other_topics_file = Some(file.key),
                         None => {}
                     }
                 }
-                let is_last = page.len() < PAGE_KEYS;
-                last = page.into_iter().next_back().map(|file| file.key);
-                if is_last {
-                    break;
-                }
+                ControlFlow::Continue(())
+            });
+            listing.await?;
+            if has_own_file {
+                return Ok(None);
             }
         }
         Ok::<Option<ObjectKey>, StoreError>(other_topics_file)

@@ -29,11 +29,19 @@ def test_deletes_and_tags_of_an_engine_outlast_a_recovery_from_a_copy(world):
         table = tables(catalog, store).load_table(f"lake.{topic}")
         table.manage_snapshots().create_tag(table.current_snapshot().snapshot_id, "audit").commit()
         spark.rows(f"DELETE FROM remote.lake.{topic} WHERE kafka_offset % 10 = 1")
+    old.create("moving", PARTITIONS, klamm_table_catalog="rest:lake", **lake.ICEBERG)
+    records.produce(old, "moving", range(COUNT), PARTITIONS)
+    old.wait_until_caught_up("moving")
     old.kill()
     originals = copy_objects(store.client, "klamm/", "replica/")
 
     new = world.cluster(store, klamm_archive_url=f"s3://{BUCKET}/replica", **catalog.settings())
-    assert "it has the table of the archive from which this one was copied" in new.recover()
+    warnings = new.recover()
+    assert "it has the table of the archive from which this one was copied" in warnings, warnings
+
+    # The warning offers two ways: another catalogue, or removing the entry.
+    new.klamm("config", "unset", "topic", "moving", "klamm.table.catalog")
+    new.klamm("table", "register", "moving")
     for topic in FORMATS:
         for name in (topic, f"{topic}_errors"):
             assert "/klamm/iceberg/" in tables(catalog, store).load_table(f"lake.{name}").metadata_location
@@ -41,6 +49,8 @@ def test_deletes_and_tags_of_an_engine_outlast_a_recovery_from_a_copy(world):
     for key in originals:
         store.client.delete_object(Bucket=BUCKET, Key=key)
 
+    moved = lake.served(new, store).load_table("klamm.moving")
+    lake.assert_same(lake.numbers(moved, PARTITIONS), range(COUNT), "pyiceberg")
     for topic in FORMATS:
         assert "it now uses this copy of the archive" in new.klamm("table", "register", topic)
         records.produce(new, topic, range(COUNT, COUNT + 100), PARTITIONS)

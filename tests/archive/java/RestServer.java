@@ -112,7 +112,12 @@ public class RestServer {
                 }
                 return new Reply(200, "{}");
             }
-            var table = table(path.substring(PREFIX.length()).split("/"), body);
+            var parts = path.substring(PREFIX.length()).split("/");
+            if (exchange.getRequestMethod().equals("DELETE")) {
+                CatalogHandlers.dropTable(catalog, TableIdentifier.of(parts[0], parts[2]));
+                return new Reply(200, "{}");
+            }
+            var table = table(parts, body);
             if (!body.isEmpty() && chance.nextDouble() < lostShare) {
                 losses++;
                 return null;

@@ -85,7 +85,10 @@ impl Table {
         let is_moving = noted_catalog
             .as_ref()
             .is_some_and(|noted_catalog| *noted_catalog != self.catalog.setting());
-        let resolution = self.resolve().await?;
+        let resolution = self
+            .resolve()
+            .await
+            .map_err(|error| self.explain_entry_of_original(error))?;
         let is_missing = matches!(resolution, Resolution::Free(_));
         let relocation = self.relocate(&resolution).await?;
         let is_relocated = relocation.is_some();
@@ -164,16 +167,10 @@ impl Table {
         let Some(catalog) = catalog else {
             return Ok(None);
         };
-        match resolve(&self.name, self.files.folder.topic_id, |name| {
-            catalog.find(&self.files, name)
-        })
-        .await
-        {
-            Ok(Resolution::Found(CatalogEntry { pointer, .. })) => {
-                // If this archive is a copy, that catalogue may still have the table of the original.
-                let is_of_original = self.files.folder.original(&pointer.location).is_some();
-                Ok((!is_of_original).then_some(pointer.location))
-            }
+        let find = |name| catalog.find(&self.files, name);
+        let resolution = resolve(&self.name, self.files.folder.topic_id, find).await;
+        match resolution.map_err(|error| self.explain_entry_of_original(error)) {
+            Ok(Resolution::Found(entry)) => Ok(Some(entry.pointer.location)),
             Ok(Resolution::Free(_)) => Ok(None),
             // A failure of the previous catalogue may be the reason for the move.
             Err(LakeError::Unavailable(_) | LakeError::Refused { .. } | LakeError::Foreign(_)) => {

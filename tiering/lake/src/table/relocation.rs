@@ -76,6 +76,25 @@ impl Table {
         Ok(original.is_some() || versions.is_relocation_unfinished())
     }
 
+    /// Explains the error of a catalogue that still has the table of the original archive. That entry is never changed,
+    /// because the cluster of the original may still be using it.
+    pub(super) fn explain_entry_of_original(&self, error: LakeError) -> LakeError {
+        match error {
+            LakeError::OutsideArchive(location)
+                if self.files.folder.original(&location).is_some() =>
+            {
+                LakeError::Refused {
+                    remedy: format!(
+                        "choose another klamm.table.catalog, or remove its entry for {location} {KEEP_FILES}"
+                    ),
+                    reason: "it has the table of the archive from which this one was copied"
+                        .to_owned(),
+                }
+            }
+            other => other,
+        }
+    }
+
     /// Writes a new version with the URIs of this archive; `None` if the table is not a copy. If the archive is not the
     /// catalogue, the caller has to register that version.
     pub(super) async fn relocate(
@@ -83,21 +102,9 @@ impl Table {
         resolution: &Resolution<CatalogEntry>,
     ) -> Result<Option<Relocation>, LakeError> {
         let folder = &self.files.folder;
-        if let Resolution::Found(CatalogEntry { pointer, .. }) = resolution {
-            // The entry is never changed, because the cluster of the original may still be using it.
-            if folder.original(&pointer.location).is_some() {
-                return Err(LakeError::Refused {
-                    remedy: format!(
-                        "choose another klamm.table.catalog, or remove its entry {} {KEEP_FILES}",
-                        pointer.name
-                    ),
-                    reason: "it has the table of the archive from which this one was copied"
-                        .to_owned(),
-                });
-            }
-            if !matches!(*self.catalog, Catalog::Store) {
-                return Ok(None);
-            }
+        // An external catalogue only finds tables of this archive.
+        if matches!(resolution, Resolution::Found(_)) && !matches!(*self.catalog, Catalog::Store) {
+            return Ok(None);
         }
         let Some(versions) = self.versions().await? else {
             return Ok(None);

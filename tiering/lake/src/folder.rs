@@ -173,6 +173,10 @@ impl Folder {
         self.key(&format!("data/mixed/{folder:016x}/{name}"))
     }
 
+    pub(crate) fn deletion_vectors_key(&self, random: u128) -> ObjectKey {
+        self.key(&format!("data/mixed/{random:032x}-deletes.puffin"))
+    }
+
     pub(crate) fn manifest_key(&self, sequence: i64, random: u128) -> ObjectKey {
         self.key(&format!("metadata/s{sequence}-{random:032x}.avro"))
     }

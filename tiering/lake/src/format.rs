@@ -17,6 +17,7 @@ pub(crate) mod metrics;
 pub(crate) mod name_mapping;
 pub(crate) mod partition;
 pub(crate) mod position_deletes;
+pub(crate) mod puffin;
 pub(crate) mod schema;
 pub(crate) mod snapshot;
 pub(crate) mod value;

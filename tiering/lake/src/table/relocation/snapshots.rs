@@ -11,6 +11,7 @@ use crate::format::metadata::Metadata;
 use crate::format::metrics::Metrics;
 use crate::format::name_mapping::NameMapping;
 use crate::format::position_deletes::{self, DeletedRows};
+use crate::format::puffin;
 use crate::format::snapshot::Snapshot;
 use crate::table::reading::{open, run_blocking};
 use crate::version::generation_of;
@@ -21,8 +22,15 @@ pub(super) struct SnapshotWriter<'a> {
     metadata: &'a Metadata,
     /// The new manifests, by the URIs of the old ones. Snapshots share most of them.
     written: BTreeMap<String, Option<ManifestFile>>,
+    /// The new files of deletion vectors, by the URIs of the old ones. One file has the vectors of many entries.
+    vector_files: BTreeMap<String, VectorFile>,
     /// Whether a snapshot has lost files, because the copy lacks them.
     pub(super) has_left_out_files: bool,
+}
+
+struct VectorFile {
+    uri: String,
+    bytes: u64,
 }
 
 impl<'a> SnapshotWriter<'a> {
@@ -31,6 +39,7 @@ impl<'a> SnapshotWriter<'a> {
             copy,
             metadata,
             written: BTreeMap::new(),
+            vector_files: BTreeMap::new(),
             has_left_out_files: false,
         }
     }
@@ -112,7 +121,7 @@ impl<'a> SnapshotWriter<'a> {
         Ok(Some(new))
     }
 
-    async fn relocate_file(&self, file: &mut DataFile) -> Result<(), LakeError> {
+    async fn relocate_file(&mut self, file: &mut DataFile) -> Result<(), LakeError> {
         file.path = self.copy.uri(&file.path);
         if file.content != Content::PositionDeletes {
             return Ok(());
@@ -122,9 +131,33 @@ impl<'a> SnapshotWriter<'a> {
         file.metrics = Metrics::default();
         let is_deletion_vector = file.details.content_offset.is_some();
         match is_deletion_vector {
-            true => Ok(()),
+            true => self.rewrite_deletion_vectors(file).await,
             false => self.rewrite_position_deletes(file).await,
         }
+    }
+
+    /// The footer of such a file repeats the URIs of the data files. Some engines use these, such as pyiceberg, and would
+    /// return the deleted rows.
+    async fn rewrite_deletion_vectors(&mut self, file: &mut DataFile) -> Result<(), LakeError> {
+        let files = self.copy.files;
+        if !self.vector_files.contains_key(&file.path) {
+            let old_key = files.folder.key_of(&file.path)?;
+            let old = files.get(&old_key).await?;
+            let content = puffin::with_referenced_files(&old, |uri| self.copy.uri(uri))
+                .ok_or("its footer cannot be read")
+                .map_err(LakeError::damaged(&old_key))?;
+            let key = files.folder.deletion_vectors_key(files.host.random());
+            let new = VectorFile {
+                uri: files.folder.uri(&key),
+                bytes: content.len() as u64,
+            };
+            files.put(&key, content.into()).await?;
+            self.vector_files.insert(file.path.clone(), new);
+        }
+        let new = &self.vector_files[&file.path];
+        file.path.clone_from(&new.uri);
+        file.bytes = new.bytes;
+        Ok(())
     }
 
     /// Such a file has the URI of a data file in each row. With the original's URIs, the deleted rows would return.

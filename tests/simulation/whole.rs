@@ -3,8 +3,8 @@
 //!
 //! The brokers are the product ([`SimulatedBroker`](klamm_broker::server::SimulatedBroker)): they found
 //! their cluster, and run their own connections, handlers, coordinators, controller and planner. Only the
-//! machine is replaced, by [`host`] and [`network`]. There is no TLS. Only [`wrong_archive`] and [`relaying`] have an
-//! archive, and only the latter has a table.
+//! machine is replaced, by [`host`] and [`network`]. There is no TLS. Only the [`swarm`], [`wrong_archive`] and
+//! [`relaying`] have an archive.
 //!
 //! [`clients`] record what they do and which answers they get. Producers have several batches in flight.
 //! Transactional ones use the current protocol or the older one, and some replace each other.
@@ -29,6 +29,7 @@ mod faults;
 mod forwarding;
 mod full_disk;
 mod host;
+mod interruption;
 mod links;
 mod lost_voters;
 mod mirroring;

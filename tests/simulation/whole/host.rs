@@ -151,7 +151,7 @@ impl World {
             started.watch_rounds(move |snapshot, round| world.check_round(place, snapshot, round));
             slot.replace(Some(started));
         };
-        let config = self.rules.config(place);
+        let config = self.rules.config(place, self.is_drill.get());
         let disk = Arc::new(UncountedDisk(self.disk_of(place)));
         let main = SimulatedBroker::run(config, disk, mounts::open, listeners.into(), started);
         let tasks = Rc::new(LocalSet::new());

@@ -16,6 +16,8 @@ use klamm_tiering::{
     S3Settings, StoreError,
 };
 
+use super::host;
+use super::interruption::{self, Interruption};
 use super::relay_store::{self, Condition, RelayStore};
 use crate::heap::uncounted;
 
@@ -53,6 +55,7 @@ impl Mounts {
 /// Empties the archive, and mounts it everywhere. The seed decides which requests have faults.
 pub(super) fn reset(seed: u64) {
     MOUNTS.set(Mounts::new(seed));
+    interruption::cancel();
 }
 
 pub(super) fn set_condition(condition: Condition) {
@@ -71,10 +74,14 @@ async fn travel() -> Result<(), StoreError> {
     }
     let is_down = MOUNTS.with_borrow(|mounts| mounts.condition == Condition::Down);
     match is_down || has_fault() {
-        true => Err(StoreError::Unavailable {
-            reason: "a simulated fault".to_owned(),
-        }),
+        true => Err(simulated_fault()),
         false => Ok(()),
+    }
+}
+
+fn simulated_fault() -> StoreError {
+    StoreError::Unavailable {
+        reason: "a simulated fault".to_owned(),
     }
 }
 
@@ -120,6 +127,21 @@ impl MountPoint {
             });
             travel().await?;
             result
+        })
+    }
+
+    /// Like [`run`](Self::run), for a request that changes the location.
+    fn write<'a, T: Send + 'a>(
+        &'a self,
+        work: impl FnOnce(&mut Location) -> Result<T, StoreError> + Send + 'a,
+    ) -> Completion<'a, T> {
+        Box::pin(async move {
+            let response = self.run(work).await?;
+            match interruption::note_write(host::caller().expect("only brokers write")) {
+                None => Ok(response),
+                Some(Interruption::LostResponse) => Err(simulated_fault()),
+                Some(Interruption::Kill | Interruption::KillAll) => std::future::pending().await,
+            }
         })
     }
 }
@@ -177,7 +199,7 @@ impl ObjectStore for MountPoint {
         key: &'a ObjectKey,
         body: Arc<dyn ObjectBody>,
     ) -> Completion<'a, ObjectTag> {
-        let write = self.run(move |location| match body.read(0..body.size_bytes()) {
+        let write = self.write(move |location| match body.read(0..body.size_bytes()) {
             _ if location.contains_key(key) => Err(StoreError::ConditionFailed(key.clone())),
             Ok(body) => Ok(put(location, key, body)),
             Err(error) => Err(StoreError::Unavailable {
@@ -193,7 +215,7 @@ impl ObjectStore for MountPoint {
         tag: &'a ObjectTag,
         body: Bytes,
     ) -> Completion<'a, ObjectTag> {
-        let write = self.run(move |location| match tag_of(get(location, key)?) == *tag {
+        let write = self.write(move |location| match tag_of(get(location, key)?) == *tag {
             true => Ok(put(location, key, body)),
             false => Err(StoreError::ConditionFailed(key.clone())),
         });
@@ -229,7 +251,7 @@ impl ObjectStore for MountPoint {
     }
 
     fn delete<'a>(&'a self, key: &'a ObjectKey) -> Completion<'a, ()> {
-        self.run(move |location| {
+        self.write(move |location| {
             location.remove(key);
             Ok(())
         })

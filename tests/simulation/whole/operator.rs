@@ -100,6 +100,12 @@ impl Operator {
     pub(super) fn image(&self) -> Arc<MetadataImage> {
         self.image.borrow().clone()
     }
+
+    /// Call when a new cluster takes the place of the old one.
+    pub(super) fn forget_metadata(&self) {
+        self.image.take();
+        self.applied.set(None);
+    }
 }
 
 pub(super) fn run(seed: u64, trace: &Trace) -> RunResult {

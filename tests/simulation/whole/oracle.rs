@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use klamm_data_plane::peer::Group;
 use klamm_metadata::MetadataImage;
-use klamm_model::{LeaderEpoch, Offset, RecordBatch};
+use klamm_model::{LeaderEpoch, Offset, RecordBatch, TopicId};
 
 use super::standing::METADATA;
 
@@ -89,6 +89,12 @@ impl Oracle {
     pub(super) fn forget_records(&mut self) {
         self.leaders.clear();
         self.shown.retain(|group, _| *group == METADATA);
+    }
+
+    /// Forgets a deleted topic, which may return with fewer epochs.
+    pub(super) fn forget_topic(&mut self, id: TopicId) {
+        self.leaders.retain(|(group, _), _| group.topic_id != id);
+        self.shown.retain(|group, _| group.topic_id != id);
     }
 
     /// The end of the visible part of a group's log.

@@ -243,7 +243,7 @@ impl Rules {
     }
 
     /// The settings of one broker.
-    pub(super) fn config(&self, place: usize) -> BrokerConfig {
+    pub(super) fn config(&self, place: usize, is_drill: bool) -> BrokerConfig {
         let address = address_of(place);
         let seeds = (0..self.brokers).map(|seed| format!("{}:{PEER_PORT}", address_of(seed)));
         let mut settings = vec![
@@ -261,6 +261,7 @@ impl Rules {
             self.is_archived
                 .then(|| ("klamm.archive.url", mounts::url(place))),
         );
+        settings.extend(is_drill.then(|| ("klamm.archive.lost.cluster", "drill".to_owned())));
         settings.extend(
             FIXED
                 .iter()

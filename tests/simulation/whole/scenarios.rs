@@ -35,6 +35,8 @@ const SCENARIOS: &[Scenario] = &[
     Scenario { name: "mirror-moves", ordinary: 6, share: 3, run: mirror_moves },
     Scenario { name: "mirror-blackout", ordinary: 6, share: 1, run: mirror_blackout },
     Scenario { name: "mirror-source", ordinary: 6, share: 1, run: mirror_source },
+    // Each seed is dozens of runs, so it runs only if it is named.
+    Scenario { name: "interrupted", ordinary: 0, share: 0, run: swarm::long_commands::interrupt_at_each_effect },
 ];
 
 impl Scenario {

@@ -62,6 +62,8 @@ pub(super) struct RunResult {
     /// Partitions of a mirror that have stopped because their source has changed.
     pub(super) stopped_partitions: usize,
     pub(super) transitions: Transitions,
+    /// Whether a long command had enough effects to reach its interruption.
+    pub(super) was_interrupted: bool,
 }
 
 impl World {
@@ -248,6 +250,7 @@ impl World {
             },
             rejected_appends: self.network.rejected_appends.get(),
             stopped_partitions: 0,
+            was_interrupted: false,
             transitions: self.operator.transitions.take(),
         }
     }

@@ -5,7 +5,7 @@
 //! | check | where |
 //! |---|---|
 //! | Records vanish only with a permission, and never return. | [`model`], [`workload`] |
-//! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`] |
+//! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`], [`long_commands`] |
 //! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
 //! | Work ends. | [`watch`], [`lone_faults`], [`ending`] |
@@ -21,6 +21,7 @@ mod ending;
 mod faults;
 mod flood;
 mod lone_faults;
+pub(super) mod long_commands;
 pub(super) mod model;
 pub(super) mod plan;
 mod schemas;
@@ -69,6 +70,7 @@ struct Swarm {
     running_steps: Cell<usize>,
     schemas: schemas::AcknowledgedIds,
     probes: watch::Probes,
+    was_interrupted: Cell<bool>,
 }
 
 /// Runs a plan. Panics if a check fails.
@@ -160,6 +162,7 @@ impl Swarm {
             running_steps: Cell::new(0),
             schemas: RefCell::default(),
             probes: watch::Probes::new(),
+            was_interrupted: Cell::new(false),
             world,
             plan,
         })
@@ -181,7 +184,8 @@ impl Swarm {
         let swarm = self.clone();
         let delay = aging.map_or(Duration::ZERO, |step| step.at + Duration::from_millis(1));
         world.after(delay, move |_| swarm.start_recorded_clients());
-        for step in self.plan.steps.clone() {
+        let steps = self.plan.steps.iter().cloned();
+        for step in steps.filter(|step| step.action.kind != Kind::LongCommand) {
             sleep_until(self.begun + step.at).await;
             world.note(format!("plan: {step}"));
             self.running_steps.update(|count| count + 1);

@@ -55,6 +55,8 @@ pub(super) struct World {
     pub(super) is_healed: Cell<bool>,
     /// Whether a broker stays broken after the faults.
     pub(super) has_broken_broker: Cell<bool>,
+    /// Whether brokers start as a drill, which only reads the archive.
+    pub(super) is_drill: Cell<bool>,
 }
 
 /// Separate random numbers for the parts of the machines. If the product sends one more message, its disks and its
@@ -116,6 +118,7 @@ impl World {
             failed: Notify::new(),
             network: Network::default(),
             clients: Clients::default(),
+            is_drill: Cell::new(false),
             oracle: RefCell::default(),
             operator: Operator::default(),
             history: RefCell::default(),

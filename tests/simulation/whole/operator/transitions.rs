@@ -108,6 +108,7 @@ impl World {
             return;
         }
         self.operator.applied.set(Some(offset));
+        super::super::interruption::note_metadata_change(by);
         let before = self.operator.image.replace(image.clone());
         match (before.is_balancing(), image.is_balancing()) {
             (false, true) => self.passed(Transition::BalancingBegun, by),

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use self::Argument::*;
-use self::Kind::{Command, Fault, LastingFault, OfArchive, Special};
+use self::Kind::{Command, Fault, LastingFault, LongCommand, OfArchive, Special};
 use super::Swarm;
 use super::plan::Step;
 
@@ -28,6 +28,8 @@ pub(super) enum Kind {
     Command,
     /// A command or fault that only plans with an archive have.
     OfArchive,
+    /// A command that runs after the checks of the ending, and is [interrupted](super::long_commands). Its time is ignored.
+    LongCommand,
     Fault,
     /// A fault that can last for a minute.
     LastingFault,
@@ -70,6 +72,14 @@ pub(super) const FLOOD: &str = "flood";
 const DRY_RUN: Argument = OneOf("dry", &["no", "no", "no", "no", "no", "no", "yes"]);
 const PARTITION: Argument = OneOf("partition", &["0", "0", "0", "1"]);
 const STORE_CONDITION: Argument = OneOf("is", &["good", "flaky", "flaky", "very-flaky", "down"]);
+const EFFECT: Argument = OneOf(
+    "effect",
+    &[
+        "1", "2", "3", "4", "5", "6", "7", "8", "10", "12", "15", "20", "30",
+    ],
+);
+const INTERRUPTION: Argument = OneOf("by", &["kill", "kill", "kill-all", "lost-response"]);
+const KEY: Argument = OneOf("key", &["0", "1", "2", "3"]);
 const SYNC: Argument = OneOf("fsync", &["500", "1000", "2000", "2000", "5000"]);
 
 macro_rules! actions {
@@ -104,9 +114,15 @@ pub(super) static ACTIONS: &[Action] = actions! {
 
     "archive", OfArchive 3, [Name, Archiving], "" => configure;
     "verify", OfArchive 2, [Name], "POST /archive/verification" => verify;
-    "erase", OfArchive 4, [Name, OneOf("key", &["0", "1", "2", "3"])], "POST /archive/erasure" => erase;
+    "erase", OfArchive 4, [Name, KEY], "POST /archive/erasure" => erase;
     "rebuild", OfArchive 2, [Name], "POST /iceberg/rebuild" => rebuild;
     "archive-store", OfArchive 4, [STORE_CONDITION], "" => disturb_archive_store;
+
+    "last-erase", LongCommand 1, [Name, KEY, EFFECT, INTERRUPTION], "POST /archive/erasure" => erase_with_interruption;
+    "last-rebuild", LongCommand 1, [Name, EFFECT, INTERRUPTION], "POST /iceberg/rebuild" => rebuild_with_interruption;
+    "undelete", LongCommand 2, [Name, EFFECT, INTERRUPTION], "POST /recovery" => undelete_with_interruption;
+    "drill", LongCommand 2, [EFFECT, INTERRUPTION], "POST /recovery" => drill_with_interruption;
+    "recover", LongCommand 4, [EFFECT, INTERRUPTION, OneOf("then", &["repeat", "repeat", "start-over", "start-fresh"])], "POST /recovery" => recover_with_interruption;
 
     "kill", LastingFault 4, [Broker, For], "" => kill;
     "halt", LastingFault 2, [Broker, For], "" => halt;
@@ -138,10 +154,6 @@ pub(super) static ACTIONS: &[Action] = actions! {
 
 /// The beginnings of the paths whose routes change something, but have no action. Each has its reason.
 const EXCEPTIONS: &[(&str, &str)] = &[
-    (
-        "/recovery",
-        "the swarm has only one cluster, and its model knows no topic that returns",
-    ),
     ("/tables/", "all records of the swarm become rows"),
     ("/table-proposals/", "it only computes settings"),
     (

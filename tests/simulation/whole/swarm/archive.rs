@@ -30,7 +30,7 @@ const UNFINISHED_REBUILD: &str = "a rebuild has not ended";
 
 impl World {
     /// Starts a job on a broker, and waits for its report as `klamm` does. The error says why there is none.
-    async fn run_job<T: DeserializeOwned>(
+    pub(super) async fn run_job<T: DeserializeOwned>(
         &self,
         place: usize,
         line: &str,
@@ -70,7 +70,7 @@ impl World {
     }
 
     /// Runs a step of `klamm erase` on all brokers, and merges their reports.
-    async fn erase_step(
+    pub(super) async fn erase_step(
         &self,
         request: &mut ErasureRequest,
         step: ErasureStep,
@@ -103,11 +103,7 @@ impl World {
             rows.filter_map(|row| Some((row.partition, row.result.last_offset?)))
                 .collect()
         };
-        let mut request = ErasureRequest {
-            topic: name.to_owned(),
-            keys: vec![BASE64_STANDARD.encode([key])],
-            ..ErasureRequest::default()
-        };
+        let mut request = erasure_of(name, key);
         let found = self.erase_step(&mut request, ErasureStep::Find).await?;
         let mut remains = Vec::new();
         if !found.partitions.is_empty() {
@@ -144,7 +140,12 @@ impl Swarm {
         );
     }
 
+    /// The scanners judge the result.
     pub(super) async fn erase(&self, step: &Step) {
+        self.try_erase(step).await.ok();
+    }
+
+    pub(super) async fn try_erase(&self, step: &Step) -> Result<(), String> {
         let world = &self.world;
         let name = step.text("topic");
         let key = step.number("key");
@@ -163,16 +164,22 @@ impl Swarm {
             world.model.borrow_mut().confirm_erasure(id, key, begun);
             tracing::debug!("an operator is told that records are erased");
         }
+        result
     }
 
     /// The verifications judge the result.
     pub(super) async fn rebuild(&self, step: &Step) {
+        self.try_rebuild(step).await.ok();
+    }
+
+    pub(super) async fn try_rebuild(&self, step: &Step) -> Result<(), String> {
         let world = &self.world;
         let body = json!({"topic": step.text("topic")});
         let result = world
             .run_job::<Value>(world.any_broker(), step.action.route, &body)
             .await;
         world.note(format!("operator: {step}: {result:?}"));
+        result.map(drop)
     }
 
     /// Checks that the archive and the tables catch up, and have each record once.
@@ -230,6 +237,14 @@ impl Swarm {
             }
             sleep(5 * POLL_INTERVAL).await;
         }
+    }
+}
+
+pub(super) fn erasure_of(name: &str, key: u8) -> ErasureRequest {
+    ErasureRequest {
+        topic: name.to_owned(),
+        keys: vec![BASE64_STANDARD.encode([key])],
+        ..ErasureRequest::default()
     }
 }
 

@@ -77,7 +77,7 @@ impl World {
         ));
         match response.status {
             200 => Ok(body),
-            404 | 409 => Err(Outcome::Refused),
+            404 | 409 | 421 => Err(Outcome::Refused),
             503 => Err(Outcome::Unknown),
             status => panic!("the admin port fails: {line}: {status} {body}"),
         }

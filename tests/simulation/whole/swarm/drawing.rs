@@ -156,6 +156,10 @@ impl Draft {
             let actions = self.select(&[Kind::OfArchive]);
             let pause_ms = self.between(1_000, 5_000);
             self.add_some(&actions, 1_000..end_ms, pause_ms);
+            let long_commands = self.select(&[Kind::LongCommand]);
+            for _ in 0..self.between(0, 2) {
+                self.add_any(end_ms, &long_commands);
+            }
         }
         if has_long_faults {
             // Some limits are only reached after half a minute, and progress is only due beside one broken broker.

@@ -54,9 +54,11 @@ impl Swarm {
         world
             .wait_for(PATIENCE, World::have_replicas_caught_up)
             .await;
-        let result = world.clone().settle().await;
+        let mut result = world.clone().settle().await;
         world.await_health(PATIENCE).await;
         self.check_nothing_is_left().await;
+        self.run_long_commands().await;
+        result.was_interrupted = self.was_interrupted.get();
         result
     }
 
@@ -116,7 +118,7 @@ impl Swarm {
     }
 
     /// Reads each partition of a topic once more, to its end.
-    async fn check_records(&self, name: &str) {
+    pub(super) async fn check_records(&self, name: &str) {
         let world = &self.world;
         let Some(topic) = world.operator.image().topic(name).cloned() else {
             return;

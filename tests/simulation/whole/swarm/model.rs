@@ -25,6 +25,8 @@ pub(in super::super) struct Model {
     newest: BTreeMap<String, TopicId>,
     deletions: Vec<Deletion>,
     pub(super) has_had_wrong_clock: bool,
+    /// Whether the model has stopped following the brokers. What it knows then is what a recovery has to restore.
+    pub(super) is_frozen: bool,
 }
 
 /// One of the topics that have had a name.
@@ -154,6 +156,9 @@ impl Model {
 
     /// Takes note of the newest metadata.
     pub(in super::super) fn follow(&mut self, image: &MetadataImage, now: Timestamp) {
+        if self.is_frozen {
+            return;
+        }
         for current in NAMES.iter().filter_map(|name| image.topic(name)) {
             let topic = self.topics.entry(current.id).or_default();
             assert!(!topic.is_deleted, "a deleted topic returns: {}", topic.name);
@@ -193,7 +198,11 @@ impl Model {
         batches: &[RecordBatch],
         now: Timestamp,
     ) {
-        let Some(topic) = self.topics.get_mut(&group.topic_id) else {
+        let Some(topic) = self
+            .topics
+            .get_mut(&group.topic_id)
+            .filter(|_| !self.is_frozen)
+        else {
             return;
         };
         let log = topic.logs.entry(group.partition.0).or_default();
@@ -213,7 +222,7 @@ impl Model {
     /// Checks that a replica may have removed all records before `start` from its disk. Whether the archive really has
     /// them is for the scanners to find out.
     pub(in super::super) fn check_local_start(&mut self, group: Group, start: i64, now: Timestamp) {
-        if self.log(group).is_some_and(|log| log.archived_end < start) {
+        if !self.is_frozen && self.log(group).is_some_and(|log| log.archived_end < start) {
             self.check_start(group, start, now);
         }
     }

@@ -104,18 +104,13 @@ async fn run(
     let mut report = tokio::select! {
         biased;
         report = take_step(archiver.clone(), request, selection.clone()) => report?,
-        () = await_hanging_disk(&archiver) => return Err(ErasureError::DiskHangs),
+        () = archiver.await_hanging_disk() => {
+            tracing::debug!("an erasure is given up, because a disk hangs");
+            return Err(ErasureError::DiskHangs);
+        }
     };
     selection.report_unknown_keys(&mut report);
     Ok(to_json(&report))
-}
-
-/// An erasure reads and changes the disks, and would wait for a hanging one without end.
-async fn await_hanging_disk(archiver: &Archiver) {
-    while archiver.shard.disks.hanging().next().is_none() {
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    tracing::debug!("an erasure is given up, because a disk hangs");
 }
 
 async fn take_step(

@@ -181,6 +181,14 @@ impl Archiver {
         self.opened.borrow().clone()
     }
 
+    /// Returns once a disk of this broker hangs. A command that reads the disks would wait for it without end.
+    pub(crate) async fn await_hanging_disk(&self) {
+        const POLL_INTERVAL: Duration = Duration::from_millis(200);
+        while self.shard.disks.hanging().next().is_none() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Opens the archive, and waits a few seconds for that. A broker without archived partitions may not have it open.
     pub(crate) async fn await_opened(self: &Rc<Self>) -> Option<Rc<OpenArchive>> {
         const TIMEOUT: Duration = Duration::from_secs(5);

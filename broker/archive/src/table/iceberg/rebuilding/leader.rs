@@ -49,11 +49,18 @@ pub fn answer<'a>(
         let Some(partition) = leaders::led_here(&archiver.shard, group) else {
             return leaders::refusal("its leader is changing");
         };
-        match serde_json::from_slice(query) {
-            Ok(query) => carry_out(archiver, &archiver.partition(&partition), query)
-                .await
-                .map_or_else(leaders::refusal, Answer::Document),
-            Err(error) => leaders::refusal(error),
+        let query = match serde_json::from_slice(query) {
+            Ok(query) => query,
+            Err(error) => return leaders::refusal(error),
+        };
+        let partition = archiver.partition(&partition);
+        tokio::select! {
+            biased;
+            result = carry_out(archiver, &partition, query) => result.map_or_else(leaders::refusal, Answer::Document),
+            () = archiver.await_hanging_disk() => {
+                tracing::debug!("a step of a rebuild is given up, because a disk hangs");
+                leaders::refusal("a disk of its leader hangs")
+            }
         }
     })
 }

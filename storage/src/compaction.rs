@@ -216,7 +216,7 @@ impl Compaction {
     /// Maps the keys of the uncompacted part, until the map is full.
     fn map_keys(&mut self, pace: &mut dyn Pace) -> Result<(), CompactionError> {
         let first_dirty = self.plan.first_dirty;
-        let mut transactions = CleanedTransactions::beginning_at(first_dirty, &self.plan.aborted);
+        let mut transactions = CleanedTransactions::new(self.plan.aborted.clone());
         for source in &self.plan.sources {
             if source.end_offset <= first_dirty || self.map.is_full() {
                 continue;

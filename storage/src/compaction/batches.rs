@@ -27,7 +27,7 @@ impl BatchCompaction {
         aborted: Vec<AbortedTransaction>,
         (now, delete_retention_ms): (Timestamp, i64),
     ) -> Self {
-        let dirty = CleanedTransactions::beginning_at(first_dirty, &aborted);
+        let dirty = CleanedTransactions::new(aborted.clone());
         Self {
             map: OffsetMap::new(
                 config.dedupe_buffer_bytes,

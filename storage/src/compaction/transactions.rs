@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_model::record_batch::Marker;
-use klamm_model::{Offset, ProducerId, RecordBatch};
+use klamm_model::{ProducerId, RecordBatch};
 
 use crate::producer_state::AbortedTransaction;
 
@@ -39,19 +39,10 @@ impl CleanedTransactions {
         }
     }
 
-    /// For a pass that begins at `start`. It would never see the marker of a transaction that ended before, and would
-    /// take all later records of that producer for aborted.
-    pub(super) fn beginning_at(start: Offset, aborted: &[AbortedTransaction]) -> Self {
-        let unfinished = aborted
-            .iter()
-            .filter(|transaction| transaction.last_offset >= start);
-        Self::new(unfinished.copied().collect())
-    }
-
     /// Processes the next batch. Returns whether it can be dropped: it belongs to an aborted
     /// transaction, or is the marker of a transaction without records.
     pub(super) fn observe(&mut self, batch: &RecordBatch) -> bool {
-        self.begin_until(batch.last_offset());
+        self.advance_to(batch);
         let header = batch.header();
         match header.is_control() {
             true => self.observe_marker(batch),
@@ -66,8 +57,22 @@ impl CleanedTransactions {
         std::mem::take(&mut self.kept)
     }
 
-    fn begin_until(&mut self, offset: Offset) {
-        while let Some(transaction) = self.ahead.pop_if(|next| next.first_offset <= offset) {
+    /// Tracks the aborted transactions that overlap a batch.
+    ///
+    /// They end by offset, because their markers may never be seen: a pass can begin after one, and a recovered archive
+    /// can lack one. All later records of that producer would count as aborted otherwise.
+    fn advance_to(&mut self, batch: &RecordBatch) {
+        let has_ended =
+            |transaction: &AbortedTransaction| transaction.last_offset < batch.base_offset();
+        self.aborted
+            .retain(|_, tracked| !has_ended(&tracked.transaction));
+        while let Some(transaction) = self
+            .ahead
+            .pop_if(|next| next.first_offset <= batch.last_offset())
+        {
+            if has_ended(&transaction) {
+                continue;
+            }
             let began = TrackedAbort {
                 transaction,
                 has_batches: false,

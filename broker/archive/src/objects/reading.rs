@@ -232,7 +232,7 @@ async fn read_once(
         let aborted = Vec::new();
         return Ok(Some(ArchivedBatches { records, aborted }));
     }
-    let aborted = aborted(reader, objects, wanted.from..records.next_offset).await?;
+    let aborted = aborted(reader, objects, from..records.next_offset).await?;
     // A compaction removes aborted records together with their entries in the index. With the old records and the new
     // index, they would look committed.
     let current = objects.find(from).await?;

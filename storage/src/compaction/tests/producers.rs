@@ -143,6 +143,21 @@ fn a_committed_tombstone_deletes_its_key_after_an_abort_that_was_compacted_earli
 }
 
 #[test]
+fn an_abort_whose_marker_is_lost_does_not_cover_later_records() {
+    let aborted = in_transaction(0, &["a"]);
+    let mut committed = in_transaction(1, &["b"]);
+    committed.stamp(Offset::new(2), LeaderEpoch(0));
+    let mut transactions = CleanedTransactions::new(vec![AbortedTransaction {
+        producer_id: PRODUCER,
+        first_offset: Offset::ZERO,
+        last_offset: Offset::new(1),
+        last_stable_offset: Offset::new(2),
+    }]);
+    assert!(transactions.observe(&aborted));
+    assert!(!transactions.observe(&committed));
+}
+
+#[test]
 fn an_aborted_transaction_is_recognized_although_its_marker_is_not_compacted_yet() {
     let mut world = World::new(LogConfig::default());
     let log = &mut world.log;

@@ -83,6 +83,8 @@ pub struct RowSearch {
     /// Records that have a selected key only in files that are not live. An engine may have changed the key in
     /// their live rows, so these are selected by offset.
     with_changed_keys: Arc<BTreeSet<RecordId>>,
+    /// Files of plans whose records the log does not have. Their rows are selected by key, whatever offsets they have.
+    abandoned: Arc<ObjectKeys>,
     /// The results of earlier searches for the same keys. This search adds its own.
     pub key_locations: KeyLocations,
     /// The files with selected rows.
@@ -97,7 +99,7 @@ pub struct FoundRows {
     positions: RoaringTreemap,
     /// The records from which the rows come.
     pub records: Vec<RecordId>,
-    /// Number of rows that engines have added.
+    /// Number of rows without a record: engines have added them, or their records were given up.
     pub foreign_row_count: u64,
     /// All partitions in which the file has a selected key. `None` if its keys were not read, or if such a row belongs to
     /// no partition.
@@ -127,6 +129,7 @@ impl RowSearch {
             found: BTreeMap::new(),
             replaced: BTreeSet::new(),
             with_changed_keys: Arc::default(),
+            abandoned: Arc::default(),
             key_locations: KeyLocations::new(),
             unresolved: BTreeSet::new(),
         }
@@ -260,6 +263,7 @@ impl RowSearch {
             topic_id: self.topic_id,
             filter: self.filter.clone(),
             with_changed_keys: self.with_changed_keys.clone(),
+            abandoned: self.abandoned.clone(),
             version,
         })
     }

@@ -21,6 +21,7 @@
 //! Only the results for the merged files of a table are reused: the client passes them from each report to the next
 //! request, as [`SearchedFiles`](klamm_admin_api::job::SearchedFiles).
 
+mod abandoned;
 mod deleted;
 mod encoded_keys;
 mod error;
@@ -267,7 +268,9 @@ async fn search_or_erase(
         lake,
         Arc::new(row_selection),
     );
-    tables::take_step(archive, rows, request, &mut matches, report).await?;
+    let rows = tables::search(archive, rows, request).await?;
+    let rows = abandoned::search(archiver, archive, led, rows).await?;
+    tables::finish_step(archive, rows, request, &mut matches, report).await?;
     if settings.prefix.contains("partitionKeyFromQuery") {
         let note = "folders of the table are named after fields of records, and keep their names";
         report.notes.push(note.to_owned());

@@ -40,6 +40,8 @@ pub(super) struct FileSearch {
     pub(super) filter: Arc<dyn RowFilter>,
     /// Records that are selected whatever keys their rows have.
     pub(super) with_changed_keys: Arc<BTreeSet<RecordId>>,
+    /// Files whose rows are selected by key, whatever offsets they have.
+    pub(super) abandoned: Arc<BTreeSet<ObjectKey>>,
     /// The version of the table of rows; `None` for tables in folders.
     pub(super) version: Option<Arc<Version>>,
 }
@@ -93,6 +95,9 @@ impl FileSearch {
     }
 
     async fn may_have_rows(&self, file: &Candidate) -> Result<bool, LakeError> {
+        if self.abandoned.contains(&file.key) {
+            return Ok(true);
+        }
         if let Some(name) = TableFileName::of(&file.key, self.topic_id) {
             let partition = i64::from(name.partition.0);
             let offsets = name.plan.base().get()..=name.plan.end().get() - 1;
@@ -121,6 +126,7 @@ impl FileSearch {
             .version
             .clone()
             .filter(|_| TableFileName::of(key, self.topic_id).is_none());
+        let is_abandoned = self.abandoned.contains(key);
         let name = key.clone();
         let searched = run_blocking(key, move || {
             let mapping = version
@@ -128,7 +134,7 @@ impl FileSearch {
                 .map(|version| version.metadata.name_mapping())
                 .unwrap_or_default();
             let input = Input::open(name, content, &mapping)?;
-            let found = search.select_rows(&input, version.as_deref())?;
+            let found = search.select_rows(&input, version.as_deref(), is_abandoned)?;
             Ok((input, found))
         });
         searched.await
@@ -139,6 +145,7 @@ impl FileSearch {
         &self,
         input: &Input,
         version: Option<&Version>,
+        is_abandoned: bool,
     ) -> Result<FoundRows, LakeError> {
         let is_listed = |record| version.is_none_or(|version| version.has_listed(record));
         let mut found = FoundRows::default();
@@ -160,11 +167,16 @@ impl FileSearch {
             let is_selected = |record| {
                 self.filter.selects(record, row.key) || self.with_changed_keys.contains(&record)
             };
+            let is_selected_without_record = || match is_abandoned {
+                true => self.filter.has_key(row.key),
+                false => {
+                    !row.record.is_some_and(is_listed)
+                        && self.filter.selects_foreign(row.id, row.key)
+                }
+            };
             if row.record.is_some_and(is_selected) {
                 found.records.extend(row.record);
-            } else if !row.record.is_some_and(is_listed)
-                && self.filter.selects_foreign(row.id, row.key)
-            {
+            } else if is_selected_without_record() {
                 found.foreign_row_count += 1;
             } else {
                 return;

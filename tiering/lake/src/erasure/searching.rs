@@ -43,6 +43,22 @@ impl RowSearch {
         self.search_files(candidates).await
     }
 
+    /// The files of plans that the searches so far have come across.
+    pub fn plan_files(&self) -> impl Iterator<Item = (&ObjectKey, TableFileName)> {
+        let with_name = |key| Some((key, TableFileName::of(key, self.topic_id)?));
+        self.searched.iter().filter_map(with_name)
+    }
+
+    /// Searches files of plans again, because the log has given up their records.
+    ///
+    /// # Errors
+    /// The store or the catalogue fails.
+    pub async fn search_abandoned(&mut self, files: BTreeSet<ObjectKey>) -> Result<(), LakeError> {
+        self.searched.retain(|key| !files.contains(key));
+        self.abandoned = Arc::new(files);
+        self.search().await
+    }
+
     /// Returns the files of a version that have selected rows.
     pub(super) async fn search_live_files(
         &mut self,

@@ -112,7 +112,11 @@ pub(super) async fn take_step(
         .map(|partition| (partition, Matches::default()))
         .collect();
     let search = RowSearch::new(archive.store.clone(), id, &roots, lake, Arc::new(selection));
-    match tables::take_step(&archive, search, request, &mut matches, &mut report).await {
+    let taking = async {
+        let search = tables::search(&archive, search, request).await?;
+        tables::finish_step(&archive, search, request, &mut matches, &mut report).await
+    };
+    match taking.await {
         Err(LakeError::Dropped) => return Err(ErasureError::TableDropped(folder)),
         taken => taken?,
     }

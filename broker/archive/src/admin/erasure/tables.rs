@@ -15,13 +15,32 @@ pub(super) struct Matches {
     pub(super) records: BTreeSet<Offset>,
     pub(super) objects: u64,
     rows: BTreeSet<Offset>,
-    /// Rows that engines have added. Each copy counts, because nothing identifies them.
+    /// Rows without a record, such as those that engines have added. Each copy counts, because nothing identifies them.
     foreign_rows: u64,
     files: u64,
 }
 
-/// Searches the tables, and erases from them if that is the step. `matches` has the partitions that are searched.
-pub(super) async fn take_step(
+/// Searches the tables, as each step does.
+pub(super) async fn search(
+    archive: &OpenArchive,
+    mut search: RowSearch,
+    request: &ErasureRequest,
+) -> Result<RowSearch, LakeError> {
+    for (name, partitions) in &request.searched_files.0 {
+        let partitions = partitions.iter().copied().map(PartitionIndex);
+        search
+            .key_locations
+            .insert(name.clone(), partitions.collect());
+    }
+    let searching = archive.run(async move {
+        search.search().await?;
+        Ok(search)
+    });
+    searching.await
+}
+
+/// Erases the rows of a [`search`] if that is the step, and reports them. `matches` has the partitions that are searched.
+pub(super) async fn finish_step(
     archive: &OpenArchive,
     mut search: RowSearch,
     request: &ErasureRequest,
@@ -29,18 +48,11 @@ pub(super) async fn take_step(
     report: &mut Erasure,
 ) -> Result<(), LakeError> {
     let known_files = &request.searched_files.0;
-    for (name, partitions) in known_files {
-        let partitions = partitions.iter().copied().map(PartitionIndex);
-        search
-            .key_locations
-            .insert(name.clone(), partitions.collect());
-    }
     let erases = request.step == ErasureStep::Erase;
     // Leftovers can exist even if no rows were found. They concern the whole table, so one broker purges them.
     let purges_leftovers =
         request.step == ErasureStep::Check && matches.contains_key(&FOREIGN_ROWS_PARTITION);
     let searched = archive.run(async move {
-        search.search().await?;
         // Erasing changes `found`, but the report shows the rows that were there before.
         let found = search.found.clone();
         if erases {

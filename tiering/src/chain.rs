@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use klamm_model::Offset;
+use klamm_model::{LeaderEpoch, Offset};
 use klamm_storage::GroupId;
 
 use crate::archived_object::ArchivedObject;
@@ -144,7 +144,7 @@ impl ObjectList {
 
     /// The adjacent objects from `from` on, as far as they continue. If two start at the same offset, the
     /// one with the higher [`rank`] is chosen.
-    pub(crate) fn follow(&self, from: Offset) -> Vec<ObjectName> {
+    fn follow(&self, from: Offset) -> Vec<ObjectName> {
         let mut best: BTreeMap<Offset, ObjectName> = BTreeMap::new();
         for (name, _) in self.complete_objects() {
             let known = best.entry(name.base()).or_insert(name);
@@ -154,6 +154,30 @@ impl ObjectList {
         }
         let next = |last: &ObjectName| best.get(&last.end()).copied();
         std::iter::successors(best.get(&from).copied(), next).collect()
+    }
+
+    /// Like [`follow`](Self::follow), but continues after missing objects.
+    ///
+    /// An object after a gap counts only if its epoch is at least `epoch`, and that of the objects before it. An older one
+    /// has records that an unclean election has given up.
+    pub(crate) fn follow_across_gaps(
+        &self,
+        mut from: Offset,
+        mut epoch: LeaderEpoch,
+    ) -> Vec<ObjectName> {
+        let mut names = Vec::new();
+        loop {
+            for name in self.follow(from) {
+                from = name.end();
+                epoch = epoch.max(name.epoch());
+                names.push(name);
+            }
+            let mut complete = self.complete_objects().map(|(name, _)| name);
+            match complete.find(|name| name.base() > from && name.epoch() >= epoch) {
+                Some(after_gap) => from = after_gap.base(),
+                None => return names,
+            }
+        }
     }
 
     /// For each start offset, the highest-ranking object that begins a chain ending exactly at `end`.
@@ -222,7 +246,7 @@ fn rank(name: &ObjectName) -> (i32, u64) {
 
 #[cfg(test)]
 mod tests {
-    use klamm_model::{LeaderEpoch, PartitionIndex, TopicId};
+    use klamm_model::{PartitionIndex, TopicId};
     use proptest::prelude::*;
 
     use super::*;
@@ -347,6 +371,23 @@ mod tests {
         let expected = [(10, 20, 2), (20, 30, 2)].map(name);
         assert_eq!(listed.follow(Offset::new(10)), expected);
         assert_eq!(listed.follow(Offset::new(30)), []);
+    }
+
+    #[test]
+    fn objects_after_a_gap_are_followed_unless_they_were_given_up() {
+        let listed = listed(&[
+            (0, 10, 2),
+            (20, 30, 2),
+            (40, 50, 1),
+            (60, 70, 3),
+            (80, 90, 2),
+        ]);
+        let followed = |epoch| listed.follow_across_gaps(Offset::ZERO, LeaderEpoch(epoch));
+        assert_eq!(
+            followed(1),
+            [(0, 10, 2), (20, 30, 2), (60, 70, 3)].map(name)
+        );
+        assert_eq!(followed(4), [name((0, 10, 2))]);
     }
 
     #[test]

@@ -245,8 +245,14 @@ pub fn objects_prefix(group: GroupId) -> String {
 
 /// The common prefix of all manifest keys of a partition, which no other keys have.
 pub fn manifest_prefix(group: GroupId) -> String {
-    format!("manifest/{}/{}/", group.topic_id, group.partition.0)
+    format!(
+        "{MANIFESTS_PREFIX}{}/{}/",
+        group.topic_id, group.partition.0
+    )
 }
+
+/// The common prefix of the manifests of all partitions.
+pub const MANIFESTS_PREFIX: &str = "manifest/";
 
 /// A key that sorts directly before all objects of the partition that start at `offset` or later.
 pub(crate) fn before_objects_from(group: GroupId, offset: Offset) -> ObjectKey {

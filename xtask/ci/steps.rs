@@ -432,7 +432,7 @@ const ARCHIVE_PARTS: &[&str] = &[
     "bucket. directory. consumers. lost_responses. outage. waiting_readers. replay.",
     "errors. schemas. value_types. decoding. registries. columns. wide_table.",
     "damage. recreated_topic. credentials. folders. finalizing. switching. compacted. applications.",
-    "releases. openapi. generated_requests.",
+    "releases. openapi. generated_requests. lost_marker.",
     "iceberg. converted_table. glue. recovered_table. copied_archive. rebuild. glue_schemas. glue_serializers.",
     "erasure. erasure_beside_engine. deleted_records. abandoned_rows. old_cluster.",
 ];

@@ -92,7 +92,7 @@ pub(super) struct TableProgress {
 }
 
 impl SurveyedPartition {
-    const EMPTY: Self = Self {
+    pub(super) const EMPTY: Self = Self {
         records: None,
         rows: None,
         next_offset: Offset::ZERO,
@@ -197,6 +197,7 @@ pub(super) async fn survey(
     let entries = topic_list["topics"].as_array().into_iter().flatten();
     let topics: Option<Vec<_>> = entries.map(|entry| parse_topic(entry, &defaults)).collect();
     let mut topics = topics.ok_or_else(damaged_topic_list)?;
+    let mut warnings = gaps::add_unlisted_partitions(&*store, &mut topics).await?;
     find_records(&store, &founder, &mut topics).await?;
 
     // 2. Read the group offsets and the progress that each broker has saved.
@@ -210,7 +211,7 @@ pub(super) async fn survey(
     let lost_progress = progress.damaged.iter().map(|key| {
         format!("{key} is damaged: groups may repeat more work, and new records may get the offsets of lost ones")
     });
-    let mut warnings = Vec::from_iter(lost_groups.chain(lost_progress));
+    warnings.extend(lost_groups.chain(lost_progress));
     warnings.extend(gaps::warnings(&topics));
     let topic_ids = topics.iter().map(|topic| topic.id.to_string()).collect();
     let mut saved = SavedGroups {
@@ -418,6 +419,9 @@ async fn find_records(
         let partition = &mut topics[number].partitions[index];
         partition.records = found?;
         partition.next_offset = partition.end();
+        if let Some(records) = &partition.records {
+            partition.skip_to(records.transactions_end);
+        }
     }
     Ok(())
 }

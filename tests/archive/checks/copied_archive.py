@@ -58,6 +58,26 @@ def test_consumers_continue_after_an_object_that_the_replica_lacks(world):
     return f"a consumer skips the {len(lost)} records that the replica lacks"
 
 
+def test_a_partition_is_restored_although_the_list_of_topics_is_older(world):
+    store = world.shared_directory()
+    old = world.cluster(store)
+    old.create("orders")
+    topic_list = store.directory / "cluster/topics.json"
+    eventually("the topic is listed", lambda: topic_list.exists() and "orders" in topic_list.read_text())
+    older_list = topic_list.read_bytes()
+    old.klamm("topic", "partitions", "orders", PARTITIONS)
+    records.produce(old, "orders", range(100), PARTITIONS)
+    old.wait_until_archived("orders", 100)
+    eventually("both partitions have a manifest", lambda: len(list(store.directory.rglob("head.json"))) == PARTITIONS)
+    old.kill()
+    topic_list.write_bytes(older_list)
+
+    new = world.cluster(store)
+    assert "orders gets 2 partitions" in new.recover()
+    assert len(records.consume_all(new, "orders", 1)) == 50
+    return "the added partition has its records"
+
+
 def has_rows(world, cluster, store, numbers):
     def found():
         return lake.numbers(lake.served(cluster, store).load_table("klamm.orders"), PARTITIONS)

@@ -27,8 +27,13 @@ pub struct Survivor {
     pub plans: u64,
     /// The latest timestamp in the last object, if known. Later records are lost.
     pub newest: Timestamp,
-    /// `Some` if the manifest names recent objects that do not exist, as in a copy of the archive that lags. These are the
-    /// offsets that no other object has either.
+    /// The offset after the archive's records, and after the markers of their aborted transactions, which may be lost. A
+    /// new record with a lower offset would count as a part of such a transaction.
+    pub transactions_end: Offset,
+    /// Whether the partition has no manifest that shows where its archive begins.
+    pub lacks_manifest: bool,
+    /// `Some` if recent objects do not exist, as in a copy of the archive that lags. These are the offsets that no other
+    /// object has either.
     pub gaps: Option<Vec<Range<Offset>>>,
 }
 
@@ -52,32 +57,39 @@ impl PartitionArchive {
         };
         let recent = head.iter().flat_map(|head| &head.recent);
         let mut names: Vec<ObjectName> = recent.map(|object| object.name).collect();
-        names.extend(listed.follow(from));
+        let known = head.as_ref().map(|head| head.leader_epoch);
+        names.extend(listed.follow_across_gaps(from, known.unwrap_or(LeaderEpoch::UNKNOWN)));
         let start = head.as_ref().map_or(from, |head| head.start);
         let end = names.last().map_or(from, ObjectName::end);
         let start = start.min(end);
-        let is_whole = head
+        let has_named_objects = head
             .as_deref()
             .is_none_or(|head| has_newest_objects(head, &listed));
+        let is_whole = has_named_objects && listed.chain(from..end).is_ok();
         let gaps = match is_whole {
             true => None,
             false => Some(list(store, owner.group, None, end).await?.gaps(start..end)),
         };
-        let newest = match names.iter().rfind(|name| listed.has(name)) {
-            Some(last) => {
-                let index = index_of(store, owner.group, last).await?;
-                index.facts().max_timestamp
-            }
-            None => Timestamp::NONE,
+        let last_index = match names.iter().rfind(|name| listed.has(name)) {
+            Some(last) => Some(index_of(store, owner.group, last).await?),
+            None => None,
         };
+        let newest = last_index
+            .as_ref()
+            .map_or(Timestamp::NONE, |index| index.facts().max_timestamp);
+        let aborted = last_index.iter().flat_map(|index| index.all_aborted());
+        let transactions_end = aborted
+            .map(|transaction| transaction.last_offset.plus(1))
+            .fold(end, Offset::max);
         let plans = names.iter().map(ObjectName::plan).max();
         let epochs = names.iter().map(ObjectName::epoch);
-        let known = head.as_ref().map(|head| head.leader_epoch);
         Ok(Some(Survivor {
             range: start..end,
             epoch: epochs.chain(known).max().unwrap_or(LeaderEpoch::UNKNOWN),
             plans: listed.last_plan().max(plans.unwrap_or(0)),
             newest,
+            transactions_end,
+            lacks_manifest: head.is_none(),
             gaps,
         }))
     }
@@ -118,6 +130,7 @@ impl Survivor {
         };
         self.write_placeholder(store, group, name).await?;
         self.range.end = end;
+        self.transactions_end = self.transactions_end.max(end);
         self.plans = name.plan();
         Ok(())
     }

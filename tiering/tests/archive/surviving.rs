@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_model::{LeaderEpoch, Offset, RecordBatch};
+use klamm_model::record_batch::Compression;
+use klamm_model::{LeaderEpoch, Offset, ProducerId, RecordBatch};
+use klamm_storage::AbortedTransaction;
 use klamm_tiering::layout::{index_key, log_key};
 use klamm_tiering::{ObjectName, ObjectStore, PartitionArchive};
 
 use crate::loading::bounds;
 use crate::readers::{NO_READ_AHEAD, reader};
-use crate::world::{GROUP, World, block_on, owner};
+use crate::world::{GROUP, World, batch, block_on, owner};
 
 const EPOCH: LeaderEpoch = LeaderEpoch(1);
 
@@ -104,11 +106,14 @@ fn an_archive_whose_records_have_expired_still_has_an_end() {
 fn a_copy_that_lacks_any_of_its_newest_objects_can_be_read_after_its_gaps_are_filled() {
     block_on(async {
         const BOUNDS: [i64; 5] = [0, 10, 20, 30, 40];
-        // Each bit stands for one object.
-        for lacking in 1..16 {
+        // Each bit stands for one object. If the manifest is old, nothing shows that the last one has existed.
+        let with_new_manifest = (1..16).map(|lacking| (lacking, 4));
+        let with_old_manifest = (1..8).map(|lacking| (lacking, 1));
+        for (lacking, published) in with_new_manifest.chain(with_old_manifest) {
             let world = World::new();
             let objects = world.small(&BOUNDS, 1).await;
-            world.archive_of(&objects).publish(EPOCH).await.unwrap();
+            let archive = world.archive_of(&objects[..published]);
+            archive.publish(EPOCH).await.unwrap();
             let lost = objects
                 .iter()
                 .enumerate()
@@ -146,5 +151,22 @@ fn a_copy_that_lacks_any_of_its_newest_objects_can_be_read_after_its_gaps_are_fi
                 assert!(read.next_offset > from);
             }
         }
+    });
+}
+
+#[test]
+fn the_offset_of_a_lost_abort_marker_is_known() {
+    block_on(async {
+        let world = World::new();
+        let aborted = AbortedTransaction {
+            producer_id: ProducerId(7),
+            first_offset: Offset::ZERO,
+            last_offset: Offset::new(12),
+            last_stable_offset: Offset::new(13),
+        };
+        let records = batch(0, 10, 1, Compression::None, 1);
+        world.upload(&[records], 1, vec![aborted]).await;
+        let found = PartitionArchive::survivor(&*world.store, &owner()).await;
+        assert_eq!(found.unwrap().unwrap().transactions_end, Offset::new(13));
     });
 }

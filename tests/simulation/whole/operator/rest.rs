@@ -209,8 +209,13 @@ impl World {
                 format!("broker {} is removed, but still there", id.0)
             });
         }
-        let staying = self.staying(view).into_iter();
-        let has_heirs = staying.filter(|other| self.is_in_use(*other)).count() >= 2;
+        let staying = self.staying(view);
+        let heirs = staying
+            .iter()
+            .filter(|other| self.is_in_use(**other))
+            .count();
+        // While the third is away, two voters would need each other. So the draining broker keeps its vote.
+        let has_heirs = heirs >= staying.len().clamp(2, 3);
         ensure(!(votes && has_heirs && self.duty(broker).drains()), || {
             format!("broker {} drains, and keeps its vote", id.0)
         })?;

@@ -1,7 +1,9 @@
-"""A replay copies each record of the last hour exactly once, although its broker is killed twice."""
+"""A replay copies each record exactly once, although its broker is killed, or refuses to continue."""
 
 import datetime
 import json
+
+from confluent_kafka import Producer
 
 from harness import records
 from runner.programs import eventually
@@ -54,6 +56,46 @@ def test_each_record_is_copied_once_despite_kills(world):
     lines = [line(number, time_of(number)) for number in expected]
     assert records.digest(rows) == records.digest(lines), f"the first of {len(rows)} is {rows[0]}, not {lines[0]}"
     return f"{there} of {count} records, as predicted, each once with its time, key and headers"
+
+
+def test_an_open_transaction_in_the_target_hides_no_copy(world):
+    cluster = world.cluster(world.shared_directory())
+    cluster.create("orders")
+    cluster.create("again")
+    records.produce(cluster, "orders", range(20))
+    other = Producer({"bootstrap.servers": cluster.addresses, "transactional.id": "other", "log_level": records.QUIET})
+    other.init_transactions()
+    other.begin_transaction()
+    other.produce("again", value="open")
+    other.flush()
+    for _ in range(2):
+        cluster.klamm("replay", "run", "orders", "--to", "again", "--name", "twice")
+    other.abort_transaction()
+    assert len(records.consume_all(cluster, "again")) == 20
+    return "the second run finds the copies of the first"
+
+
+def test_a_replay_does_not_continue_at_offsets_that_are_used_again(world):
+    store = world.shared_directory()
+    cluster = world.cluster(store)
+    cluster.create("orders")
+    cluster.create("again")
+    records.produce(cluster, "orders", range(10))
+    cluster.wait_until_archived("orders", 10)
+    eventually("the topic is listed", lambda: "orders" in (store.directory / "cluster/topics.json").read_text())
+    cluster.klamm("config", "set", "broker", cluster.told()[0]["broker"], f"klamm.archive.interval.ms={HOUR}")
+    records.produce(cluster, "orders", range(10, 20))
+    replay = ["replay", "run", "orders", "--to", "again", "--name", "before"]
+    cluster.klamm(*replay)
+    cluster.klamm("topic", "delete", "orders")
+    eventually("the topic is restored", lambda: cluster.try_klamm("undelete", "orders").returncode == 0)
+
+    # At first the log ends before the last original. Then another record has its offset.
+    for numbers in [range(100, 105), range(105, 115)]:
+        records.produce(cluster, "orders", numbers)
+        refusal = cluster.try_klamm(*replay)
+        assert refusal.returncode == 1 and "from offset 19" in refusal.stderr, refusal.stderr
+    return "the replay is refused after the topic has lost its last ten records"
 
 
 def copied(cluster):

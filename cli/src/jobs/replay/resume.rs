@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rdkafka::message::Message;
+
 use super::lineage::Lineage;
 use super::options::Options;
 use super::scope::Scope;
@@ -10,7 +12,9 @@ use super::source::{ReadOutcome, Source, Span};
 use crate::clock;
 use crate::cluster::{BEGIN, Cluster, END, Partition};
 use crate::config::{self, Resource};
+use crate::connection::Connection;
 use crate::error::CliError;
+use crate::isolation::Isolation;
 use crate::output::note;
 
 /// Number of records at the end of a partition that are searched first. If others write there too,
@@ -19,6 +23,28 @@ const FIRST_SEARCH_OFFSETS: i64 = 1000;
 
 /// The highest value of `klamm.relay.timeout.ms`, and a second in which the leader sends directly.
 const RELAY_TIME_MAX: Duration = Duration::from_secs(11);
+
+/// The last copy that a replay has made in a partition.
+pub(super) struct LastCopy {
+    pub(super) lineage: Lineage,
+    content: Content,
+}
+
+/// What a copy has in common with its original.
+#[derive(PartialEq, Eq)]
+struct Content {
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
+}
+
+impl Content {
+    fn of(message: &impl Message) -> Self {
+        Self {
+            key: message.key().map(<[u8]>::to_vec),
+            value: message.payload().map(<[u8]>::to_vec),
+        }
+    }
+}
 
 /// Waits until copies of an earlier process can no longer be in the relay. They would be invisible to the search,
 /// and would be written again. A client cannot see whether a leader has such records.
@@ -34,13 +60,14 @@ fn wait_for_relay(cluster: &Cluster, topic: &str) {
     }
 }
 
-/// The lineage of the last copy, by partition. Partitions without a copy are not
-/// included. `cluster` is that of the target.
+/// The last copy, by partition. Partitions without a copy are not included.
 pub(super) fn last_copies(
-    cluster: &Cluster,
+    target: &Connection,
     options: &Options,
     spans: &[Span],
-) -> Result<BTreeMap<i32, Lineage>, CliError> {
+) -> Result<BTreeMap<i32, LastCopy>, CliError> {
+    // Another producer's open transaction would hide the copies after it.
+    let cluster = &Cluster::connect(&Isolation::ReadUncommitted.apply(target))?;
     wait_for_relay(cluster, &options.to);
     let partitions = spans
         .iter()
@@ -79,12 +106,60 @@ pub(super) fn check_continuation(last: &Lineage, scope: &Scope) -> Result<(), Cl
     }
 }
 
+/// Fails if the source has lost the original of a last copy, and uses its offset again. A topic keeps its id through
+/// `undelete`, a recovery or an unclean election, so its id does not show that.
+pub(super) fn check_originals(
+    source: &Cluster,
+    options: &Options,
+    copies: &BTreeMap<i32, LastCopy>,
+) -> Result<(), CliError> {
+    if copies.is_empty() {
+        return Ok(());
+    }
+    let refusal = |span: &Span| CliError::Refused {
+        what: format!("replay {}", options.name),
+        why: format!(
+            "{}-{} has lost the record that this replay copied from offset {}, so continuing would skip records: \
+             choose another --name",
+            options.topic, span.partition, span.from
+        ),
+    };
+    let spans = Vec::from_iter(copies.iter().map(|(partition, copy)| Span {
+        partition: *partition,
+        from: copy.lineage.offset,
+        to: copy.lineage.offset + 1,
+    }));
+    let partitions = Vec::from_iter(
+        spans
+            .iter()
+            .map(|span| (options.topic.clone(), span.partition)),
+    );
+    for (span, end) in spans.iter().zip(source.offsets(&partitions, END)?) {
+        if end < span.to {
+            return Err(refusal(span));
+        }
+    }
+    // An original that was deleted or compacted is not returned.
+    let mut originals = Source::open(source, &options.topic, &spans)?;
+    loop {
+        match originals.next()? {
+            ReadOutcome::Record(index, original) => {
+                if Content::of(&original) != copies[&original.partition()].content {
+                    return Err(refusal(&spans[index]));
+                }
+            }
+            ReadOutcome::Nothing => {}
+            ReadOutcome::End => return Ok(()),
+        }
+    }
+}
+
 fn last_copy_in(
     cluster: &Cluster,
     options: &Options,
     partition: i32,
     offsets: std::ops::Range<i64>,
-) -> Result<Option<Lineage>, CliError> {
+) -> Result<Option<LastCopy>, CliError> {
     // Copies of another topic may have the same replay name, and their offsets say nothing here.
     let is_ours = |copy: &Lineage| copy.replay == options.name && copy.topic == options.topic;
     let mut to = offsets.end;
@@ -101,8 +176,10 @@ fn last_copy_in(
         loop {
             match source.next()? {
                 ReadOutcome::Record(_, message) => {
-                    let copy = Lineage::of(&message).filter(is_ours);
-                    last = copy.or(last);
+                    if let Some(lineage) = Lineage::of(&message).filter(is_ours) {
+                        let content = Content::of(&message);
+                        last = Some(LastCopy { lineage, content });
+                    }
                 }
                 ReadOutcome::Nothing => {}
                 ReadOutcome::End => break,

@@ -104,8 +104,18 @@ impl Run {
         let topic_id = topics::id(&cluster, &options.topic)?;
         let scope_of = |span: &Span| options.selection.scope(topic_id.clone(), span.partition);
         let scopes = Vec::from_iter(whole.iter().map(scope_of));
-        let last_copies = resume::last_copies(&target.cluster, options, &whole)?;
-        let remaining = self.remaining_spans(&last_copies, &whole, &scopes)?;
+        let copies = resume::last_copies(&connection, options, &whole)?;
+        for (span, scope) in whole.iter().zip(&scopes) {
+            if let Some(last) = copies.get(&span.partition) {
+                resume::check_continuation(&last.lineage, scope)?;
+            }
+        }
+        resume::check_originals(&cluster, options, &copies)?;
+        let last_copies = copies
+            .into_iter()
+            .map(|(partition, copy)| (partition, copy.lineage))
+            .collect();
+        let remaining = self.remaining_spans(&last_copies, &whole);
         gaps.merge(self.gaps_after(&cluster, &last_copies, &whole)?);
         target.continue_after(&last_copies);
         let progress = match self.led {
@@ -144,18 +154,8 @@ impl Run {
         Ok(gaps)
     }
 
-    /// The part of `whole` that earlier processes with the same name have not copied. Each span has a scope.
-    fn remaining_spans(
-        &self,
-        last_copies: &BTreeMap<i32, Lineage>,
-        whole: &[Span],
-        scopes: &[Scope],
-    ) -> Result<Vec<Span>, CliError> {
-        for (span, scope) in whole.iter().zip(scopes) {
-            if let Some(last) = last_copies.get(&span.partition) {
-                resume::check_continuation(last, scope)?;
-            }
-        }
+    /// The part of `whole` that earlier processes with the same name have not copied.
+    fn remaining_spans(&self, last_copies: &BTreeMap<i32, Lineage>, whole: &[Span]) -> Vec<Span> {
         if !last_copies.is_empty() {
             let name = &self.options.name;
             note(&format!("continuing {name} where it was interrupted"));
@@ -169,7 +169,7 @@ impl Run {
                 ..*span
             }
         });
-        Ok(remaining.collect())
+        remaining.collect()
     }
 
     /// Counts the records that a replay would copy.

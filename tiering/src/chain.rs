@@ -15,6 +15,9 @@ use crate::archived_object::ArchivedObject;
 use crate::layout::{self, ArchiveKey, ObjectName};
 use crate::object_store::{ListedObject, ObjectKey};
 
+/// An epoch that is this much higher than another belongs to a recovered cluster, which skips ten times as many.
+pub(crate) const RECOVERED_EPOCH_DISTANCE_MIN: i32 = 100;
+
 /// The objects listed so far.
 #[derive(Debug, Default)]
 pub(crate) struct ObjectList {
@@ -158,8 +161,8 @@ impl ObjectList {
 
     /// Like [`follow`](Self::follow), but continues after missing objects.
     ///
-    /// An object after a gap counts only if its epoch is at least `epoch`, and that of the objects before it. An older one
-    /// has records that an unclean election has given up.
+    /// An object after a gap counts only if its epoch continues `epoch` and those of the objects before it. Otherwise its
+    /// records were given up: by an unclean election if the epoch is lower, or with an undone recovery if it is much higher.
     pub(crate) fn follow_across_gaps(
         &self,
         mut from: Offset,
@@ -172,8 +175,11 @@ impl ObjectList {
                 epoch = epoch.max(name.epoch());
                 names.push(name);
             }
+            let continues = |name: &ObjectName| {
+                (0..RECOVERED_EPOCH_DISTANCE_MIN).contains(&(name.epoch().0 - epoch.0))
+            };
             let mut complete = self.complete_objects().map(|(name, _)| name);
-            match complete.find(|name| name.base() > from && name.epoch() >= epoch) {
+            match complete.find(|name| name.base() > from && continues(name)) {
                 Some(after_gap) => from = after_gap.base(),
                 None => return names,
             }
@@ -381,6 +387,7 @@ mod tests {
             (40, 50, 1),
             (60, 70, 3),
             (80, 90, 2),
+            (100, 110, 1003),
         ]);
         let followed = |epoch| listed.follow_across_gaps(Offset::ZERO, LeaderEpoch(epoch));
         assert_eq!(

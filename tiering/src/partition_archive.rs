@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 
 use crate::archive_view::{ArchiveView, OffsetLocation};
 use crate::archived_object::{ArchivedObject, ObjectDetails};
+use crate::chain::RECOVERED_EPOCH_DISTANCE_MIN;
 use crate::layout;
 use crate::manifest::{ArchiveOwner, ManifestError};
 use crate::object_store::{ObjectKey, ObjectStore, StoreError};
@@ -51,6 +52,8 @@ pub struct PartitionArchive {
     /// The end of the archive according to its manifest, if that is later than the group's, and the
     /// epoch of the leader that published it.
     extended_to: Option<(Offset, LeaderEpoch)>,
+    /// The epoch of the leader that published the manifest that was loaded.
+    manifest_epoch: Option<LeaderEpoch>,
     view: Mutex<ArchiveView>,
     /// Ensures that only one head is published at a time.
     published: tokio::sync::Mutex<PublishedHead>,
@@ -112,6 +115,7 @@ impl PartitionArchive {
             owner,
             shortened_to: None,
             extended_to: None,
+            manifest_epoch: None,
             view: Mutex::new(view),
             published: tokio::sync::Mutex::default(),
         }
@@ -138,6 +142,13 @@ impl PartitionArchive {
     /// loaded, and the epoch of the leader that published it.
     pub fn extended_to(&self) -> Option<(Offset, LeaderEpoch)> {
         self.extended_to
+    }
+
+    /// Whether the manifest that was loaded is from a cluster that was recovered from the archive of a leader with this
+    /// epoch.
+    pub fn has_manifest_of_recovered_cluster(&self, epoch: LeaderEpoch) -> bool {
+        self.manifest_epoch
+            .is_some_and(|published| published.0 - epoch.0 >= RECOVERED_EPOCH_DISTANCE_MIN)
     }
 
     /// The offsets that can be read from the archive.

@@ -434,7 +434,7 @@ const ARCHIVE_PARTS: &[&str] = &[
     "damage. recreated_topic. credentials. folders. finalizing. switching. compacted. applications.",
     "releases. openapi. generated_requests. lost_marker.",
     "iceberg. converted_table. glue. recovered_table. copied_archive. rebuild. glue_schemas. glue_serializers.",
-    "erasure. erasure_beside_engine. deleted_records. abandoned_rows. old_cluster.",
+    "erasure. erasure_beside_engine. deleted_records. undone_recovery. old_cluster.",
 ];
 
 const ARCHIVE_IN_PYTHON: &str = "python3 tests/archive directory. releases. openapi. \

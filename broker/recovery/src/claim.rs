@@ -187,8 +187,12 @@ pub(super) async fn keep_disks(
     // 2. The archive has to be this cluster's, or has to have been.
     let store = owner::open_any_archive(recovery).await?;
     let policy = ConflictPolicy::KeepDisks { accepts_loss };
-    let mut added = Vec::new();
-    match archiver.read_mark(&store).await? {
+    let mark = archiver.read_mark(&store).await?;
+    // This stays true after the archive was taken back, so an interrupted order can be repeated.
+    let has_had_other_owner = mark
+        .as_ref()
+        .is_some_and(|mark| mark.taken_from_at(&shard.cluster_id()).is_some());
+    match mark {
         Some(mark) if location::has_unfinished_recovery(shard, &mark) => {
             return Err(OpenError::from(WrongLocation::UnfinishedRecovery).into());
         }
@@ -200,7 +204,7 @@ pub(super) async fn keep_disks(
             owner::await_silence(recovery, &store, if_owner_runs).await?;
             // This comes first, because this cluster's brokers read the saved offsets, and replace the topic list, as soon
             // as they have the archive.
-            added = foreign_state::added_partitions(recovery, &store).await?;
+            let added = foreign_state::additions(recovery, &store).await?;
             foreign_state::remove(recovery, &store, &added).await?;
             // The leaders need the order before they can open the archive. Otherwise they could archive past the other
             // cluster's objects, and these would stay.
@@ -239,7 +243,9 @@ pub(super) async fn keep_disks(
     }
 
     // The order has made this broker open the archive again.
-    foreign_state::remove_iceberg_rows(recovery, &added).await;
+    if has_had_other_owner && accepts_loss {
+        foreign_state::remove_iceberg_rows(recovery).await;
+    }
 
     // 5. Let clients in, if they were waiting for this decision.
     if old_disks::is_awaiting_order(recovery) {

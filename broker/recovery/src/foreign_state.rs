@@ -1,8 +1,8 @@
 //! Removes what another cluster has added to an archive while it owned it, apart from records in this cluster's partitions.
 //! Their leaders remove those.
 //!
-//! A later recovery would otherwise give groups the other cluster's offsets, and tables would keep the rows of partitions
-//! that only the other cluster had.
+//! A later recovery would otherwise restore the other cluster's offsets, and its records in topics that this cluster does not
+//! archive. Tables would keep the rows of partitions that only the other cluster had.
 
 use std::sync::Arc;
 
@@ -15,9 +15,17 @@ use klamm_tiering::{DeletionReason, Document, ObjectStore, StoreError, delete_ob
 
 use super::{Recovery, RecoveryError, deleted, documents};
 
-/// The partitions that the other cluster has added to one of this cluster's topics.
+/// What the other cluster has added to this cluster's topics.
+#[derive(Clone, Default)]
+pub(super) struct Additions {
+    partitions: Vec<AddedPartitions>,
+    /// Partitions that only the other cluster has archived. No leader of this cluster looks at their objects.
+    archives: Vec<GroupId>,
+}
+
+/// The partitions that the other cluster has added to a topic.
 #[derive(Clone)]
-pub(super) struct AddedPartitions {
+struct AddedPartitions {
     topic: TopicName,
     topic_id: TopicId,
     table: TableSettings,
@@ -25,38 +33,52 @@ pub(super) struct AddedPartitions {
 }
 
 /// Compares the topic list in the archive with this cluster's topics.
-pub(super) async fn added_partitions(
+pub(super) async fn additions(
     recovery: &Recovery,
     store: &Arc<dyn ObjectStore>,
-) -> Result<Vec<AddedPartitions>, StoreError> {
+) -> Result<Additions, StoreError> {
+    let mut additions = Additions::default();
     let reading = documents::read_topic_list(store.clone());
     let Document::Found(list) = recovery.archiver.run(reading).await? else {
-        return Ok(Vec::new());
+        return Ok(additions);
     };
     let image = recovery.shard.image();
-    let config = recovery.shard.config();
-    let listed = list["topics"].as_array().into_iter().flatten();
-    let added = listed.filter_map(|listed| {
-        let topic = image.topic_by_id(TopicId::parse(listed["id"].as_str()?)?)?;
-        let own_count = i32::try_from(topic.partitions.len()).ok()?;
-        let listed_count = i32::try_from(listed["partitions"].as_u64()?).ok()?;
-        (own_count < listed_count).then(|| AddedPartitions {
-            topic: topic.name.clone(),
-            topic_id: topic.id,
-            table: topic_config(&config, &image, topic.name.as_str())
-                .table
-                .clone(),
-            indexes: (own_count..listed_count).map(PartitionIndex).collect(),
-        })
-    });
-    Ok(added.collect())
+    for listed in list["topics"].as_array().into_iter().flatten() {
+        let id = listed["id"].as_str().and_then(TopicId::parse);
+        let Some(topic) = id.and_then(|id| image.topic_by_id(id)) else {
+            continue;
+        };
+        let config = topic_config(&recovery.shard.config(), &image, topic.name.as_str());
+        let setting = listed["configs"]["remote.storage.enable"].as_str();
+        if setting.is_some_and(|text| text.eq_ignore_ascii_case("true"))
+            && !config.remote.is_enabled
+        {
+            let groups = topic.partition_indexes().map(|partition| GroupId {
+                topic_id: topic.id,
+                partition,
+            });
+            additions.archives.extend(groups);
+        }
+        let listed_count = listed["partitions"].as_u64().unwrap_or(0) as usize;
+        let listed_indexes = (0..).map(PartitionIndex).take(listed_count);
+        let indexes = Vec::from_iter(listed_indexes.skip(topic.partitions.len()));
+        if !indexes.is_empty() {
+            additions.partitions.push(AddedPartitions {
+                topic: topic.name.clone(),
+                topic_id: topic.id,
+                table: config.table.clone(),
+                indexes,
+            });
+        }
+    }
+    Ok(additions)
 }
 
-/// Removes the other cluster's saved offsets and progress, and the added partitions. This is safe to repeat.
+/// Removes the other cluster's saved offsets and progress, and its additions. This is safe to repeat.
 pub(super) async fn remove(
     recovery: &Recovery,
     store: &Arc<dyn ObjectStore>,
-    added: &[AddedPartitions],
+    additions: &Additions,
 ) -> Result<(), RecoveryError> {
     let cluster_id = recovery.shard.cluster_id();
     let mark = recovery.archiver.read_mark(store).await?;
@@ -64,11 +86,14 @@ pub(super) async fn remove(
         return Ok(());
     };
     let store = store.clone();
-    let added = added.to_vec();
+    let additions = additions.clone();
     let removing = async move {
         remove_snapshots(&*store, &cluster_id, taken_at).await?;
-        for partitions in &added {
+        for partitions in &additions.partitions {
             remove_partitions(&*store, partitions).await?;
+        }
+        for group in additions.archives {
+            deleted::remove_partition(&*store, group, DeletionReason::GivenUp).await?;
         }
         Ok(())
     };
@@ -127,24 +152,24 @@ async fn remove_partitions(
 
 /// Removes the rows of the added partitions from Iceberg tables, once this cluster owns the archive again. A failure does
 /// not undo that, so it is only logged.
-pub(super) async fn remove_iceberg_rows(recovery: &Recovery, added: &[AddedPartitions]) {
-    for AddedPartitions {
-        topic,
-        topic_id,
-        table,
-        indexes,
-    } in added.iter().filter(|added| added.table.is_iceberg)
-    {
-        let removing = iceberg::remove_partitions(
+///
+/// The tables themselves name these partitions. When an interrupted order is repeated, the topic list no longer does.
+pub(super) async fn remove_iceberg_rows(recovery: &Recovery) {
+    let image = recovery.shard.image();
+    for topic in image.topics() {
+        let config = topic_config(&recovery.shard.config(), &image, topic.name.as_str());
+        if !config.table.is_enabled || !config.table.is_iceberg {
+            continue;
+        }
+        let removing = iceberg::remove_unknown_partitions(
             &recovery.archiver,
-            topic,
-            *topic_id,
-            table,
-            indexes.clone(),
+            &topic.name,
+            topic.id,
+            &config.table,
         );
         if let Err(error) = removing.await {
-            tracing::warn!(%topic, first_partition = indexes[0].0, %error,
-                "the table keeps the rows of partitions that only the other cluster had: delete them with a query engine");
+            tracing::warn!(topic = %topic.name, %error,
+                "the table may keep the rows of partitions that only the other cluster had: repeat the command");
         }
     }
 }

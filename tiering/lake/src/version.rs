@@ -116,6 +116,13 @@ impl Version {
         self.progress.get(&partition).copied()
     }
 
+    /// How far each partition is listed.
+    pub fn all_progress(&self) -> impl Iterator<Item = (PartitionIndex, Progress)> {
+        self.progress
+            .iter()
+            .map(|(partition, progress)| (*partition, *progress))
+    }
+
     /// Whether `kafka_key` is binary. Spark then needs it to be binary in each file.
     pub fn has_binary_keys(&self) -> bool {
         schema::has_binary_keys(&self.metadata.columns)

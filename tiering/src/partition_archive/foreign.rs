@@ -21,7 +21,8 @@ use crate::segment_index::{INTERVAL_BYTES, SegmentIndexBuilder};
 /// The objects in a partition's archive that its group does not know.
 #[derive(Debug, Default)]
 pub struct ForeignObjects {
-    /// Their keys, in a safe order for deleting: the manifest first.
+    /// Their keys, in a safe order for deleting. The manifest's head comes last: if the deletion is interrupted, it shows
+    /// the next leader that the archive still differs from the disks.
     pub keys: Vec<ObjectKey>,
     /// The start of the archive according to a foreign manifest. Earlier objects may have been deleted.
     pub start: Option<Offset>,
@@ -81,17 +82,16 @@ impl PartitionArchive {
             is_manifest_foreign
                 || matches!(ArchiveKey::parse(key), Some(ArchiveKey::SealedList(_, list)) if list.end > end)
         };
-        foreign.keys = list_keys(store, &layout::manifest_prefix(group), |_| true).await?;
-        foreign.keys.retain(is_foreign_part);
-        foreign
-            .keys
-            .sort_by_key(|key| *key != layout::head_key(group));
         for name in discarded {
             foreign.keys.extend([
                 layout::index_key(group, &name),
                 layout::log_key(group, &name),
             ]);
         }
+        let mut manifest = list_keys(store, &layout::manifest_prefix(group), |_| true).await?;
+        manifest.retain(is_foreign_part);
+        manifest.sort_by_key(|key| *key == layout::head_key(group));
+        foreign.keys.extend(manifest);
         Ok(foreign)
     }
 

@@ -41,6 +41,7 @@ impl PartitionArchive {
                 None
             }
         };
+        let manifest_epoch = head.as_ref().map(|head| head.leader_epoch);
         let extended_to = head.as_ref().map(|head| (head.end, head.leader_epoch));
         let extended_to = extended_to.filter(|(end, _)| *end > range.end);
         let start = head.as_ref().map(|head| head.start.min(range.end));
@@ -57,6 +58,7 @@ impl PartitionArchive {
         let mut archive = Self::new(store, owner, view);
         archive.shortened_to = shortened_to;
         archive.extended_to = extended_to;
+        archive.manifest_epoch = manifest_epoch;
         *archive.published.get_mut() = published;
         Ok(archive)
     }

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use klamm_model::record_batch::Compression;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch};
-use klamm_tiering::layout::log_key;
+use klamm_tiering::layout::{head_key, log_key};
 use klamm_tiering::{BatchFilter, ObjectStore, PartitionArchive, RewriteError};
 
 use crate::world::{GROUP, World, batch, block_on};
@@ -161,6 +161,7 @@ fn the_own_records_outlast_a_foreign_revision_that_has_joined_them_with_others()
                 .find_foreign(Offset::ZERO..end, LeaderEpoch(1))
                 .await
                 .unwrap();
+            assert_eq!(foreign.keys.last(), Some(&head_key(GROUP)));
             own.discard_foreign(foreign, end).await.unwrap();
             let expected: &[i64] = if are_originals_deleted {
                 &[0]

@@ -75,6 +75,11 @@ pub(crate) async fn matching_objects(
     let local = partition.local();
     let epoch = partition.driver().leader_epoch();
     let difference = match partition.archived_objects(archive, state.end()).await {
+        // An order is forgotten in a restart. Archiving must not continue then, because a later recovery would take the
+        // other cluster's objects for the newest.
+        Ok(objects) if objects.has_manifest_of_recovered_cluster(epoch) => {
+            Difference::UnfinishedUndo
+        }
         Ok(objects) => match objects.extended_to() {
             Some((end, writer_epoch)) if !is_given_up(&partition.driver(), writer_epoch) => {
                 Difference::Newer(end)

@@ -44,4 +44,9 @@ pub(crate) enum Difference {
          recover --keep-disks --accept-loss`"
     )]
     Newer(Offset),
+    #[error(
+        "the archive still has objects of a cluster that was recovered from it: give them up by repeating `klamm \
+         recover --keep-disks --accept-loss`"
+    )]
+    UnfinishedUndo,
 }

@@ -20,7 +20,7 @@ use klamm_data_plane::clock::Clock;
 use klamm_data_plane::entropy;
 use klamm_lake::{Catalog, Glue, Host, Lake, LakeConfig, LakeError, NewFile, Progress, Rest};
 use klamm_metadata::TableSettings;
-use klamm_model::{Offset, PartitionIndex, Timestamp, TopicId, TopicName};
+use klamm_model::{Offset, Timestamp, TopicId, TopicName};
 use klamm_settings::ArchivePlace;
 use klamm_table::TableFile;
 use klamm_tiering::ObjectName;
@@ -109,12 +109,11 @@ impl Archiver {
 ///
 /// # Errors
 /// The archive or the catalogue fails.
-pub fn remove_partitions<'a>(
+pub fn remove_unknown_partitions<'a>(
     archiver: &'a Rc<Archiver>,
     topic: &'a TopicName,
     topic_id: TopicId,
     settings: &'a TableSettings,
-    partitions: Vec<PartitionIndex>,
 ) -> LocalBoxFuture<'a, Result<(), TableError>> {
     Box::pin(async move {
         let archive = archiver
@@ -122,11 +121,20 @@ pub fn remove_partitions<'a>(
             .await
             .ok_or(TableError::ArchiveUnavailable)?;
         let lake = archiver.lake(&archive, topic, topic_id, settings)?;
+        let queried_lake = lake.clone();
+        let version = archive
+            .run(async move { queried_lake.rows.current().await })
+            .await?;
+        // The count is read after the table, so a partition that has just been added keeps its rows.
+        let image = archiver.shard.image();
+        let count = image
+            .topic_by_id(topic_id)
+            .map_or(usize::MAX, |topic| topic.partitions.len());
         let removing = async move {
-            for partition in partitions {
-                let Some(listed) = lake.rows.current().await?.progress(partition) else {
+            for (partition, listed) in version.all_progress() {
+                if (partition.0.unsigned_abs() as usize) < count || listed.end == Offset::ZERO {
                     continue;
-                };
+                }
                 let empty = Progress {
                     end: Offset::ZERO,
                     ..listed

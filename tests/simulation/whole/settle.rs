@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::peer::Group;
-use klamm_model::{Offset, RecordBatch};
+use klamm_model::Offset;
 use klamm_simulation::Tally;
 use klamm_simulation::history::History;
 use klamm_simulation::history::checker::check;
@@ -196,31 +196,36 @@ impl World {
             self.replicas()
                 .filter(|(_, replica)| replica.group() == group)
         };
-        // Each replica compacts at its own time. The oracle has compared the batches before that.
-        let starts = replicas().map(|(_, replica)| {
-            let driver = replica.driver();
-            driver
-                .log_start_offset()
-                .max(driver.log().cleaned_to().unwrap_or(Offset::ZERO))
-        });
+        // Each replica compacts at its own time, and may be in the middle of that. The oracle has compared the batches
+        // before.
+        let was_compacted =
+            replicas().any(|(_, replica)| replica.driver().log().cleaned_to().is_some());
+        let starts = replicas().map(|(_, replica)| replica.driver().log_start_offset());
         let start = starts.max().unwrap_or(Offset::ZERO);
         let mut leaders = 0;
         let mut logs = Vec::new();
         for (_, partition) in replicas() {
-            let is_compacted = self.may_compact(&partition);
+            let is_compacted = was_compacted || self.may_compact(&partition);
             let mut driver = partition.driver_mut();
             leaders += usize::from(driver.is_leader());
             let end = driver.log_end_offset();
             let all = batches(driver.log_mut(), start, end).expect("the disk works");
             if !is_compacted {
-                logs.push(all.iter().map(RecordBatch::to_bytes).collect::<Vec<_>>());
+                logs.push(all);
             }
         }
         assert_eq!(leaders, 1, "one leader of {group:?}");
-        assert!(
-            logs.iter().all(|log| *log == logs[0]),
-            "one log of {group:?}"
-        );
+        for log in &logs {
+            let first_difference = log
+                .iter()
+                .zip(&logs[0])
+                .find(|(own, other)| own.to_bytes() != other.to_bytes());
+            let headers = first_difference.map(|(own, other)| [own.header(), other.header()]);
+            assert!(
+                headers.is_none() && log.len() == logs[0].len(),
+                "the replicas have different logs: {group:?} from offset {start} on: {headers:?}"
+            );
+        }
     }
 
     fn check_history(&self) -> RunResult {

@@ -428,7 +428,9 @@ impl Model {
             let until = policy
                 .replaced_at
                 .map_or(now, |at| now.min(at.plus_millis(GRACE_MS)));
-            record.visible_at <= until && self.exceeds(&policy.limits, log, offset, until)
+            // A new leader may let records expire before it can show them. They appear when that decision is committed.
+            let written_at = record.visible_at.min(record.content.timestamp);
+            written_at <= until && self.exceeds(&policy.limits, log, offset, until)
         };
         offset < log.permitted_start
             || topic.is_deleted

@@ -44,7 +44,7 @@ def day_of(number):
 
 
 def wrong_days(world, store, cluster):
-    """Folders have late records under the day of their arrival, as all tables had before level 16."""
+    """Folders have late records under the day of their arrival. Converting and rebuilding give each its own day."""
     cluster.create("late", retention_ms=-1, klamm_table_enable="true", klamm_table_flush_ms=1000)
     records.produce(cluster, "late", range(1))
     cluster.wait_for_rows("late", 1)
@@ -53,7 +53,7 @@ def wrong_days(world, store, cluster):
     cluster.klamm("config", "set", "topic", "late", "klamm.table.format=iceberg")
     duckdb = world.duckdb(cluster, store, "late")
     eventually("the files are listed", lambda: duckdb.one(WRONG_DAYS)[0] == 300)
-    assert duckdb.one(WRONG_DAYS)[1] > 200
+    assert duckdb.one(WRONG_DAYS) == (300, 0)
 
     admin = release.client(cluster)
     for deletion in admin.delete_records([TopicPartition("late", 0, 100)]).values():

@@ -35,7 +35,7 @@ def test_an_erasure_finds_the_rows_of_an_undone_recovery(world):
     production.brokers[0].start()
     undo = ["recover", "--keep-disks", "--accept-loss", "--force"]
     eventually("the recovery is undone", lambda: production.try_klamm(*undo).returncode == 0)
-    production.klamm("cluster", "health", "--wait", "60s")
+    eventually("the rows have left the Iceberg table", lambda: row_count(production, store, "iceberg") == COUNT)
     assert traces.files_with(["private"], store.directory)
     keys = [word for number in ABANDONED for word in ("--key", records.key(number))]
     for topic in TABLES:
@@ -77,11 +77,7 @@ def test_a_repeated_undo_leaves_nothing_of_the_other_cluster(world):
     eventually("the list is replaced", lambda: '"partitions":2' not in topic_list.read_text())
     hint.write_bytes(version)
     production.klamm(*undo)
-
-    def row_count():
-        return len(lake.served(production, store).load_table("klamm.orders").scan().to_arrow())
-
-    eventually("the table has only its own rows", lambda: row_count() == COUNT)
+    eventually("the table has only its own rows", lambda: row_count(production, store, "orders") == COUNT)
     assert not traces.files_with(["private"], store.directory)
     return "neither the added partition nor the topic that only the other cluster has archived is left"
 
@@ -116,3 +112,7 @@ def test_archiving_waits_until_an_unfinished_undo_is_repeated(world):
     production.wait_until_archived("orders", 3 * COUNT)
     production.klamm("archive", "verify", "orders")
     return "the leader archives again after the second order"
+
+
+def row_count(cluster, store, topic):
+    return len(lake.served(cluster, store).load_table(f"klamm.{topic}").scan().to_arrow())

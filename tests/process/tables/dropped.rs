@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::requests::KAFKA_STORAGE_ERROR;
 use crate::support::eventually;
 use crate::tables::interrupted::ProxiedBroker;
 use crate::tables::recovery::produce;
@@ -76,10 +75,10 @@ fn dropped_records_leave_a_gap_and_the_archive_keeps_all_others() {
     let rows: BTreeSet<i64> = rows.iter().map(|row| row.parse().expect("one")).collect();
     assert!(left.iter().all(|offset| rows.contains(offset)));
     store.world.kill_and_restart();
-    // A broker serves clients before it has reached its archive. Consumers retry this error.
+    // A broker serves clients before it has reached its archive. Consumers retry its errors.
     eventually("the archive is available", || {
         let fetched = store.world.client().fetch("orders", 0, 0);
-        (fetched.error != KAFKA_STORAGE_ERROR).then_some(())
+        (fetched.error == 0).then_some(())
     });
     assert_eq!(offsets(&store), left);
 }

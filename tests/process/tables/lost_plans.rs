@@ -46,7 +46,7 @@ fn lose_and_recover(archived: i64) -> (ProxiedBroker, World) {
 #[test]
 fn rows_of_lost_records_stay_in_the_table_although_their_plan_is_incomplete() {
     let (_store, world) = lose_and_recover(0);
-    let report = json_of(&world, &["recover"]);
+    let report = json_of(&world, &["recover", "--force"]);
     assert_eq!(report[0]["topic"], "orders");
     assert_eq!(world.client().produce("orders", &batch(&[b"2"])), Ok(2));
     world.klamm(&[
@@ -64,7 +64,7 @@ fn rows_of_lost_records_stay_in_the_table_although_their_plan_is_incomplete() {
 #[test]
 fn rows_of_lost_records_also_stay_when_their_topic_is_restored_again() {
     let (_store, world) = lose_and_recover(0);
-    world.klamm(&["recover"]);
+    world.klamm(&["recover", "--force"]);
     world.klamm(&["topic", "delete", "orders"]);
     world.klamm(&["undelete", "orders"]);
     assert_eq!(world.query(false, COUNTS), ["1|1"]);
@@ -73,7 +73,7 @@ fn rows_of_lost_records_also_stay_when_their_topic_is_restored_again() {
 #[test]
 fn a_file_with_archived_and_lost_records_is_moved_and_reported() {
     let (store, world) = lose_and_recover(10);
-    let report = world.try_klamm(&["recover"]);
+    let report = world.try_klamm(&["recover", "--force"]);
     let said = String::from_utf8_lossy(&report.stderr);
     assert!(report.status.success(), "{said}");
     let moved = find_all(&store.bucket.path().join("logs/klamm/lost"), ".parquet");

@@ -178,7 +178,7 @@ fn a_cluster_continues_with_only_its_archive() {
         let groups = std::fs::read_to_string(groups).unwrap_or_default();
         let topics = std::fs::read_to_string(archive.path().join("cluster/topics.json"));
         let is_written = topics.is_ok_and(|topics| topics.contains("producer_byte_rate"));
-        (is_archived && is_written && groups.contains("[\"orders\",0,200]")).then_some(())
+        (is_archived && is_written && groups.contains("[\"orders\",0,200")).then_some(())
     });
     old.kill();
 

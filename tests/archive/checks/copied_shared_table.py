@@ -5,6 +5,7 @@ from pyiceberg.catalog import load_catalog
 from bed import java, lake
 from harness import records
 from harness.store import BUCKET
+from runner.programs import eventually
 
 PARTITIONS = 2
 COUNT = 600
@@ -29,6 +30,7 @@ def test_deletes_and_tags_of_an_engine_outlast_a_recovery_from_a_copy(world):
         table = tables(catalog, store).load_table(f"lake.{topic}")
         table.manage_snapshots().create_tag(table.current_snapshot().snapshot_id, "audit").commit()
         spark.rows(f"DELETE FROM remote.lake.{topic} WHERE kafka_offset % 10 = 1")
+        wait_until_noted(catalog, store, topic)
     old.create("moving", PARTITIONS, klamm_table_catalog="rest:lake", **lake.ICEBERG)
     records.produce(old, "moving", range(COUNT), PARTITIONS)
     old.wait_until_caught_up("moving")
@@ -68,6 +70,18 @@ def test_deletes_and_tags_of_an_engine_outlast_a_recovery_from_a_copy(world):
 
 def tables(catalog, store):
     return load_catalog("remote", type="rest", uri=catalog.url, token=java.FIRST_TOKEN, **lake.access(store))
+
+
+def wait_until_noted(catalog, store, topic):
+    """Without its catalogue, a table continues from the last commit that the broker has seen there."""
+    location = tables(catalog, store).load_table(f"lake.{topic}").metadata_location
+
+    def is_noted():
+        listed = store.client.list_objects_v2(Bucket=BUCKET, Prefix="klamm/schemas/iceberg/")["Contents"]
+        notes = [found["Key"] for found in listed if found["Key"].endswith(".committed")]
+        return location.encode() in [store.client.get_object(Bucket=BUCKET, Key=key)["Body"].read() for key in notes]
+
+    eventually("the broker has noted the engine's commit", is_noted)
 
 
 def copy_objects(client, source, target):

@@ -15,7 +15,7 @@ use klamm_tiering::{DeletionReason, Document, ObjectStore, StoreError, delete_ob
 
 use super::{Recovery, RecoveryError, deleted, documents};
 
-/// What the other cluster has added to this cluster's topics.
+/// The partitions and archives that the other cluster has added to this cluster's topics.
 #[derive(Clone, Default)]
 pub(super) struct Additions {
     partitions: Vec<AddedPartitions>,

@@ -112,7 +112,8 @@ pub(super) fn log_starts(
     cluster.offsets(&partitions(topic, spans), BEGIN)
 }
 
-fn partitions(topic: &str, spans: &[Span]) -> Vec<Partition> {
+/// The partition of each span.
+pub(super) fn partitions(topic: &str, spans: &[Span]) -> Vec<Partition> {
     spans
         .iter()
         .map(|span| (topic.to_owned(), span.partition))

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use rdkafka::message::Message;
 
+use super::gaps::partitions;
 use super::lineage::Lineage;
 use super::options::Options;
 use super::scope::Scope;
 use super::source::{ReadOutcome, Source, Span};
 use crate::clock;
-use crate::cluster::{BEGIN, Cluster, END, Partition};
+use crate::cluster::{BEGIN, Cluster, END};
 use crate::config::{self, Resource};
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -30,7 +31,7 @@ pub(super) struct LastCopy {
     content: Content,
 }
 
-/// What a copy has in common with its original.
+/// The key and the value, which a copy shares with its original.
 #[derive(PartialEq, Eq)]
 struct Content {
     key: Option<Vec<u8>>,
@@ -69,10 +70,7 @@ pub(super) fn last_copies(
     // Another producer's open transaction would hide the copies after it.
     let cluster = &Cluster::connect(&Isolation::ReadUncommitted.apply(target))?;
     wait_for_relay(cluster, &options.to);
-    let partitions = spans
-        .iter()
-        .map(|span| (options.to.clone(), span.partition));
-    let partitions: Vec<Partition> = partitions.collect();
+    let partitions = partitions(&options.to, spans);
     let begins = cluster.offsets(&partitions, BEGIN)?;
     let ends = cluster.offsets(&partitions, END)?;
     let mut found = BTreeMap::new();
@@ -129,11 +127,7 @@ pub(super) fn check_originals(
         from: copy.lineage.offset,
         to: copy.lineage.offset + 1,
     }));
-    let partitions = Vec::from_iter(
-        spans
-            .iter()
-            .map(|span| (options.topic.clone(), span.partition)),
-    );
+    let partitions = partitions(&options.topic, &spans);
     for (span, end) in spans.iter().zip(source.offsets(&partitions, END)?) {
         if end < span.to {
             return Err(refusal(span));

@@ -8,7 +8,7 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{BorrowedMessage, Message as _};
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::gaps::{Gaps, log_starts};
+use super::gaps::{Gaps, log_starts, partitions};
 use super::lineage::Lineage;
 use super::progress::Progress;
 use super::selection::Selection;
@@ -36,10 +36,7 @@ pub(super) fn open_transaction_warning(
     topic: &str,
     spans: &[Span],
 ) -> Option<String> {
-    let partitions: Vec<_> = spans
-        .iter()
-        .map(|span| (topic.to_owned(), span.partition))
-        .collect();
+    let partitions = partitions(topic, spans);
     let unstable = match isolation::unstable_offsets(connection, &partitions) {
         Ok(unstable) => unstable,
         Err(error) => return Some(format!("cannot check for open transactions: {error}")),
@@ -183,11 +180,9 @@ impl<'a> Source<'a> {
     /// Continues after an offset was out of range. The error does not say in which partition.
     fn skip_deleted(&mut self) -> Result<(), CliError> {
         let log_starts = log_starts(self.cluster, &self.topic, self.spans)?;
-        let partitions = self
-            .spans
-            .iter()
-            .map(|span| (self.topic.clone(), span.partition));
-        let log_ends = self.cluster.offsets(&Vec::from_iter(partitions), END)?;
+        let log_ends = self
+            .cluster
+            .offsets(&partitions(&self.topic, self.spans), END)?;
         for (partition, cursor) in &mut self.unfinished {
             let log_start = log_starts[cursor.span_index];
             if cursor.next_offset < log_start {

@@ -41,7 +41,7 @@ impl LogEnds {
         }
     }
 
-    /// Whether a file is abandoned, and this broker is the one to search it.
+    /// Whether a file is abandoned, and this broker is responsible for searching it.
     fn lack(&self, file: &TableFileName) -> bool {
         let is_of_unknown_partition =
             file.partition.0.unsigned_abs() as usize >= self.partition_count;

@@ -135,7 +135,7 @@ impl Selection {
             })
     }
 
-    /// Those of the partitions in `ends` that are in a range.
+    /// The searched partitions within a range.
     fn searched_among(&self, range: RangeInclusive<i64>) -> impl Iterator<Item = PartitionIndex> {
         let searched = self.ends.iter().flat_map(BTreeMap::keys).copied();
         searched.filter(move |partition| range.contains(&partition.0.into()))

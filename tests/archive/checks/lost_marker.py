@@ -20,7 +20,8 @@ def test_new_records_follow_an_abort_marker_that_is_lost(world):
     begin(waiting, 1)
     aborting.abort_transaction()
     cluster.wait_until_archived("orders", 1)
-    eventually("the topic is listed", lambda: "orders" in (store.directory / "cluster/topics.json").read_text())
+    topic_list = store.directory / "cluster/topics.json"
+    eventually("the topic is listed", lambda: topic_list.exists() and "orders" in topic_list.read_text())
     cluster.klamm("topic", "delete", "orders")
     waiting.abort_transaction()
     eventually("the topic is restored", lambda: cluster.try_klamm("undelete", "orders").returncode == 0)

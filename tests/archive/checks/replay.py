@@ -82,7 +82,8 @@ def test_a_replay_does_not_continue_at_offsets_that_are_used_again(world):
     cluster.create("again")
     records.produce(cluster, "orders", range(10))
     cluster.wait_until_archived("orders", 10)
-    eventually("the topic is listed", lambda: "orders" in (store.directory / "cluster/topics.json").read_text())
+    topic_list = store.directory / "cluster/topics.json"
+    eventually("the topic is listed", lambda: topic_list.exists() and "orders" in topic_list.read_text())
     cluster.klamm("config", "set", "broker", cluster.told()[0]["broker"], f"klamm.archive.interval.ms={HOUR}")
     records.produce(cluster, "orders", range(10, 20))
     replay = ["replay", "run", "orders", "--to", "again", "--name", "before"]

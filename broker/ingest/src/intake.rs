@@ -245,7 +245,13 @@ impl Intake {
         {
             Ok(()) if name.is_internal() => return Err(denied()),
             Ok(()) => {}
-            Err(ErrorCode::TopicAuthorizationFailed) => return Err(denied()),
+            Err(ErrorCode::TopicAuthorizationFailed) => {
+                let view = self.fresh_view().await?;
+                return Err(match view.cluster.image.has_acl_fence(name.as_str()) {
+                    true => Refusal::fenced(&name),
+                    false => denied(),
+                });
+            }
             Err(_) => return Err(Refusal::not_serving()),
         }
         // 2. The topic may be newer than the cached view.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use klamm_client::ProduceError;
 use klamm_data_plane::counters::ingest::Cause;
 use klamm_http::ParameterError;
+use klamm_model::TopicName;
 use klamm_protocol::ErrorCode;
 
 /// Why a request or record is not acknowledged.
@@ -46,6 +47,13 @@ impl Refusal {
 
     pub(crate) fn not_serving() -> Self {
         Self::Unavailable("this broker is starting, stopping or stuck: use another".to_owned())
+    }
+
+    /// A fence is temporary for a device: the topic is opened again, or the device is sent to the other cluster.
+    pub(crate) fn fenced(topic: &TopicName) -> Self {
+        Self::Unavailable(format!(
+            "topic {topic} is fenced: try again, or write to the cluster that has taken it over"
+        ))
     }
 
     /// The label in the metrics.

@@ -9,13 +9,12 @@ use std::time::Duration;
 use klamm_control_plane::controller::{Controller, change, requests};
 use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::acl::{Acl, Host, Operation, PatternType, Permission, ResourceType};
 use klamm_metadata::controller::{AlterOperation, AlterResource, ConfigChange, Reassignment};
 use klamm_metadata::{
     Controller as Decider, Decision, MetadataImage, NewTopic, Refusal, ResourceKind,
 };
 use klamm_mirror::fence;
-use klamm_model::{BrokerId, Principal};
+use klamm_model::BrokerId;
 use klamm_registry_service::Unavailable;
 use klamm_settings::{ArchivePlace, SCHEMAS_TOPIC};
 
@@ -104,19 +103,11 @@ pub(super) fn read_only_reason(image: &MetadataImage) -> Option<String> {
 /// A fence is made for producers, whose checks the registry does not pass through. Without this one, both clusters would assign
 /// the same ids.
 fn is_fenced(image: &MetadataImage) -> bool {
-    let acl_fence = Acl {
-        resource_type: ResourceType::Topic,
-        pattern_type: PatternType::Literal,
-        name: SCHEMAS_TOPIC.to_owned(),
-        principal: Principal::user("*"),
-        host: Host::parse("*").expect("this stands for all hosts"),
-        operation: Operation::Write,
-        permission: Permission::Deny,
-    };
     let size_limit = image
         .configs(ResourceKind::Topic, SCHEMAS_TOPIC)
         .get(fence::SIZE_SETTING);
-    size_limit.is_some_and(|limit| fence::is_size_fence(limit)) || image.acls().contains(&acl_fence)
+    size_limit.is_some_and(|limit| fence::is_size_fence(limit))
+        || image.has_acl_fence(SCHEMAS_TOPIC)
 }
 
 /// Gets the topic ready for a change.

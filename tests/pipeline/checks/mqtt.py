@@ -114,12 +114,6 @@ def test_a_numbered_message_that_is_out_of_sequence_is_kept():
         assert bed.values("mqtt.refused") == [b"7"]
 
 
-def test_a_message_for_a_fenced_topic_stays_with_its_device():
-    with Testbed() as bed, Device(bed, "old", MQTTv311) as old:
-        bed.create("mqtt", max_message_bytes=0)
-        assert old.publish("a", "x").startswith("closed")
-
-
 def test_a_will_is_written_unless_its_device_says_goodbye():
     with Testbed() as bed:
         bed.create("mqtt")

@@ -149,12 +149,12 @@ impl RefusedMessages {
                 .cluster
                 .image
                 .configs(ResourceKind::Topic, route.topic.as_str());
-            // A mirror has fenced the topic. The device has to keep its messages for the other cluster.
+            // The device has to keep its messages for the other cluster. A leader of an earlier version calls them too large.
             if settings
                 .get(MAX_MESSAGE_BYTES_SETTING)
                 .is_some_and(|limit| limit == "0")
             {
-                return Err(Refusal::Denied(format!("topic {} is fenced", route.topic)));
+                return Err(Refusal::fenced(route.topic));
             }
             if view.allows_write(&self.device, route.topic.as_str()) {
                 return Ok(());

@@ -51,6 +51,9 @@ const NO_ROOM: &str =
 
 const DISK_IS_BEHIND: &str = "the broker's disk is too slow or does not respond: try again later";
 
+const FENCED: &str =
+    "the topic is fenced: try again, or write to the cluster that has taken it over";
+
 fn refused_at_staging(partition: &Partition, error: &StageError) -> PartitionReply {
     refused_by_log(partition, errors::of_stage(error), error.to_string())
 }
@@ -419,6 +422,11 @@ impl Admission {
 
     fn refusal(&self, partition: &Partition, error: &ProduceError) -> PartitionReply {
         tracing::debug!(partition = %partition.id(), %error, "batch refused");
+        // A mirror fences a topic with a limit of 0. "Too large" would make devices drop records that they have to keep for
+        // the other cluster.
+        if self.validator.get().is_from_devices && partition.config().max_message_bytes == 0 {
+            return refused_by_log(partition, ErrorCode::PolicyViolation, FENCED.to_owned());
+        }
         PartitionReply {
             record_errors: error.record_errors(),
             ..refused_by_log(partition, error.code(), error.message(partition.id()))

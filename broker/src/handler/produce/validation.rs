@@ -58,7 +58,7 @@ pub(super) fn is_bulk(request: &ProduceRequest) -> bool {
 #[derive(Clone, Copy)]
 pub(super) struct Validator {
     version: i16,
-    is_from_devices: bool,
+    pub(super) is_from_devices: bool,
     depth: Depth,
     /// Decompressed size that is left for the remaining batches.
     inflated_bytes_left: usize,

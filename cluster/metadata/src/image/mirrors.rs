@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
-use klamm_model::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Term, Timestamp, TopicId};
+use klamm_model::{
+    LeaderEpoch, Offset, PartitionIndex, Principal, ProducerId, Term, Timestamp, TopicId,
+};
 use rpds::RedBlackTreeMapSync;
 
 use super::MetadataImage;
+use crate::acl::{Acl, Host, Operation, PatternType, Permission, ResourceType};
 use crate::record::MetadataRecord;
 
 /// The read-only topic setting with the ids of the clusters that a topic is copied from, nearest first.
@@ -332,6 +335,19 @@ impl MetadataImage {
     /// `None` if the mirror does not know the group.
     pub fn home_of(&self, mirror: &str, group: &str) -> Option<GroupHome> {
         self.mirrors.groups.get(mirror)?.get(group).copied()
+    }
+
+    /// Whether a topic has the ACL with which another cluster closes it: [`Fence::Acl`].
+    pub fn has_acl_fence(&self, topic: &str) -> bool {
+        self.acls().contains(&Acl {
+            resource_type: ResourceType::Topic,
+            pattern_type: PatternType::Literal,
+            name: topic.to_owned(),
+            principal: Principal::user("*"),
+            host: Host::parse("*").expect("this stands for all hosts"),
+            operation: Operation::Write,
+            permission: Permission::Deny,
+        })
     }
 
     /// The end of the producer ids that were assigned below [`OWN_PRODUCER_IDS_FROM`].

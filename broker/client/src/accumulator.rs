@@ -233,8 +233,13 @@ impl<T> Accumulator<T> {
     pub(crate) fn on_producer_id(&mut self, now: Instant, id: Option<ProducerId>) {
         self.producer_id_requests.end(now);
         if let Some(id) = id {
-            self.epochs = EpochAllocator::new(id);
+            self.epochs.use_id(id);
         }
+    }
+
+    /// Requests another producer id if the current one is below `end`. Batches that were sent keep theirs.
+    pub(crate) fn give_up_ids_below(&mut self, end: ProducerId) {
+        self.epochs.give_up_ids_below(end);
     }
 
     /// Takes the response to [`Request::Leaders`]: the leader of each partition, or why the topic

@@ -114,6 +114,11 @@ impl Producer {
         self.accumulator.borrow_mut().relayed_topics = topics;
     }
 
+    /// Takes another producer id for new batches, if the current one is below `end`.
+    pub fn give_up_ids_below(&self, end: ProducerId) {
+        self.accumulator.borrow_mut().give_up_ids_below(end);
+    }
+
     /// Whether there is any such topic.
     pub fn has_relayed_topics(&self) -> bool {
         !self.accumulator.borrow().relayed_topics.is_empty()

@@ -190,6 +190,11 @@ impl Intake {
         if !Arc::ptr_eq(&cluster.image, &old.cluster.image) {
             self.quotas.changed(cluster.image.client_quotas());
             self.producer.set_relayed_topics(relayed_topics(&cluster));
+            // A mirror forwards no batch whose producer id is older than the cluster's first mirror.
+            if cluster.image.mirrors().next().is_some() {
+                self.producer
+                    .give_up_ids_below(cluster.image.shared_producer_ids_end());
+            }
             has_accounts = self.config.has_sasl || !cluster.image.users().describe([]).is_empty();
         }
         let view = Rc::new(View {

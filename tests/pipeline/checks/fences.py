@@ -1,4 +1,4 @@
-"""A topic that another cluster has taken over refuses devices only temporarily."""
+"""Devices write to topics that another cluster owns: their records are forwarded, or refused only temporarily."""
 
 import boto3
 from botocore.config import Config
@@ -49,3 +49,14 @@ def test_an_acl_fence_is_temporary_in_every_protocol():
         bed.create("mqtt")
         bed.klamm("acl", "add", "--user", "*", "--topic", "mqtt", "--deny", "write")
         check_devices_keep_their_records(bed)
+
+
+def test_a_broker_that_served_devices_before_its_first_mirror_forwards_their_records():
+    with Testbed() as old, Testbed() as new:
+        old.create("t")
+        new.create("own")
+        assert new.post("/v1/topics/own/records", {"value": 1}).status == 200
+        new.klamm("mirror", "create", "old", "--from", old.cluster.addresses, "--topics", "t", "--forward")
+        eventually("the topic is mirrored", lambda: new.cluster.try_klamm("topic", "describe", "t").returncode == 0)
+        assert new.post("/v1/topics/t/records", {"value": 2}).status == 200
+        assert old.values("t") == [b"2"]

@@ -77,16 +77,23 @@ struct Batch<T> {
 pub(super) struct EpochAllocator {
     /// The first stamp of the next epoch; `None` if a new producer id is needed.
     next: Option<Stamp>,
+    /// No new batch gets a producer id below this one.
+    id_min: i64,
 }
 
 impl EpochAllocator {
-    pub(super) fn new(id: ProducerId) -> Self {
-        Self {
-            next: Some(Stamp {
-                id,
-                epoch: ProducerEpoch(0),
-                sequence: 0,
-            }),
+    pub(super) fn use_id(&mut self, id: ProducerId) {
+        self.next = Some(Stamp {
+            id,
+            epoch: ProducerEpoch(0),
+            sequence: 0,
+        });
+    }
+
+    pub(super) fn give_up_ids_below(&mut self, end: ProducerId) {
+        // Only the id in use is given up. A broker that hands out another low one must not stop all writes.
+        if let Some(stamp) = self.next.take_if(|stamp| stamp.id.0 < end.0) {
+            self.id_min = stamp.id.0 + 1;
         }
     }
 
@@ -136,7 +143,9 @@ impl<T> Queue<T> {
     /// if the queue has to wait for a producer id.
     pub(super) fn send(&mut self, epochs: &mut EpochAllocator) -> Option<Bytes> {
         if self.batch.is_none() {
-            let stamp = self.stamp.take().or_else(|| epochs.allocate())?;
+            let continued = self.stamp.take();
+            let continued = continued.filter(|stamp| stamp.id.0 >= epochs.id_min);
+            let stamp = continued.or_else(|| epochs.allocate())?;
             self.batch = Some(self.seal(stamp));
         }
         let batch = self.batch.as_mut()?;

@@ -228,6 +228,35 @@ fn acknowledged_records_are_written_once_and_in_order_whatever_is_lost() {
 }
 
 #[test]
+fn new_batches_take_another_producer_id_once_theirs_is_given_up() {
+    let mut world = World::new(1);
+    for number in 0..6 {
+        if number == 3 {
+            world.accumulator.give_up_ids_below(ProducerId(2));
+        }
+        for partition in 0..PARTITIONS {
+            let record = Record {
+                timestamp: Timestamp(1),
+                key: None,
+                value: Some(vec![0; 4].into()),
+                headers: Vec::new(),
+            };
+            let partition = PartitionIndex(partition as i32);
+            world
+                .accumulator
+                .push(world.now, &world.topic, partition, record, number);
+        }
+        while world.accumulator.has_records() {
+            world.step();
+        }
+    }
+    for log in &world.logs {
+        let ids = Vec::from_iter(log.producers.keys().map(|id| id.0));
+        assert_eq!((ids, log.numbers.len()), (vec![1, 2], 6));
+    }
+}
+
+#[test]
 fn a_bad_record_fails_alone() {
     let mut world = World::new(1);
     for number in 0..300 {

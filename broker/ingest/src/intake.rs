@@ -6,6 +6,7 @@
 
 mod device;
 mod receipt;
+mod refused_topic;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ use tokio::sync::watch;
 pub(crate) use self::device::Device;
 use self::device::LoginCache;
 pub(crate) use self::receipt::{Fallback, Outcome, Receipt};
+pub(crate) use self::refused_topic::MAX_MESSAGE_BYTES_SETTING;
 use crate::buffer::{Buffer, Lease};
 use crate::host::{ClusterView, Host};
 use crate::refusal::Refusal;

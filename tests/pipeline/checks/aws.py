@@ -97,6 +97,21 @@ def test_limits_and_partial_failures_are_those_of_aws():
         assert bed.values("t") == [b"x", b"x"]
 
 
+def test_a_firehose_batch_succeeds_once_its_bad_record_is_kept():
+    with Testbed() as bed:
+        bed.create("t", max_message_bytes=10_000)
+        firehose = client(bed, "firehose")
+        small, large = {"Data": b"x"}, {"Data": b"x" * 20_000}
+        assert (
+            error_of(firehose.put_record_batch, DeliveryStreamName="t", Records=[large]) == "InvalidArgumentException"
+        )
+        assert firehose.put_record_batch(DeliveryStreamName="t", Records=[small, large, small])["FailedPutCount"] == 0
+        assert bed.values("t") == [b"x", b"x"]
+        (kept,) = bed.records("firehose.refused")
+        assert (kept.value, kept.headers["firehose.stream"]) == (large["Data"], b"t")
+        assert b"max.message.bytes" in kept.headers["klamm.error"]
+
+
 def test_a_signature_stands_for_a_user_until_the_password_changes():
     with Testbed(is_secured=True) as bed:
         bed.create("t")

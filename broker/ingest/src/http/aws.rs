@@ -4,6 +4,7 @@
 
 pub(super) mod credentials;
 mod describing;
+mod refused;
 mod request;
 
 mod aggregate;
@@ -159,7 +160,11 @@ async fn put(
         |outcome| outcomes.add(outcome),
     )
     .await;
-    Ok(outcomes.finish())
+    let mut outcomes = outcomes.finish();
+    if !operation.is_kinesis() {
+        refused::keep_refused(call, device, request, &mut outcomes).await;
+    }
+    Ok(outcomes)
 }
 
 fn invalid(problem: impl ToString) -> Exception {

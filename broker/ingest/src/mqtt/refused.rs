@@ -4,11 +4,10 @@
 //! next one. An MQTT 5 client would drop the message. With the copy, the broker can answer both without losing it.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_data_plane::counters::ingest::Protocol;
-use klamm_metadata::{NewTopic, ResourceKind, TopicImage};
+use klamm_metadata::ResourceKind;
 use klamm_model::TopicName;
 use klamm_mqtt::{Delivery, Frame, Message, Packet, Reason, Version};
 
@@ -16,12 +15,8 @@ use super::connection::CloseCause;
 use super::publication::{record_of, route_of};
 use super::warn;
 use crate::buffer::Lease;
-use crate::intake::{Device, Fallback, Intake, Receipt};
+use crate::intake::{Device, Fallback, Intake, MAX_MESSAGE_BYTES_SETTING, Receipt};
 use crate::refusal::Refusal;
-
-const MAX_MESSAGE_BYTES_SETTING: &str = "max.message.bytes";
-/// `max.message.bytes` of the topic for refused messages: the largest packet that a broker can allow, plus headers.
-const MESSAGE_BYTES_MAX: usize = 17 << 20;
 
 /// The fallback for the messages of one connection.
 pub(super) struct RefusedMessages {
@@ -119,7 +114,7 @@ impl RefusedMessages {
             unreachable!("the connection has decoded this packet");
         };
         self.check_may_keep(&message, topic).await?;
-        let topic = self.find_or_create_topic(topic).await?;
+        let topic = self.intake.topic_for_refused(topic).await?;
         let mut record = record_of(&message, &self.intake, &self.device, |part| {
             packet.slice_ref(part)
         });
@@ -167,41 +162,6 @@ impl RefusedMessages {
                 "that needs Write on topic {topic}"
             ))),
         }
-    }
-
-    async fn find_or_create_topic(&self, name: &TopicName) -> Result<Arc<TopicImage>, Refusal> {
-        let view = self.intake.view().await?;
-        if let Some(topic) = view.cluster.image.topic(name.as_str()) {
-            return Ok(topic.clone());
-        }
-        // With `allow.everyone.if.no.acl.found`, anybody could read the new topic, including messages that were
-        // meant for a protected topic.
-        if view
-            .cluster
-            .authorizer
-            .as_ref()
-            .is_some_and(|authorizer| authorizer.settings.allows_without_acls())
-        {
-            return Err(Refusal::NoTopic(format!(
-                "give topic {name} its ACLs, and create it"
-            )));
-        }
-        let topic = NewTopic {
-            configs: vec![
-                (
-                    MAX_MESSAGE_BYTES_SETTING.to_owned(),
-                    Some(MESSAGE_BYTES_MAX.to_string()),
-                ),
-                ("cleanup.policy".to_owned(), Some("delete".to_owned())),
-            ],
-            ..NewTopic::with_defaults(name.as_str())
-        };
-        let created = self.intake.host.create_topic(topic).await;
-        created.map_err(|reason| {
-            Refusal::NoTopic(format!("topic {name} cannot be created: {reason}"))
-        })?;
-        let found = self.intake.fresh_topic(name).await?;
-        found.ok_or_else(|| Refusal::Unavailable(format!("topic {name} is being created")))
     }
 }
 

@@ -57,6 +57,21 @@ def test_a_switch_that_the_primary_cannot_follow_is_given_up():
         eventually("the request is withdrawn", lambda: not west.settings("orders").get("klamm.mirror.successor"))
 
 
+def test_a_switch_says_what_to_do_about_a_topic_that_the_primary_has_deleted():
+    with Testbed() as bed:
+        west, east = bed.klamm(), bed.klamm()
+        for topic in ["orders", "scratch"]:
+            west.create(topic)
+        east.follow(west, name="west")
+        west.follow(east, "--skip-existing", name="east")
+        east.wait_for_topic("scratch", "west", state="following")
+        west.delete("scratch")
+        east.wait_for_topic("scratch", "west", state="failing")
+        assert "`klamm topic delete`" in east.refusal("promote", "west", "--fence", "switch")
+        east.delete("scratch")
+        east.promote("--fence", "switch", name="west")
+
+
 def test_after_a_disaster_the_old_primary_is_fenced_and_resynced():
     with Testbed() as bed:
         west, east = bed.klamm(), bed.klamm(3)

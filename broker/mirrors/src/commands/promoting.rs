@@ -19,6 +19,10 @@ use crate::{LinkedTopic, MirrorError, fences, reports, rules, topic_names, with_
 /// How long a promotion may hold producers back, by default.
 const HOLD_MS_DEFAULT: u64 = 10_000;
 
+/// How to go on if a topic will never be ready.
+const LEAVING_OUT: &str = "to leave topics out, name the others in the command; \
+    if the source has deleted a topic, delete its copy with `klamm topic delete`";
+
 impl CommandHandler<'_> {
     pub(super) async fn promote(&mut self) -> Result<(), MirrorError> {
         let fence = self.requested_fence()?;
@@ -161,7 +165,7 @@ impl CommandHandler<'_> {
         let obstacles: String = obstacles.take(LINES_MAX).collect();
         if !obstacles.is_empty() {
             return Err(MirrorError::Conflict(format!(
-                "nothing was promoted:{obstacles}"
+                "nothing was promoted:{obstacles}\n{LEAVING_OUT}"
             )));
         }
         Ok(())

@@ -277,7 +277,9 @@ async fn read_at_source(
     let source = mirror.source()?;
     with_timeout(SOURCE_TIMEOUT, async {
         let mut group = source.group(id, listed).await?;
-        if mirror.shard().image().home_of(&mirror.name, id) != Some(GroupHome::Here) {
+        // With members at the source, even a group that has moved here may take the source's offsets again.
+        let has_moved = mirror.shard().image().home_of(&mirror.name, id) == Some(GroupHome::Here);
+        if !has_moved || group.has_members {
             drop_diverged_offsets(mirror, &source, &mut group).await?;
         }
         Ok::<_, SourceError>(group)

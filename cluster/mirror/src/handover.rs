@@ -19,7 +19,7 @@ mod limits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_metadata::{GroupHome, MetadataImage, MirrorLink, MirrorPhase};
+use klamm_metadata::{Fence, GroupHome, MetadataImage, MirrorLink, MirrorPhase};
 use klamm_model::PartitionIndex;
 use serde::{Deserialize, Serialize};
 
@@ -210,6 +210,11 @@ impl MirroredGroup<'_> {
             (Some(GroupHome::Here), Trigger::Routine) if reads_mirror => {
                 self.decide_after_move(source, differences)
             }
+            (Some(GroupHome::Here), Trigger::Routine)
+                if self.has_moved_to_standby(source, &differences) =>
+            {
+                Handover::keep_copying(differences.changed)
+            }
             (Some(GroupHome::Here), _) => Handover::with_home(GroupHome::Here),
             (None | Some(GroupHome::Source), _) => {
                 self.decide_before_move(source, differences, trigger)
@@ -251,6 +256,21 @@ impl MirroredGroup<'_> {
             OffsetKind::Committed => Handover::stay_and_add(differences.missing),
             OffsetKind::ShareStart => Handover::with_home(GroupHome::Here),
         }
+    }
+
+    /// Whether the group now reads this cluster's topics from the copies that the source keeps since a switch.
+    ///
+    /// Only members there show that. Higher offsets could be the source's copy of those from before a rewind here.
+    fn has_moved_to_standby(&self, source: &GroupSide, differences: &Differences) -> bool {
+        let is_followed = |topic: &String| {
+            self.link(topic)
+                .is_some_and(|link| link.fence == Fence::Switch && !link.phase.is_mirror())
+        };
+        source.has_members
+            && !self.here.has_members
+            && !differences.is_ahead_here
+            && !self.has_read_after_force()
+            && source.offsets.keys().any(is_followed)
     }
 
     /// The partitions whose copied offsets the source has deleted.

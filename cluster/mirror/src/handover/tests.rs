@@ -412,3 +412,30 @@ fn an_offset_that_only_this_cluster_has_keeps_its_group_here() {
         (None, Some(Here), false)
     );
 }
+
+#[test]
+fn a_group_that_runs_on_the_standby_is_copied_although_it_has_not_committed_there_before_the_switch()
+ {
+    let check_after_switch = |here, source| {
+        let mut switched = situation(MirrorPhase::Promoted, false);
+        let id = switched.image.topic("orders").unwrap().id;
+        let mut link = MirrorLink::clone(switched.image.link(id).unwrap());
+        link.fence = Fence::Switch;
+        let record = MetadataRecord::link(id, Some(&link.into()));
+        switched.image.apply(&record).unwrap();
+        check_in(switched, Some(Here), here, Some(source), Routine)
+    };
+    let stays = (None, Some(Here), false);
+    assert_eq!(
+        check_after_switch(idle(20), active(500)),
+        (Some(500), Some(Source), false)
+    );
+    assert_eq!(
+        check_after_switch(idle(20), active(20)),
+        (None, Some(Source), false)
+    );
+    // The standby's offset may be a copy from before a rewind.
+    assert_eq!(check_after_switch(idle(20), idle(500)), stays);
+    assert_eq!(check_after_switch(idle(20), active(10)), stays);
+    assert_eq!(check_after_switch(active(20), active(500)), stays);
+}

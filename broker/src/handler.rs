@@ -12,6 +12,7 @@ pub(crate) mod permissions;
 pub(crate) mod refusal;
 pub(crate) mod succession;
 pub(crate) mod transactions;
+pub(crate) mod waiting_members;
 
 pub(crate) mod add_offsets_to_txn;
 pub(crate) mod add_partitions_to_txn;

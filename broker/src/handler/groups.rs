@@ -22,7 +22,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{StrBytes, text_of};
 
 use super::call::Call;
-use super::succession;
+use super::{succession, waiting_members};
 
 /// An error code, with its message if there is one.
 pub(crate) type Failure = (i16, Option<StrBytes>);
@@ -32,7 +32,16 @@ pub(crate) type Failure = (i16, Option<StrBytes>);
 /// While the coordinator moves, the reply waits for the [next one](succession). A client that got
 /// NOT_COORDINATOR earlier could be sent back here by a broker that knows nothing of the move, and
 /// librdkafka gives up on a commit after a few such attempts.
-pub(crate) fn ask(call: Call, request: Request, respond: impl FnOnce(Call, Reply) + 'static) {
+pub(crate) fn ask(call: Call, mut request: Request, respond: impl FnOnce(Call, Reply) + 'static) {
+    if waiting_members::is_sender_waiting(&request) {
+        return waiting_members::answer(call, request, respond);
+    }
+    if let Request::Join(join) = &mut request
+        && waiting_members::is_waiting(&join.member_id)
+    {
+        // For the coordinator, this is a new member.
+        join.member_id.clear();
+    }
     let purpose = match &request {
         Request::Join(_)
         | Request::ConsumerHeartbeat(_)
@@ -45,7 +54,13 @@ pub(crate) fn ask(call: Call, request: Request, respond: impl FnOnce(Call, Reply
         None => ask_coordinator(call, request, respond),
         Some(admission) => after(call, admission, |call, admitted| match admitted {
             Ok(()) => ask_coordinator(call, request, respond),
-            Err(error) => respond(call, request.refused(error)),
+            Err(error) => {
+                let waiting = match &request {
+                    Request::Join(join) => waiting_members::join(join),
+                    _ => None,
+                };
+                respond(call, waiting.unwrap_or_else(|| request.refused(error)));
+            }
         }),
     }
 }

@@ -49,6 +49,28 @@ def test_a_share_group_moves_from_kafka_and_back_with_its_backlog_and_settings()
         assert work_until(kafka, 29) == list(range(20, 30))
 
 
+def test_a_restarted_member_waits_without_partitions_until_the_last_one_has_left_the_source():
+    with Testbed() as bed:
+        old, new = bed.klamm(), bed.klamm()
+        old.create("orders")
+        old.write("orders", ["read", "unread"])
+        old.commit("billing", "orders", 1)
+        new.follow(old)
+        remaining = old.consumer("billing")
+        remaining.subscribe(["orders"])
+        eventually("a member reads at the source", lambda: remaining.poll(0.1))
+        eventually("the offset is copied", lambda: new.committed("billing") == {"orders": 1})
+
+        assignments = []
+        with contextlib.closing(new.consumer("billing")) as moved:
+            moved.subscribe(["orders"], on_assign=lambda _, partitions: assignments.append(len(partitions)))
+            eventually("the member has joined", lambda: moved.poll(0.1) or assignments)
+            assert assignments == [0]
+            remaining.close()
+            assert eventually("the member reads", lambda: moved.poll(0.1)).value() == b"unread"
+            assert assignments == [0, 1]
+
+
 def test_offsets_beyond_the_copy_are_lowered_in_any_order_of_commands():
     with Testbed() as bed:
         west, east = bed.klamm(), bed.klamm(1, {"klamm.mirror.bytes.per.second": 1000})

@@ -145,11 +145,10 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
     survey.transactions.count(broker).await;
     let mut reports = broker.pushes.reports();
     survey.pushes.extend(image.pushes().map(|(name, push)| {
-        (
-            name.to_owned(),
-            push.pause.is_some(),
-            reports.remove(name).unwrap_or_default(),
-        )
+        let mut progress = reports.remove(name).unwrap_or_default();
+        // Nobody has decided on such a pause, so it has to raise an alert.
+        progress.is_failing |= klamm_supervisor::push::is_gone(push);
+        (name.to_owned(), push.pause.is_some(), progress)
     }));
     survey.mirrors = broker.mirrors.survey();
     survey.cpu = process::thread_cpu_time();

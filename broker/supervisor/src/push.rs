@@ -22,6 +22,7 @@ use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_data_plane::peer::{AdminRequest, Request};
 use klamm_data_plane::tasks;
+use klamm_metadata::PushImage;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -38,6 +39,11 @@ const WAIT_TIME: Duration = Duration::from_secs(3);
 const SEALING_INTERVAL: Duration = Duration::from_secs(2);
 /// Why a subscription is paused when its endpoint has answered with 410.
 pub const GONE: &str = "the endpoint has answered 410 Gone";
+
+/// Whether a subscription is paused because of its endpoint, and not by an operator.
+pub fn is_gone(push: &PushImage) -> bool {
+    push.pause.as_deref() == Some(GONE)
+}
 
 /// The last progress of each subscription on one broker.
 pub type Reports = BTreeMap<String, PushProgress>;
@@ -206,6 +212,11 @@ impl PushSupervisor {
             }
             let image = self.controller.shard.image();
             if report.is_gone && image.push(&name).is_some_and(|push| push.pause.is_none()) {
+                // Logged first, because the pause can end the process, and with it this task.
+                tracing::warn!(
+                    subscription = name,
+                    "push delivery is paused until `klamm push resume`: {GONE}"
+                );
                 // If this fails, the next report causes another attempt.
                 timeout(WAIT_TIME, self.pause_gone(&name)).await.ok();
             }

@@ -286,6 +286,9 @@ def test_410_pauses_and_resume_continues():
         bed.push("p", "t", receiver.url)
         produce(bed, range(10))
         assert "410" in bed.wait_for_push("p", lambda status: status["state"] == "paused")["reason"]
+        (broker,) = bed.brokers
+        assert broker.metric('klamm_push_failing{subscription="p"}') == 1
+        assert re.search("WARN push delivery is paused.*410", (broker.directory / "log").read_text())
         receiver.respond = lambda _: Reply()
         bed.klamm("push", "resume", "p")
         receiver.wait_for(10)

@@ -54,7 +54,7 @@ pub(super) const ROWS: &[Metric] = &[
         .says("Calls to the subscription's endpoint that are in progress."),
     gauge("klamm_push_failing", |from, to| each(from, to, |progress| progress.is_failing.into()))
         .labels(BY_NAME)
-        .says("1 if this broker cannot deliver the subscription's records, for example because the endpoint is down. `klamm push status` gives the reason."),
+        .says("1 if this broker cannot deliver the subscription's records, for example because the endpoint is down or has returned HTTP status 410. `klamm push status` gives the reason."),
     gauge("klamm_push_paused", |from, to| {
         for (name, is_paused, _) in &from.survey.pushes {
             to.add(&[name], u64::from(*is_paused));

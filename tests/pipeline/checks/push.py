@@ -173,6 +173,17 @@ def test_a_response_over_tls_may_end_with_its_connection():
         assert taken(receiver) == [0, 0, KEYS]
 
 
+def test_a_response_that_is_cut_off_is_no_delivery():
+    json_type = (("Content-Type", "application/json"),)
+    replies = [Reply(body=b'{"batchItem', has_length=False), Reply(headers=json_type, has_length=False)]
+    with Testbed() as bed, Receiver(lambda _: replies.pop() if replies else Reply(has_length=False)) as receiver:
+        bed.create("t")
+        bed.push("p", "t", receiver.url)
+        produce(bed, [0, KEYS, 2 * KEYS, 3 * KEYS])
+        receiver.wait_for(4)
+        assert taken(receiver)[:4] == [0, 0, 0, KEYS]
+
+
 def test_every_format_has_keys_and_headers_that_are_not_text():
     headers = [{"key": "Trace Id", "value_base64": "/wA="}, {"key": "empty", "value": None}]
     with Testbed() as bed, Receiver() as receiver:

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::header::{CONTENT_LENGTH, HeaderValue, TRANSFER_ENCODING, USER_AGENT};
-use hyper::{HeaderMap, Method, Request, Response};
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, TRANSFER_ENCODING, USER_AGENT};
+use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::capture_connection;
@@ -22,6 +22,7 @@ use super::connector::{Connector, SystemNetwork};
 const IDLE_TIME: Duration = Duration::from_secs(4);
 /// The part of a response that is read: enough to name each record of the largest batch.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
+const CUT_OFF: &str = "the response's JSON is incomplete, or larger than 4 MiB";
 
 /// Why a request has no response.
 #[derive(Debug)]
@@ -100,26 +101,44 @@ impl HttpClient {
         {
             match frame {
                 Ok(frame) => body.extend(frame.data_ref().into_iter().flatten()),
-                Err(error) if is_end_of_body(&error, &head.headers, &body) => break,
+                Err(error) if is_end_of_body(&error, &head.headers) => break,
                 Err(error) => return Err(root_cause(&error)),
             }
+        }
+        // The missing part could have named records that have failed.
+        let has_content = head.status.is_success() && head.status != StatusCode::NO_CONTENT;
+        if has_content && is_cut_off(&head.headers, &body) {
+            return Err(CUT_OFF.to_owned());
         }
         Ok(Response::from_parts(head, body))
     }
 }
 
 /// A body without a length ends with its connection, which many servers close without TLS's `close_notify`.
-fn is_end_of_body(error: &hyper::Error, headers: &HeaderMap, body: &[u8]) -> bool {
+fn is_end_of_body(error: &hyper::Error, headers: &HeaderMap) -> bool {
     let cause = error
         .source()
         .and_then(|cause| cause.downcast_ref::<io::Error>());
     let is_closed = cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof);
-    let has_length =
-        headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING);
-    // The missing part could have named records that have failed.
-    let is_cut_off = body.trim_ascii_start().starts_with(b"{")
-        && serde_json::from_slice::<IgnoredAny>(body).is_err_and(|error| error.is_eof());
-    is_closed && !has_length && !is_cut_off
+    is_closed && !has_length(headers)
+}
+
+fn has_length(headers: &HeaderMap) -> bool {
+    headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING)
+}
+
+/// Whether `body` is only the beginning of a JSON object. Without a length, HTTP cannot tell the end of a body from a
+/// broken connection, so the contents have to show it.
+fn is_cut_off(headers: &HeaderMap, body: &[u8]) -> bool {
+    if has_length(headers) && body.len() <= RESPONSE_BYTES_MAX {
+        return false;
+    }
+    let media_type = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
+    match body.trim_ascii_start() {
+        [] => media_type.is_some_and(|name| name.starts_with(b"application/json")),
+        [b'{', ..] => serde_json::from_slice::<IgnoredAny>(body).is_err_and(|error| error.is_eof()),
+        _ => false,
+    }
 }
 
 /// The errors of TLS are nested in those of IO, where only their texts tell them apart.
@@ -139,4 +158,28 @@ fn root_cause(error: &dyn Error) -> String {
         .last()
         .unwrap_or(error)
         .to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_without_a_length_is_complete_only_if_its_json_is() {
+        let json = HeaderMap::from_iter([(CONTENT_TYPE, "application/json".parse().unwrap())]);
+        let sized = HeaderMap::from_iter([(CONTENT_LENGTH, 0.into())]);
+        let large = format!(r#"{{"a":"{}"#, "x".repeat(RESPONSE_BYTES_MAX));
+        for (headers, body, expected) in [
+            (&HeaderMap::new(), "", false),
+            (&HeaderMap::new(), "OK", false),
+            (&HeaderMap::new(), r#" {"batchItem"#, true),
+            (&json, "", true),
+            (&json, "{}", false),
+            (&json, "null", false),
+            (&sized, "{", false),
+            (&sized, &large, true),
+        ] {
+            assert_eq!(is_cut_off(headers, body.as_bytes()), expected, "{body:.20}");
+        }
+    }
 }

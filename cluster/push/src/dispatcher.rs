@@ -19,7 +19,8 @@
 //! Invariants:
 //! - At most one call has records of a lane, and a record leaves its lane only after those before it.
 //! - A record becomes a dead letter only if another record has succeeded since its first failure, or after
-//!   `patience_ms`. A redriven record needs neither, because it only returns to the dead-letter topic.
+//!   `patience_ms`, or if it is the only one that was rejected since the last success. A redriven record needs none of
+//!   these, because it only returns to the dead-letter topic.
 
 mod failures;
 mod lanes;
@@ -147,6 +148,17 @@ pub struct Dispatcher<T> {
     /// When the latest successful call began, according to the commits of all members, including this one.
     success_elsewhere: Instant,
     is_awaiting_proof: bool,
+    since_success: FailuresSinceSuccess,
+}
+
+/// What has failed since the endpoint last accepted a record of this member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FailuresSinceSuccess {
+    None,
+    /// The endpoint has rejected only this lane, and none of its records was given up.
+    OneLane(LaneId),
+    /// Anything else, which may be an outage. This is also the state before the first success.
+    Other,
 }
 
 struct RunningCall {
@@ -182,6 +194,7 @@ impl<T: Clone> Dispatcher<T> {
             patience_ended_at: Instant::START,
             success_elsewhere: Instant::START,
             is_awaiting_proof: false,
+            since_success: FailuresSinceSuccess::Other,
         }
     }
 

@@ -4,6 +4,7 @@
 //! Counting every failure as an attempt would turn the whole topic into dead letters during an outage. So a
 //! record is *at fault* only after this sequence: the record fails, another record succeeds, and the record
 //! fails again. A call in which only some records fail is such a proof by itself. Redriven records need no proof.
+//! Neither does the first record that is rejected after a success, if no other lane has a record to try.
 //!
 //! | outcome | several records in the call | one record |
 //! |---|---|---|
@@ -22,7 +23,9 @@ use std::time::Duration;
 use klamm_model::Instant;
 
 use super::lanes::LaneId;
-use super::{CallEffects, CallId, CallOutcome, DeadLetter, Dispatcher, RunningCall};
+use super::{
+    CallEffects, CallId, CallOutcome, DeadLetter, Dispatcher, FailuresSinceSuccess, RunningCall,
+};
 use crate::pacer::{Track, backoff, with_jitter};
 
 /// The longest `Retry-After` that is obeyed.
@@ -51,6 +54,14 @@ struct EndedCall<'a> {
 }
 
 impl EndedCall<'_> {
+    /// Whether the endpoint has looked at the records, and refused some.
+    fn has_answer(&self) -> bool {
+        matches!(
+            self.outcome,
+            CallOutcome::Rejected | CallOutcome::Partial(_)
+        )
+    }
+
     fn is_throttled(&self) -> bool {
         matches!(
             self.outcome,
@@ -116,6 +127,13 @@ impl<T: Clone> Dispatcher<T> {
 
         // 2. Decide what the outcome means for the endpoint.
         self.pacer.call_ended(running.track);
+        self.since_success = match indexes.keys().next() {
+            _ if has_success => FailuresSinceSuccess::None,
+            Some(lane) if call.has_one_lane && call.has_answer() => {
+                self.since_success.after_rejection_of(*lane)
+            }
+            _ => FailuresSinceSuccess::Other,
+        };
         if has_success {
             self.is_awaiting_proof = false;
             self.pacer.succeeded(id);
@@ -160,14 +178,10 @@ impl<T: Clone> Dispatcher<T> {
     /// Whether the endpoint is known to work, so that the first record of a lane has caused the failure.
     fn is_record_at_fault(&mut self, lane: LaneId, call: EndedCall<'_>) -> bool {
         let history = self.lanes.first_history(lane);
-        let has_answer = matches!(
-            call.outcome,
-            CallOutcome::Rejected | CallOutcome::Partial(_)
-        );
         // If this call was `Unanswered` or `Unavailable`, an outage may have begun since the earlier success. That
         // success then counts as proof only if the last ordinary call had neither of these outcomes.
         let is_proven_here = history.has_failed_before(call.preceding_success)
-            && (has_answer || !call.are_others_failing);
+            && (call.has_answer() || !call.are_others_failing);
         // On a quiet partition, this member may have no other record that could succeed.
         let is_proven_elsewhere = history
             .first_own_failure_at
@@ -250,11 +264,13 @@ impl<T: Clone> Dispatcher<T> {
         };
 
         // 4. Retry, unless the record is out of attempts and may be given up. The proof never comes if all
-        //    other records wait behind this one, so `patience_ms` limits the wait for it. Without a dead-letter
-        //    topic, the record is retried forever.
+        //    other records wait behind this one. So one record is given up if the endpoint has worked until it, and
+        //    `patience_ms` limits the wait for the others. Without a dead-letter topic, the record is retried forever.
         let waited = call.now.since(self.patience_ended_at.max(first_failure_at));
-        let may_give_up =
-            is_record_at_fault || waited >= Duration::from_millis(self.options.patience_ms);
+        let has_worked_until_now = self.since_success == FailuresSinceSuccess::OneLane(lane);
+        let may_give_up = is_record_at_fault
+            || has_worked_until_now
+            || waited >= Duration::from_millis(self.options.patience_ms);
         let is_out_of_attempts =
             self.options.dead_letters.is_some() && failures >= self.options.attempts;
         self.is_awaiting_proof = !may_give_up && (is_out_of_attempts || self.is_awaiting_proof);
@@ -276,6 +292,7 @@ impl<T: Clone> Dispatcher<T> {
         if !is_record_at_fault {
             // The patience starts again for all records, so a broken endpoint costs one record in each period.
             self.patience_ended_at = call.now;
+            self.since_success = FailuresSinceSuccess::Other;
         }
         let id = self.new_id();
         self.dead_letters.insert(id, lane);
@@ -284,6 +301,16 @@ impl<T: Clone> Dispatcher<T> {
             record: self.lanes.first(lane).clone(),
             attempts,
         })
+    }
+}
+
+impl FailuresSinceSuccess {
+    fn after_rejection_of(self, lane: LaneId) -> Self {
+        match self {
+            Self::None => Self::OneLane(lane),
+            Self::OneLane(same) if same == lane => self,
+            Self::OneLane(_) | Self::Other => Self::Other,
+        }
     }
 }
 

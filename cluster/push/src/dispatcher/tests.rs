@@ -354,6 +354,20 @@ fn while_nothing_succeeds_one_record_is_given_up_for_each_patience() {
 }
 
 #[test]
+fn a_lone_key_loses_its_bad_record_after_its_attempts_but_only_one_record_in_an_outage() {
+    for batch in [1, 10] {
+        let mut world = World::new(options(batch, 4), 1, 0);
+        world.append(40, 1);
+        world.run(seconds(20), reject(|record| record.offset % 15 == 14));
+        assert_eq!((world.check_order(), world.dead.len()), (0, 2));
+
+        world.append(40, 1);
+        world.run(seconds(3_000), |_| CallOutcome::Rejected);
+        assert_eq!(world.dead.len(), 3);
+    }
+}
+
+#[test]
 fn without_dead_letters_a_bad_record_holds_up_only_its_key() {
     let mut world = World::new(
         Options {

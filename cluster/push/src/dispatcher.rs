@@ -163,6 +163,7 @@ enum FailuresSinceSuccess {
 
 struct RunningCall {
     track: Track,
+    began_at: Instant,
     /// The lane of each record; `None` once its partition is lost.
     lanes: Vec<Option<LaneId>>,
     /// The newest call of this member that had succeeded when this call began.
@@ -339,6 +340,7 @@ impl<T: Clone> Dispatcher<T> {
         // outage that has made this call fail.
         let running = RunningCall {
             track,
+            began_at: now,
             lanes,
             preceding_success: self.pacer.last_success,
             success_elsewhere: self.success_elsewhere,

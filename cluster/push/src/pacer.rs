@@ -28,8 +28,8 @@ pub(crate) struct Pacer {
     concurrency: usize,
     /// The time between two calls; zero without a rate.
     interval: Duration,
-    /// The fraction of concurrency and rate in use, from 0 to 1. Throttling halves it, and each success raises
-    /// it a little.
+    /// The fraction of concurrency and rate in use, from 0 to 1. An overload halves it, and each quick
+    /// success raises it a little.
     throttle_factor: f64,
     /// Calls before this one were made with a higher factor, so their throttling says nothing new.
     throttled_from: CallId,
@@ -119,6 +119,10 @@ impl Pacer {
     pub(crate) fn succeeded(&mut self, call: CallId) {
         self.breakers = Default::default();
         self.last_success = self.last_success.max(Some(call));
+    }
+
+    /// Takes back a little of the throttling.
+    pub(crate) fn speed_up(&mut self) {
         self.throttle_factor = (self.throttle_factor + 0.1 / self.concurrency as f64).min(1.0);
     }
 

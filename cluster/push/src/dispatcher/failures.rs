@@ -40,6 +40,8 @@ struct EndedCall<'a> {
     id: CallId,
     outcome: &'a CallOutcome,
     now: Instant,
+    /// Whether the call has waited in vain for at least half of its timeout. A proxy may have a shorter one.
+    has_timed_out: bool,
     records: usize,
     has_one_lane: bool,
     /// The first call whose success would prove that the endpoint has worked since this failure.
@@ -109,6 +111,8 @@ impl<T: Clone> Dispatcher<T> {
             id,
             outcome,
             now,
+            has_timed_out: *outcome == CallOutcome::Unanswered
+                && now.since(running.began_at) >= self.options.timeout() / 2,
             records: running.lanes.len(),
             has_one_lane: indexes.len() == 1,
             // A call with a success is itself the proof that the endpoint works.
@@ -137,6 +141,11 @@ impl<T: Clone> Dispatcher<T> {
         if has_success {
             self.is_awaiting_proof = false;
             self.pacer.succeeded(id);
+            // A slow success shows that the service's queue is nearly too long. More calls would time out, and the service
+            // would work them off nevertheless.
+            if now.since(running.began_at) < self.options.timeout() * 3 / 4 {
+                self.pacer.speed_up();
+            }
         } else if running.track == Track::Retry
             && indexes
                 .keys()
@@ -192,6 +201,7 @@ impl<T: Clone> Dispatcher<T> {
     /// Reacts to a failure that may be the endpoint's.
     fn slow_down(&mut self, track: Track, call: EndedCall<'_>) {
         let breaker = self.pacer.breaker(track);
+        let was_probing = breaker.is_probing();
         match call.outcome {
             CallOutcome::Unanswered | CallOutcome::Unavailable { .. } => {
                 breaker.unavailable(call.now, call.id)
@@ -200,9 +210,13 @@ impl<T: Clone> Dispatcher<T> {
                 breaker.rejected(call.now, call.id)
             }
         }
+        // An overload makes calls time out in a row. Single timeouts, or the probes of a long outage, must not keep a
+        // healthy service at a low rate.
+        let has_opened_breaker = breaker.is_probing() && !was_probing;
+        let is_overloaded = call.is_throttled() || call.has_timed_out && has_opened_breaker;
         self.pacer.pause(call.retry_at());
-        // A throttled retry may be caused by its record, so it does not lower the limits for other keys.
-        if call.is_throttled() && track == Track::Ordinary {
+        // The failure of a retry may be caused by its record, so it does not lower the limits for other keys.
+        if is_overloaded && track == Track::Ordinary {
             self.pacer.throttled(call.id, self.next_id);
         }
     }

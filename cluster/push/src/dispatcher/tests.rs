@@ -604,3 +604,51 @@ fn a_record_that_always_times_out_becomes_a_dead_letter() {
         assert_eq!(world.dead, world.logs[0][..1]);
     }
 }
+
+/// Returns how many jobs a service with one worker does for 150 records. It also does those whose calls have timed out.
+fn jobs_done_by_slow_service(job_time: Duration) -> usize {
+    let options = Options {
+        timeout_ms: 3_000,
+        retry_pauses_ms: Some(vec![100, 1_000, 6_000, 12_000]),
+        ..options(1, 16)
+    };
+    let timeout = options.timeout();
+    let mut world = World::new(options, 1, 0);
+    world.append(150, 4_000);
+    let mut idle_at = world.now;
+    let mut endings = BTreeMap::new();
+    let mut jobs = 0;
+    while !world.is_done() {
+        let wake_at = match world.dispatcher.poll(world.now) {
+            NextCall::Wait { until } => until,
+            NextCall::Ready(call) => {
+                jobs += 1;
+                idle_at = idle_at.max(world.now) + job_time;
+                let outcome = match idle_at <= world.now + timeout {
+                    true => CallOutcome::Delivered,
+                    false => CallOutcome::Unanswered,
+                };
+                endings.insert((idle_at.min(world.now + timeout), call.id), outcome);
+                continue;
+            }
+        };
+        let next_ending = endings.keys().next().map(|(at, _)| *at);
+        world.now = next_ending.into_iter().chain(wake_at).min().unwrap();
+        if next_ending == Some(world.now) {
+            let ((_, id), outcome) = endings.pop_first().unwrap();
+            let effects = world.dispatcher.call_ended(world.now, id, &outcome);
+            assert!(effects.dead_letters.is_empty());
+        }
+    }
+    jobs
+}
+
+#[test]
+fn timeouts_lower_the_concurrency_so_that_a_slow_service_repeats_few_jobs() {
+    let jobs = [100, 200, 300, 500].map(|ms| jobs_done_by_slow_service(Duration::from_millis(ms)));
+    assert!(
+        jobs[0] == 150 && jobs[1..3].iter().all(|jobs| *jobs <= 180),
+        "{jobs:?}"
+    );
+    assert!(jobs[3] <= 200, "{jobs:?}");
+}

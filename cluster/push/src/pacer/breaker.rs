@@ -44,7 +44,7 @@ impl Breaker {
         self.was_last_call_unavailable
     }
 
-    pub(super) fn is_probing(&self) -> bool {
+    pub(crate) fn is_probing(&self) -> bool {
         self.outage.is_some()
     }
 

@@ -6,6 +6,8 @@ use std::ops::Range;
 pub const MASK: &str = "***";
 /// A shorter segment of a path is taken for a name.
 const TOKEN_BYTES_MIN: usize = 16;
+/// A longer segment without a separator is taken for a token, even if it has only small letters.
+const WORD_BYTES_MAX: usize = 19;
 
 /// The destination as a status shows it.
 pub fn masked(destination: &str) -> String {
@@ -52,7 +54,9 @@ fn looks_random(segment: &str) -> bool {
     let unusual = segment
         .bytes()
         .filter(|byte| byte.is_ascii_digit() || byte.is_ascii_uppercase());
+    let is_one_word = segment.bytes().all(|byte| byte.is_ascii_alphanumeric());
     segment.len() >= TOKEN_BYTES_MIN && unusual.count() >= 3
+        || segment.len() > WORD_BYTES_MAX && is_one_word
 }
 
 #[cfg(test)]
@@ -67,6 +71,10 @@ mod tests {
             (
                 "https://a/b?code=x=y&YQ==&&c=1",
                 Some("https://a/b?code=***&***&&c=***"),
+            ),
+            (
+                "https://a/hook/qwhdkzmvbxpalsoeurtygnfc",
+                Some("https://a/hook/***"),
             ),
             (
                 "https://a/services/T01/0123456789abcdefXYZ/in?",

@@ -78,6 +78,10 @@ struct Create {
     /// The body of a call [default: value for single records, json for batches, lambda for a function]
     #[arg(long, value_parser = ["value", "json", "cloudevents", "lambda"])]
     format: Option<String>,
+    /// Which records keep their order: those with the same key, or all of a partition [default: key, and
+    /// partition for the format lambda]
+    #[arg(long, value_parser = ["key", "partition"])]
+    order: Option<String>,
     /// How long a call may take [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     call_timeout: Option<Duration>,
@@ -163,7 +167,7 @@ impl Create {
             "concurrency": self.concurrency, "rate": self.rate, "batch": self.batch, "wait_ms": self.wait.map(millis),
             "format": self.format, "timeout_ms": self.call_timeout.map(millis), "dead_letters": self.dead_letters,
             "attempts": self.attempts, "patience_ms": self.patience.map(millis), "retry_pauses_ms": pauses,
-            "credentials": self.credentials.to_json()?,
+            "order": self.order, "credentials": self.credentials.to_json()?,
         });
         let sentence = format!(
             "is saved: `klamm push status {}` shows whether it delivers",

@@ -27,6 +27,8 @@ pub struct Options {
     pub topic: String,
     pub to: String,
     pub format: Option<Format>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order: Option<Order>,
     pub batch: Option<u32>,
     pub wait_ms: u32,
     pub concurrency: u32,
@@ -51,6 +53,16 @@ pub enum Format {
     CloudEvents,
     /// The event of Lambda's trigger for Kafka.
     Lambda,
+}
+
+/// The records that never overtake each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Order {
+    /// Those with the same key.
+    Key,
+    /// Those of a partition, as with Lambda's trigger for Kafka.
+    Partition,
 }
 
 /// A stored subscription.
@@ -119,6 +131,7 @@ impl Default for Options {
             topic: String::new(),
             to: String::new(),
             format: None,
+            order: None,
             batch: None,
             wait_ms: 0,
             concurrency: 16,
@@ -210,6 +223,16 @@ impl Options {
             return Err("patience_ms must be at most a year".to_owned());
         }
         Ok(())
+    }
+
+    /// Records of a partition keep their order if this is the same for them, and not `None`.
+    pub(crate) fn ordering_key(&self, key_hash: Option<u32>) -> Option<u32> {
+        match self.order {
+            Some(Order::Partition) => Some(0),
+            // An earlier version has created this subscription. Its keys stay parallel, because it may need that speed.
+            None if self.format == Some(Format::Lambda) => key_hash.or(Some(0)),
+            Some(Order::Key) | None => key_hash,
+        }
     }
 
     /// The pause after a record has failed this often. The last one of the schedule is repeated.

@@ -251,7 +251,8 @@ impl<T: Clone> Dispatcher<T> {
     }
 
     /// Adds the next record of a partition.
-    pub fn push(&mut self, now: Instant, record: IncomingRecord<T>) {
+    pub fn push(&mut self, now: Instant, mut record: IncomingRecord<T>) {
+        record.key_hash = self.options.ordering_key(record.key_hash);
         self.lanes.push(now, record);
     }
 

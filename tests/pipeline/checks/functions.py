@@ -38,7 +38,7 @@ def test_a_function_gets_the_event_of_the_trigger_for_kafka_and_may_fail_partly(
             "value": base64.b64encode(b"0").decode(),
             "headers": [{"h": [-61, -87]}],
         }
-        assert [[one["value"] for one in records_of(event)] for event in events] == [[0, 1, 2, 3], [1], [3]]
+        assert [[one["value"] for one in records_of(event)] for event in events] == [[0, 1, 2, 3], [1], [2, 3]]
 
         bed.push("missing", "t", f"lambda:{REGION}:g", "--from", "beginning")
         bed.wait_for_push("missing", lambda status: "Function not found" in (status["reason"] or ""))

@@ -6,10 +6,10 @@ use futures_util::future::LocalBoxFuture;
 use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::entropy;
 use klamm_metadata::controller::Decision;
-use klamm_metadata::{MetadataImage, PUSH_OPTIONS_LEVEL, PushImage, Refusal};
+use klamm_metadata::{IDENTITIES_LEVEL, MetadataImage, PUSH_OPTIONS_LEVEL, PushImage, Refusal};
 use klamm_model::Principal;
 use klamm_protocol::ErrorCode;
-use klamm_push::{Credentials, Definition, MASK, Options, masked, new_secret};
+use klamm_push::{Credentials, Definition, Format, MASK, Options, Order, masked, new_secret};
 
 use super::credentials::{self, CredentialsError};
 use super::dead_letter_topics;
@@ -89,6 +89,9 @@ pub fn check(controller: &Controller, options: &Options) -> Result<(), PushError
     if options.retry_pauses_ms.is_some() {
         image.require_level(PUSH_OPTIONS_LEVEL, "A schedule for retries")?;
     }
+    if options.order.is_some() {
+        image.require_level(IDENTITIES_LEVEL, "The option --order")?;
+    }
     let mut topics = [Some(&options.topic), options.dead_letters.as_ref()]
         .into_iter()
         .flatten();
@@ -114,6 +117,9 @@ pub fn create(
         // The user may have copied the destination from the status, which masks its secrets.
         if new.options.to == masked(&definition.options.to) {
             new.options.to.clone_from(&definition.options.to);
+        }
+        if new.options.order.is_none() && new.options.format == Some(Format::Lambda) {
+            new.options.order = order_for_function(&image, &definition.options);
         }
         if let Some(old) = old.filter(|_| !new.replaces) {
             let is_repeated = definition.options == new.options
@@ -151,6 +157,14 @@ pub fn create(
         dead_letter_topics::raise_size_limit(controller, &definition.options).await;
         Ok(push)
     })
+}
+
+/// A function gets the order of AWS's trigger. One that has a subscription keeps its order, and so its throughput.
+fn order_for_function(image: &MetadataImage, old: &Options) -> Option<Order> {
+    match old.format {
+        Some(Format::Lambda) => old.order,
+        _ => (image.level() >= IDENTITIES_LEVEL).then_some(Order::Partition),
+    }
 }
 
 /// Stores the given credentials, or keeps the old ones. `definition` must still have its old options.

@@ -4,7 +4,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::*;
-use crate::Commit;
+use crate::{Commit, Format, Order};
 
 const CALL_TIME: Duration = Duration::from_millis(20);
 const DOWN: CallOutcome = CallOutcome::Unavailable {
@@ -651,4 +651,44 @@ fn timeouts_lower_the_concurrency_so_that_a_slow_service_repeats_few_jobs() {
         "{jobs:?}"
     );
     assert!(jobs[3] <= 200, "{jobs:?}");
+}
+
+#[test]
+fn a_partition_stays_in_order_across_retries_if_its_options_say_so() {
+    for (order, has_keys, is_in_order) in [
+        (Some(Order::Partition), true, true),
+        (Some(Order::Partition), false, true),
+        (Some(Order::Key), false, false),
+        (None, true, false),
+        (None, false, true),
+    ] {
+        let options = Options {
+            order,
+            format: Some(Format::Lambda),
+            ..options(10, 16)
+        };
+        let mut world = World::new(options, 1, 0);
+        for offset in 0..500 {
+            let record = Record {
+                partition: 0,
+                key: offset as u32,
+                offset,
+            };
+            let incoming = IncomingRecord {
+                key_hash: has_keys.then_some(record.key),
+                ..incoming(record)
+            };
+            world.dispatcher.push(world.now, incoming);
+        }
+        let mut calls = 0;
+        world.run(seconds(60), |_| {
+            calls += 1;
+            match calls % 7 {
+                0 => CallOutcome::Partial(BTreeSet::from([0])),
+                _ => CallOutcome::Delivered,
+            }
+        });
+        assert_eq!(world.finished.len(), 500);
+        assert_eq!(world.finished.is_sorted(), is_in_order, "{order:?}");
+    }
 }

@@ -61,6 +61,7 @@ fn without_secrets(mut definition: Definition) -> Definition {
     definition.options.to = masked(&definition.options.to);
     definition.secret.clear();
     definition.previous_secret = None;
+    definition.sealed = None;
     definition.credentials = definition.credentials.map(|_| StoredCredentials::Lost);
     definition
 }

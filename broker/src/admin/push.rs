@@ -14,7 +14,7 @@ use klamm_model::TopicName;
 use klamm_protocol::OffsetSpec;
 use klamm_push::{GROUP_PREFIX, Options, check_name, masked};
 use klamm_supervisor::push::changes::{self, NewPush, PushError, definition_of};
-use klamm_supervisor::push::{GONE, credentials};
+use klamm_supervisor::push::{GONE, secrets};
 use serde_json::{Map, Value};
 
 use super::access_check::Client;
@@ -89,8 +89,8 @@ pub(super) async fn create(mut call: Call<'_>) -> Outcome {
     let creating =
         async move |broker: Rc<Broker>| changes::create(&broker.controller, new, starts).await;
     let push = call.ask(creating).await?.map_err(failure)?;
-    respond(&call, (&name, &change), &push, |described| {
-        described.secret = secret_of(&push)
+    respond(&call, (&name, &change), &push, |described, secret| {
+        described.secret = secret
     })
     .await
 }
@@ -168,11 +168,16 @@ pub(super) async fn change(call: Call<'_>) -> Outcome {
         }
     });
     let push = changed.await?.map_err(failure)?;
-    let responding = respond(&call, (name, action), &push, |described| match action {
-        "rotate" => described.secret = secret_of(&push),
-        "delete" => (described.state, described.reason) = (PushState::Deleted, None),
-        _ => {}
-    });
+    let responding = respond(
+        &call,
+        (name, action),
+        &push,
+        |described, secret| match action {
+            "rotate" => described.secret = secret,
+            "delete" => (described.state, described.reason) = (PushState::Deleted, None),
+            _ => {}
+        },
+    );
     responding.await
 }
 
@@ -182,7 +187,9 @@ async fn dead_letter_ends(call: &Call<'_>, name: &str) -> Result<Vec<i64>, Failu
     let name = name.to_owned();
     let topic = call.ask(async move |broker| {
         let push = changes::find(&broker.controller, &name).map_err(failure)?;
-        let options = definition_of(&push).map_err(failure)?.options;
+        let options = definition_of(&broker.shard, &push)
+            .map_err(failure)?
+            .options;
         changes::check(&broker.controller, &options).map_err(failure)?;
         let topic = options
             .dead_letters
@@ -223,12 +230,12 @@ async fn offsets(call: &Call<'_>, topic: &str, spec: OffsetSpec) -> Result<Vec<i
     })
 }
 
-/// Adds a change to the audit log, and responds with the subscription.
+/// Adds a change to the audit log, and responds with the subscription. `amend` gets its signing secret.
 async fn respond(
     call: &Call<'_>,
     (name, change): (&str, &str),
     push: &PushImage,
-    amend: impl FnOnce(&mut Push),
+    amend: impl FnOnce(&mut Push, Option<String>),
 ) -> Outcome {
     let client = call.client.clone();
     let change = format!("push subscription {name} {change}");
@@ -236,10 +243,12 @@ async fn respond(
     let push = push.clone();
     let describing = call.ask(async move |broker| {
         client.report_change(&broker, change);
-        describe(&broker, &name, &push, PushProgress::default())
+        let described = describe(&broker, &name, &push, PushProgress::default());
+        let definition = definition_of(&broker.shard, &push).ok();
+        (described, definition.map(|definition| definition.secret))
     });
-    let mut described = describing.await?;
-    amend(&mut described);
+    let (mut described, secret) = describing.await?;
+    amend(&mut described, secret);
     Ok(json(&to_json(&described)))
 }
 
@@ -249,16 +258,12 @@ fn check(broker: &Broker, client: &Client, permission: Permission) -> Result<(),
         .map_err(|denied| Failure::new(StatusCode::FORBIDDEN, denied))
 }
 
-fn secret_of(push: &PushImage) -> Option<String> {
-    definition_of(push).ok().map(|definition| definition.secret)
-}
-
 fn describe(broker: &Broker, name: &str, push: &PushImage, progress: PushProgress) -> Push {
     let image = broker.shard.image();
-    let definition = definition_of(push);
+    let definition = definition_of(&broker.shard, push);
     let unreadable = definition.as_ref().err().map(PushError::to_string);
     let definition = definition.unwrap_or_default();
-    let credentials = credentials::open(&broker.shard, &definition);
+    let credentials = secrets::credentials(&broker.shard, &definition);
     let options = Options {
         to: masked(&definition.options.to),
         ..definition.options

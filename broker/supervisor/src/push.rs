@@ -4,9 +4,9 @@
 //! a consumer group, so a process can end at any time.
 
 pub mod changes;
-pub mod credentials;
 mod dead_letter_topics;
 mod process;
+pub mod secrets;
 mod worker_configs;
 
 use std::cell::{Cell, RefCell};
@@ -35,7 +35,7 @@ const RESTART_PAUSE: Duration = Duration::from_secs(1);
 const CONFIG_PAUSE: Duration = Duration::from_millis(20);
 /// How long a stopping broker waits for running calls, and how long the controller may take.
 const WAIT_TIME: Duration = Duration::from_secs(3);
-/// How soon credentials are encrypted again after the cluster's secret or the controller has changed.
+/// How soon secrets are encrypted again after the cluster's secret or the controller has changed.
 const SEALING_INTERVAL: Duration = Duration::from_secs(2);
 /// Why a subscription is paused when its endpoint has answered with 410.
 pub const GONE: &str = "the endpoint has answered 410 Gone";
@@ -55,7 +55,7 @@ pub struct PushSupervisor {
     runtime: Handle,
     /// Wakes `supervise`.
     changed: Notify,
-    /// Wakes `keep_credentials_sealed`.
+    /// Wakes `keep_secrets_sealed`.
     may_have_subscriptions: Notify,
     /// Held while there is a process.
     running: Mutex<()>,
@@ -103,7 +103,7 @@ impl PushSupervisor {
     /// Kafka clients.
     pub fn supervise(self: Rc<Self>, own_ports: Vec<u16>) -> LocalBoxFuture<'static, ()> {
         Box::pin(async move {
-            tasks::spawn(self.clone().keep_credentials_sealed());
+            tasks::spawn(self.clone().keep_secrets_sealed());
             let mut worker_configs = WorkerConfigs::new(self.controller.shard.clone(), own_ports);
             loop {
                 let Some(worker_config) = self.current_config(&mut worker_configs) else {
@@ -138,13 +138,13 @@ impl PushSupervisor {
         self.reports.take();
     }
 
-    async fn keep_credentials_sealed(self: Rc<Self>) {
+    async fn keep_secrets_sealed(self: Rc<Self>) {
         loop {
             if self.controller.shard.image().pushes().next().is_none() {
                 self.may_have_subscriptions.notified().await;
                 continue;
             }
-            changes::reseal_credentials(&self.controller).await;
+            changes::reseal_secrets(&self.controller).await;
             sleep(SEALING_INTERVAL).await;
         }
     }

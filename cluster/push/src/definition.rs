@@ -90,6 +90,10 @@ pub struct Definition {
     /// `None` if calls have only their signature.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<StoredCredentials>,
+    /// The destination and the signing secrets, encrypted with `klamm.cluster.secret`. While this is set, their own fields
+    /// are masked or empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sealed: Option<String>,
 }
 
 /// The complete configuration of a broker's delivering process. Each one replaces the one before.

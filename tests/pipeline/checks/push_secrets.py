@@ -30,7 +30,8 @@ def test_headers_are_sent_and_shown_nowhere():
 
     with Testbed(3, is_secured=True) as bed, Receiver(quote) as receiver:
         bed.create("t")
-        bed.push("p", "t", f"{receiver.url}/?code={IN_URL}", "--header", "@-", stdin=f"\ufeffX-Api-Key: {KEY}\r\n")
+        url = f"{receiver.url}/?code={IN_URL}"
+        secret = bed.push("p", "t", url, "--header", "@-", stdin=f"\ufeffX-Api-Key: {KEY}\r\n")
         bed.klamm("produce", "t", stdin="1\n")
         status = bed.wait_for_push("p", lambda status: "wrong" in (status["reason"] or ""))
         assert "nobody" not in json.dumps(status) and status["credentials"] == ["x-api-key"]
@@ -42,7 +43,7 @@ def test_headers_are_sent_and_shown_nowhere():
         call = receiver.wait_for(1)[0]
         assert (call.path, call.headers["x-api-key"]) == (f"/?code={IN_URL}", KEY)
         bed.cluster.kill()
-        assert files_with(bed.directory, KEY) == []
+        assert [files_with(bed.directory, text) for text in [KEY, IN_URL, secret]] == [[]] * 3
 
 
 def check_oauth(place, refusal=401):

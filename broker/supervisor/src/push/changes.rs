@@ -5,14 +5,17 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::entropy;
+use klamm_data_plane::shard::Shard;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{IDENTITIES_LEVEL, MetadataImage, PUSH_OPTIONS_LEVEL, PushImage, Refusal};
 use klamm_model::Principal;
 use klamm_protocol::ErrorCode;
-use klamm_push::{Credentials, Definition, Format, MASK, Options, Order, masked, new_secret};
+use klamm_push::{
+    Credentials, Definition, Format, MASK, Options, Order, StoredCredentials, masked, new_secret,
+};
 
-use super::credentials::{self, CredentialsError};
 use super::dead_letter_topics;
+use super::secrets::{self, CredentialsError};
 use crate::jobs;
 
 /// How long a replaced secret still signs.
@@ -65,10 +68,11 @@ pub struct NewPush {
     pub replaces: bool,
 }
 
-/// The stored definition. One that cannot be read must not be edited: a later version may have written it,
-/// and its secret and positions would be lost.
-pub fn definition_of(push: &PushImage) -> Result<Definition, PushError> {
-    serde_json::from_str(&push.definition).map_err(PushError::Unreadable)
+/// The stored definition, with its destination and signing secrets decrypted. One that cannot be read must not be edited:
+/// a later version may have written it, and its secret and positions would be lost.
+pub fn definition_of(shard: &Shard, push: &PushImage) -> Result<Definition, PushError> {
+    let stored = serde_json::from_str(&push.definition).map_err(PushError::Unreadable)?;
+    Ok(secrets::unseal(shard, stored))
 }
 
 /// The id of the dead-letter topic; empty if there is no such topic.
@@ -113,7 +117,10 @@ pub fn create(
     Box::pin(async move {
         let image = controller.shard.image();
         let old = image.push(&new.name).map(|old| &**old);
-        let mut definition = old.map(definition_of).transpose()?.unwrap_or_default();
+        let mut definition = old
+            .map(|old| definition_of(&controller.shard, old))
+            .transpose()?
+            .unwrap_or_default();
         // The user may have copied the destination from the status, which masks its secrets.
         if new.options.to == masked(&definition.options.to) {
             new.options.to.clone_from(&definition.options.to);
@@ -123,7 +130,7 @@ pub fn create(
         }
         if let Some(old) = old.filter(|_| !new.replaces) {
             let is_repeated = definition.options == new.options
-                && credentials::open(&controller.shard, &definition).ok()
+                && secrets::credentials(&controller.shard, &definition).ok()
                     == Some(new.credentials.unwrap_or_default())
                 && definition.resets == new.has_start
                 && old.user == new.user;
@@ -134,7 +141,8 @@ pub fn create(
         }
         check_unmasked(&new.options)?;
         update_credentials(controller, &mut definition, new.credentials, &new.options)?;
-        if old.is_none() {
+        // A signing secret that cannot be decrypted is replaced.
+        if old.is_none() || definition.sealed.take().is_some() {
             definition.secret = new_secret(entropy::random_bytes());
         }
         if new.has_start || definition.options.topic != new.options.topic {
@@ -149,7 +157,7 @@ pub fn create(
         }
         definition.options = new.options;
         let push = PushImage {
-            definition: to_json(&definition),
+            definition: to_stored(&controller.shard, definition.clone()),
             user: new.user,
             pause: old.and_then(|old| old.pause.clone()),
         };
@@ -177,7 +185,7 @@ fn update_credentials(
     match given {
         Some(given) => {
             check_credentials(controller, &given, new_options)?;
-            definition.credentials = credentials::seal(&controller.shard, given);
+            definition.credentials = Some(StoredCredentials::Plain(given));
         }
         // Otherwise whoever may change a subscription could have its credentials sent to themselves.
         None if definition.credentials.is_some() && definition.options.to != new_options.to => {
@@ -225,21 +233,18 @@ fn check_credentials(
     allowed.map_err(|denial| PushError::Request(format!("the token URL: {denial}")))
 }
 
-/// Encrypts all credentials with the cluster's newest secret, so that an older one can be removed.
-pub(super) async fn reseal_credentials(controller: &Rc<Controller>) {
-    let image = controller.shard.image();
-    for (name, old) in image.pushes().filter(|_| controller.shard.is_controller()) {
-        let Ok(mut definition) = definition_of(old) else {
+/// Encrypts all secrets with the cluster's newest secret, so that an older one can be removed.
+pub(super) async fn reseal_secrets(controller: &Rc<Controller>) {
+    let shard = &controller.shard;
+    let image = shard.image();
+    for (name, old) in image.pushes().filter(|_| shard.is_controller()) {
+        let Ok(stored) = serde_json::from_str::<Definition>(&old.definition) else {
             continue;
         };
-        let Ok(opened) = credentials::open(&controller.shard, &definition) else {
-            continue;
-        };
-        let sealed = credentials::seal(&controller.shard, opened);
-        if sealed != definition.credentials {
-            definition.credentials = sealed;
+        let resealed = secrets::seal(shard, secrets::unseal(shard, stored.clone()));
+        if resealed != stored {
             let new = PushImage {
-                definition: to_json(&definition),
+                definition: to_stored(shard, resealed),
                 ..PushImage::clone(old)
             };
             // If this fails, the next round tries again.
@@ -257,11 +262,11 @@ pub fn set_pause<'a>(
     Box::pin(async move {
         let old = find(controller, name)?;
         if pause.is_none()
-            && let Ok(definition) = definition_of(&old)
+            && let Ok(definition) = definition_of(&controller.shard, &old)
         {
             // A recovery may have lost the URL's secrets or the credentials. The endpoint would then refuse all records.
             check_unmasked(&definition.options)?;
-            credentials::open(&controller.shard, &definition)?;
+            secrets::credentials(&controller.shard, &definition)?;
         }
         let push = PushImage {
             pause,
@@ -336,10 +341,13 @@ async fn update(
     change: impl FnOnce(&mut Definition),
 ) -> Result<PushImage, PushError> {
     let old = find(controller, name)?;
-    let mut definition = definition_of(&old)?;
+    let mut definition = definition_of(&controller.shard, &old)?;
+    if definition.sealed.is_some() {
+        return Err(CredentialsError::OtherSecret.into());
+    }
     change(&mut definition);
     let push = PushImage {
-        definition: to_json(&definition),
+        definition: to_stored(&controller.shard, definition),
         ..old.clone()
     };
     replace(controller, name, Some(&old), Some(push.clone())).await?;
@@ -362,6 +370,7 @@ async fn replace(
     }
 }
 
-fn to_json(definition: &Definition) -> String {
-    serde_json::to_string(definition).expect("its keys are texts")
+/// The reverse of [`definition_of`].
+pub(super) fn to_stored(shard: &Shard, definition: Definition) -> String {
+    serde_json::to_string(&secrets::seal(shard, definition)).expect("its keys are texts")
 }

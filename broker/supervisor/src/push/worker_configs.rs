@@ -10,7 +10,7 @@ use klamm_model::{Instant, Principal};
 use klamm_push::{Subscription, WorkerConfig};
 
 use super::changes::{dead_letter_topic_id, definition_of};
-use super::credentials;
+use super::secrets;
 use crate::jobs;
 
 /// How often the configuration is rebuilt although nothing has changed.
@@ -91,10 +91,10 @@ impl WorkerConfigs {
         image: &MetadataImage,
         push: &PushImage,
     ) -> Result<Option<Subscription>, String> {
-        let Ok(mut definition) = definition_of(push) else {
+        let Ok(mut definition) = definition_of(&self.shard, push) else {
             return Ok(None);
         };
-        let Ok(credentials) = credentials::open(&self.shard, &definition) else {
+        let Ok(credentials) = secrets::credentials(&self.shard, &definition) else {
             return Ok(None);
         };
         // Encrypting the credentials with another secret should not restart the subscription.

@@ -13,7 +13,7 @@ use klamm_metadata::{Fence, FenceState, MirrorPhase, TopicConfig};
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::first_names;
 use klamm_mirror_client::{PartitionKey, Source, SourceTopic};
-use klamm_model::Instant;
+use klamm_model::{Instant, TopicId};
 use tokio::sync::Notify;
 
 pub(super) use self::creating::new_topic;
@@ -433,6 +433,9 @@ impl Round<'_> {
             ));
         }
         self.copy_settings(linked, settings).await?;
+        if let Some(identity) = settings.identity(at_source.id) {
+            self.copy_identity(linked, identity).await?;
+        }
         let origin = settings.origin(&self.compiled.definition.cluster_id);
         if at_source.leaders.len() > partition_count {
             let added = self
@@ -454,6 +457,33 @@ impl Round<'_> {
                 .await?;
         }
         Ok(())
+    }
+
+    /// For a topic that was mirrored before its cluster had identities.
+    async fn copy_identity(
+        &self,
+        linked: &LinkedTopic,
+        identity: TopicId,
+    ) -> Result<(), MirrorError> {
+        let id = linked.topic.id;
+        if self
+            .mirror
+            .shard()
+            .image()
+            .identity_record(id, identity)
+            .is_none()
+        {
+            return Ok(());
+        }
+        let copied = self.mirror.context.change(|decider| {
+            let record = decider.image.identity_record(id, identity);
+            let record = record.filter(|_| decider.image.topic_by_id(id).is_some());
+            Ok(Decision {
+                records: Vec::from_iter(record),
+                reply: (),
+            })
+        });
+        copied.await
     }
 
     async fn copy_settings(

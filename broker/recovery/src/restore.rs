@@ -290,10 +290,13 @@ async fn create_in_metadata(
             .iter()
             .zip(&decision.reply)
             .filter(|(_, (_, outcome))| outcome.is_ok());
-        let links = restored.filter_map(|(topic, _)| {
-            super::mirrors::link_record(decider, topic, recovery.shard.clock.wall())
-        });
-        decision.records.extend(links);
+        for (topic, _) in restored {
+            let link = super::mirrors::link_record(decider, topic, recovery.shard.clock.wall());
+            let identity = topic
+                .identity
+                .and_then(|identity| decider.image.identity_record(topic.id, identity));
+            decision.records.extend(link.into_iter().chain(identity));
+        }
         decision
     });
     let created = created.await.map_err(RecoveryError::Metadata)?;

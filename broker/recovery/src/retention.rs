@@ -39,6 +39,7 @@ mod tests {
         let configs = retention.map(|ms| ("retention.ms".to_owned(), ms.to_string()));
         let mut topic = SurveyedTopic {
             link: None,
+            identity: None,
             name: TopicName::new("orders").expect("it is legal"),
             id: TopicId::ZERO,
             replicas: 1,

@@ -422,6 +422,10 @@ fn topic_entry(image: &MetadataImage, topic: &TopicImage) -> Value {
     {
         entry["mirror"] = link;
     }
+    let identity = image.identity_of(topic.id);
+    if identity != topic.id {
+        entry["identity"] = identity.to_string().into();
+    }
     entry
 }
 

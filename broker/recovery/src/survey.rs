@@ -61,6 +61,8 @@ pub(super) struct SurveyedTopic {
     pub(super) partitions: Vec<SurveyedPartition>,
     /// The link of a topic that follows a source.
     pub(super) link: Option<MirrorLink>,
+    /// `Some` if another cluster has created the topic.
+    pub(super) identity: Option<TopicId>,
     /// When the topic was deleted; `None` if it was not.
     pub(super) deleted: Option<Timestamp>,
     /// The new `retention.ms`, if it was [raised](super::retention).
@@ -213,7 +215,10 @@ pub(super) async fn survey(
     });
     warnings.extend(lost_groups.chain(lost_progress));
     warnings.extend(gaps::warnings(&topics));
-    let topic_ids = topics.iter().map(|topic| topic.id.to_string()).collect();
+    let topic_ids = topics
+        .iter()
+        .flat_map(|topic| [Some(topic.id), topic.identity]);
+    let topic_ids = topic_ids.flatten().map(|id| id.to_string()).collect();
     let mut saved = SavedGroups {
         subscription_starts: push::subscription_starts(
             &topic_list["settings"]["pushes"],
@@ -381,6 +386,7 @@ fn parse_topic(value: &Value, defaults: &TopicConfig) -> Option<SurveyedTopic> {
         partitions: vec![SurveyedPartition::EMPTY; count],
         link: super::mirrors::parse_link(&value["mirror"])
             .filter(|link| link.partitions.len() == count),
+        identity: value["identity"].as_str().and_then(TopicId::parse),
         deleted: value["deleted"].as_i64().map(Timestamp),
         extended_retention_ms: None,
         unfinished: UnfinishedFiles::default(),

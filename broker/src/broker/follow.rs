@@ -159,6 +159,7 @@ fn notify_features(
             | MetadataRecord::Push { .. }
             | MetadataRecord::Mirror { .. }
             | MetadataRecord::MirrorGroup { .. }
+            | MetadataRecord::TopicIdentity { .. }
             | MetadataRecord::Acl { .. }
             | MetadataRecord::ScramCredential { .. }
             | MetadataRecord::DelegationToken { .. }

@@ -59,6 +59,7 @@ struct Member {
     name: String,
     definition: Definition,
     topic: Arc<str>,
+    other_topic_ids: Vec<String>,
     events: mpsc::Sender<Event>,
     /// The sources with a record since their assignment. The position of any other could be from an
     /// earlier assignment.
@@ -83,6 +84,7 @@ impl Consumer {
             name: name.to_owned(),
             definition: definition.clone(),
             topic: options.topic.as_str().into(),
+            other_topic_ids: subscription.other_topic_ids.clone(),
             events,
             started: Mutex::default(),
         };
@@ -277,8 +279,9 @@ impl Member {
             offset,
             metadata: metadata.to_owned(),
         };
+        let is_same_topic = topic_id == own || self.other_topic_ids.iter().any(|id| id == topic_id);
         // An operator's reset always applies, whatever its metadata is.
-        (topic_id == own || commit.subscription().is_none()).then_some(commit)
+        (is_same_topic || commit.subscription().is_none()).then_some(commit)
     }
 
     /// The offset from which the records of a source are not delivered.

@@ -48,7 +48,21 @@ static OTHER: Setting = setting("*", Kind::String, None).at_once().says(NOT_OURS
 static ORIGIN: Setting = setting(crate::image::ORIGIN_SETTING, Kind::String, None).says(
     "The ids of the clusters that the records of this mirror topic come from, nearest first.",
 );
+static IDENTITY: Setting = setting(crate::image::IDENTITY_SETTING, Kind::String, None)
+    .says("The id that this topic has in the cluster from which it was first mirrored.");
 static OTHER_SECRET: Setting = setting("*", Kind::Password, None).at_once().says(NOT_OURS);
+
+fn read_only(row: &'static Setting, value: String) -> ConfigEntry {
+    ConfigEntry {
+        row,
+        name: row.name.to_owned(),
+        value: Some(value),
+        // Tools that copy a topic's own settings must leave it out.
+        source: ConfigSource::Default,
+        read_only: true,
+        synonyms: Vec::new(),
+    }
+}
 
 /// Describes resources from the point of view of one broker.
 #[derive(Clone, Copy, Debug)]
@@ -92,22 +106,16 @@ impl Describer<'_> {
 
     fn topic(&self, name: &str) -> Result<Vec<ConfigEntry>, Refusal> {
         TopicName::new(name)?;
-        self.image.topic(name).ok_or(Refusal::UnknownTopic)?;
+        let id = self.image.topic(name).ok_or(Refusal::UnknownTopic)?.id;
         let mut entries =
             topic_entries(self.image.configs(ResourceKind::Topic, name), &self.layers);
         let link = self
             .image
             .link_of(name)
             .filter(|link| link.phase.is_mirror());
-        entries.extend(link.map(|link| ConfigEntry {
-            row: &ORIGIN,
-            name: ORIGIN.name.to_owned(),
-            value: Some(link.origin.clone()),
-            // Tools that copy a topic's own settings must leave it out.
-            source: ConfigSource::Default,
-            read_only: true,
-            synonyms: Vec::new(),
-        }));
+        entries.extend(link.map(|link| read_only(&ORIGIN, link.origin.clone())));
+        let identity = self.image.identity_of(id);
+        entries.extend((identity != id).then(|| read_only(&IDENTITY, identity.to_string())));
         Ok(entries)
     }
 

@@ -28,8 +28,8 @@ pub use duties::{BalanceMode, Duty, DutyOrder};
 pub use levels::*;
 use mirrors::MirrorImage;
 pub use mirrors::{
-    COPIED_SETTINGS, Fence, FenceState, GroupHome, LinkedPartition, MirrorLink, MirrorPhase,
-    ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, SUCCESSOR_SETTING,
+    COPIED_SETTINGS, Fence, FenceState, GroupHome, IDENTITY_SETTING, LinkedPartition, MirrorLink,
+    MirrorPhase, ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, SUCCESSOR_SETTING,
 };
 pub use partition::{LogEnd, Loss, PartitionImage, ReplicaImage, UncleanElection};
 
@@ -500,6 +500,11 @@ impl MetadataImage {
                     None => drop(self.mirrors.links.remove_mut(topic)),
                 }
             }
+            MetadataRecord::TopicIdentity { topic, identity } => {
+                self.topic_by_id(*topic)
+                    .ok_or(MisplacedRecord::NoTopic(*topic))?;
+                self.mirrors.identities.insert_mut(*topic, *identity);
+            }
             MetadataRecord::MirrorGroup {
                 mirror,
                 group,
@@ -586,6 +591,7 @@ impl MetadataImage {
             .ok_or(MisplacedRecord::NoTopic(id))?;
         self.names.remove_mut(&id);
         self.mirrors.links.remove_mut(&id);
+        self.mirrors.identities.remove_mut(&id);
         self.topics.remove_mut(&name);
         let kind = ResourceKind::Topic;
         self.configs.remove_mut(&ConfigResource {

@@ -198,6 +198,13 @@ pub enum MetadataRecord {
         /// `None` forgets the group.
         home: Option<GroupHome>,
     },
+    /// A topic is a copy of a topic in another Klamm cluster, and takes its identity.
+    TopicIdentity {
+        /// The id of the topic in this cluster.
+        topic: TopicId,
+        /// The id that the topic has in the cluster that created it.
+        identity: TopicId,
+    },
     /// The cluster has an archive. From now on it refuses locations without the archive's mark.
     ArchiveClaim {
         /// The highest generation that the mark may have. A higher one shows that the disks are older

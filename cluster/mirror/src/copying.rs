@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_metadata::image::{COPIED_SETTINGS, ORIGIN_SETTING};
+use klamm_metadata::image::{COPIED_SETTINGS, IDENTITY_SETTING, ORIGIN_SETTING};
 use klamm_metadata::{Configs, TOPIC_SETTINGS, TopicConfig};
+use klamm_model::TopicId;
 
 use crate::fence::SIZE_SETTING;
 
@@ -25,6 +26,14 @@ impl SourceSettings {
     /// Whether the source is a Klamm cluster.
     pub fn is_klamm(&self) -> bool {
         self.values.keys().any(|name| name.starts_with("klamm."))
+    }
+
+    /// The identity of the topic that has this id at the source; `None` at Kafka.
+    pub fn identity(&self, id: TopicId) -> Option<TopicId> {
+        match self.get(IDENTITY_SETTING) {
+            Some(identity) => TopicId::parse(identity),
+            None => self.is_klamm().then_some(id),
+        }
     }
 
     /// Whether the topic is a mirror of a cluster, directly or through others.

@@ -75,13 +75,13 @@ pub struct Definition {
     pub id: u64,
     /// Whether the offsets of an earlier subscription with this name are ignored.
     pub resets: bool,
-    /// The id of the topic that `starts` are for.
+    /// The identity of the topic that `starts` are for, or else its id. Commits and the ids of records contain it.
     pub topic_id: String,
     /// By partition: where delivery begins without a committed offset. Further partitions begin at 0.
     pub starts: Vec<i64>,
     /// By partition of the dead-letter topic: the offset below which its records are sent again.
     pub redrive_ends: Vec<i64>,
-    /// The id of the topic that `redrive_ends` are for.
+    /// The same for the topic that `redrive_ends` are for.
     pub redrive_topic_id: String,
     /// Signs the calls.
     pub secret: String,
@@ -123,6 +123,10 @@ pub struct Subscription {
     /// The decrypted credentials.
     #[serde(default)]
     pub credentials: Credentials,
+    /// The ids that stand for the topic in commits, besides that of the definition. A subscription in another cluster may
+    /// have made the commits.
+    #[serde(default)]
+    pub other_topic_ids: Vec<String>,
     /// The number of the topic's partitions.
     pub partitions: usize,
     /// The properties with which librdkafka connects as the subscription's user.

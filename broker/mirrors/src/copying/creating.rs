@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::{LinkedPartition, MirrorLink, NewTopic, TopicConfig};
+use klamm_metadata::{LinkedPartition, MetadataRecord, MirrorLink, NewTopic, TopicConfig};
 use klamm_mirror::following::first_term;
 use klamm_mirror_client::{PartitionKey, SourceError, SourceTopic};
 use klamm_model::{Offset, Timestamp};
@@ -97,6 +97,17 @@ impl Round<'_> {
         }
         let created = self.mirror.context.change(|decider| {
             let mut decision = decider.create_mirror_topics(&new);
+            // In the same change, because a subscription must never see the topic without its identity.
+            let identities = decision.records.iter().filter_map(|record| {
+                let MetadataRecord::Topic { name, id } = record else {
+                    return None;
+                };
+                let described = topics.iter().find(|found| found.name == name.as_str())?;
+                let identity = described.settings.identity(described.topic.id)?;
+                decider.image.identity_record(*id, identity)
+            });
+            let identities = Vec::from_iter(identities);
+            decision.records.extend(identities);
             let is_created = |name: &String| {
                 new.iter().any(|(topic, _)| topic.name == *name)
                     && decision.reply.iter().all(|(refused, _)| refused != name)

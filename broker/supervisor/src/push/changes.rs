@@ -16,6 +16,7 @@ use klamm_push::{
 
 use super::dead_letter_topics;
 use super::secrets::{self, CredentialsError};
+use super::topic_ids::bind_to_topics;
 use crate::jobs;
 
 /// How long a replaced secret still signs.
@@ -73,13 +74,6 @@ pub struct NewPush {
 pub fn definition_of(shard: &Shard, push: &PushImage) -> Result<Definition, PushError> {
     let stored = serde_json::from_str(&push.definition).map_err(PushError::Unreadable)?;
     Ok(secrets::unseal(shard, stored))
-}
-
-/// The id of the dead-letter topic; empty if there is no such topic.
-pub(super) fn dead_letter_topic_id(image: &MetadataImage, definition: &Definition) -> String {
-    let name = definition.options.dead_letters.as_ref();
-    let topic = name.and_then(|name| image.topic(name));
-    topic.map(|topic| topic.id.to_string()).unwrap_or_default()
 }
 
 /// Checks that this cluster allows the destination, supports the options, and has the topics.
@@ -148,7 +142,7 @@ pub fn create(
         if new.has_start || definition.options.topic != new.options.topic {
             let topic = image
                 .topic(&new.options.topic)
-                .map(|topic| topic.id.to_string());
+                .map(|topic| image.identity_of(topic.id).to_string());
             definition.topic_id = topic.unwrap_or_default();
             definition.starts = starts;
             // The group keeps its offsets. A new id lets the consumers recognise them as those of a predecessor.
@@ -302,8 +296,7 @@ pub fn redrive<'a>(
 ) -> LocalBoxFuture<'a, Result<PushImage, PushError>> {
     Box::pin(async move {
         update(controller, name, |definition| {
-            definition.redrive_topic_id =
-                dead_letter_topic_id(&controller.shard.image(), definition);
+            bind_to_topics(&controller.shard.image(), definition);
             definition.redrive_ends = ends;
         })
         .await

@@ -9,8 +9,9 @@ use klamm_metadata::{MetadataImage, PushImage};
 use klamm_model::{Instant, Principal};
 use klamm_push::{Subscription, WorkerConfig};
 
-use super::changes::{dead_letter_topic_id, definition_of};
+use super::changes::definition_of;
 use super::secrets;
+use super::topic_ids::{bind_to_topics, ids_of};
 use crate::jobs;
 
 /// How often the configuration is rebuilt although nothing has changed.
@@ -102,17 +103,11 @@ impl WorkerConfigs {
         let Some(topic) = image.topic(&definition.options.topic) else {
             return Ok(None);
         };
-        // Offsets for a deleted topic do not apply to a new topic with the same name.
-        if definition.topic_id != topic.id.to_string() {
-            definition.topic_id = topic.id.to_string();
-            definition.starts = Vec::new();
-        }
-        if definition.redrive_topic_id != dead_letter_topic_id(image, &definition) {
-            definition.redrive_ends.clear();
-        }
+        bind_to_topics(image, &mut definition);
         Ok(Some(Subscription {
             definition,
             credentials,
+            other_topic_ids: ids_of(image, topic).into(),
             partitions: topic.partitions.len(),
             properties: self.client_properties(&push.user)?,
         }))

@@ -14,6 +14,9 @@ use crate::record::MetadataRecord;
 /// The read-only topic setting with the ids of the clusters that a topic is copied from, nearest first.
 pub const ORIGIN_SETTING: &str = "klamm.mirror.origin";
 
+/// The read-only topic setting with the [identity](MetadataImage::identity_of) of a topic, if that is not its id.
+pub const IDENTITY_SETTING: &str = "klamm.topic.identity";
+
 /// The topic setting with which another cluster asks to take over a topic.
 pub const SUCCESSOR_SETTING: &str = "klamm.mirror.successor";
 
@@ -244,6 +247,8 @@ impl MirrorLink {
 pub(super) struct MirrorImage {
     definitions: RedBlackTreeMapSync<String, Arc<str>>,
     pub(super) links: RedBlackTreeMapSync<TopicId, Arc<MirrorLink>>,
+    /// By topic id, for the topics that another cluster has created.
+    pub(super) identities: RedBlackTreeMapSync<TopicId, TopicId>,
     /// By mirror and group.
     groups: RedBlackTreeMapSync<String, RedBlackTreeMapSync<String, GroupHome>>,
 }
@@ -295,7 +300,11 @@ impl MirrorImage {
                     home: Some(*home),
                 })
         });
-        definitions.chain(links).chain(groups)
+        let identities = self
+            .identities
+            .iter()
+            .map(|(&topic, &identity)| MetadataRecord::TopicIdentity { topic, identity });
+        definitions.chain(links).chain(groups).chain(identities)
     }
 }
 
@@ -324,6 +333,21 @@ impl MetadataImage {
     /// The link of the topic with this name.
     pub fn link_of(&self, topic: &str) -> Option<&Arc<MirrorLink>> {
         self.link(self.topic(topic)?.id)
+    }
+
+    /// The id that a topic has in the Klamm cluster that created it. All its copies have the same identity, whereas each has
+    /// an id of its own.
+    pub fn identity_of(&self, topic: TopicId) -> TopicId {
+        *self.mirrors.identities.get(&topic).unwrap_or(&topic)
+    }
+
+    /// The record that gives a topic the identity of its source; `None` if none is needed, or the level is too low.
+    ///
+    /// An identity is taken only once, because commits and the ids of pushed records contain it.
+    pub fn identity_record(&self, topic: TopicId, identity: TopicId) -> Option<MetadataRecord> {
+        let is_new = self.identity_of(topic) == topic && identity != topic && !identity.is_zero();
+        (is_new && self.level() >= super::IDENTITIES_LEVEL)
+            .then_some(MetadataRecord::TopicIdentity { topic, identity })
     }
 
     /// The groups of a mirror, sorted by id.

@@ -145,6 +145,10 @@ impl MetadataRecord {
                 topic: input.topic_id()?,
                 link: input.link()?.map(Into::into),
             },
+            format::TOPIC_IDENTITY => Self::TopicIdentity {
+                topic: input.topic_id()?,
+                identity: input.topic_id()?,
+            },
             format::MIRROR_GROUP => Self::MirrorGroup {
                 mirror: input.text()?,
                 group: input.text()?,

@@ -189,6 +189,11 @@ impl MetadataRecord {
                 output.uuid(topic);
                 output.link(link.as_deref());
             }
+            Self::TopicIdentity { topic, identity } => {
+                output.byte(format::TOPIC_IDENTITY);
+                output.uuid(topic);
+                output.uuid(identity);
+            }
             Self::MirrorGroup {
                 mirror,
                 group,

@@ -44,6 +44,7 @@
 //!                           translates u8, accepts gap u8, complete at i64, shared ids end i64,
 //!                           count, count x (start i64, term i32, end i64: -1 for none)
 //!         29 mirror group   mirror text, group text, home u8 (0: the group is forgotten)
+//!         30 topic identity topic id 16 bytes, identity 16 bytes
 //! listeners                 count, count x (name text, host text, port u16)
 //! ```
 //! - Counts and lengths are LEB128 (at most 5 bytes). Other numbers have a fixed width and are
@@ -95,6 +96,7 @@ pub(super) const PUSH: u8 = 26;
 pub(super) const MIRROR: u8 = 27;
 pub(super) const MIRROR_LINK: u8 = 28;
 pub(super) const MIRROR_GROUP: u8 = 29;
+pub(super) const TOPIC_IDENTITY: u8 = 30;
 
 pub(super) const NO_NAME: u8 = 0;
 pub(super) const DEFAULT_NAME: u8 = 1;

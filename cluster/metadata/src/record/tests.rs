@@ -214,6 +214,10 @@ fn examples() -> Vec<MetadataRecord> {
             group: "g".into(),
             home: None,
         },
+        MetadataRecord::TopicIdentity {
+            topic,
+            identity: TopicId::from_bytes([9; 16]),
+        },
         MetadataRecord::link(topic, Some(&link().into())),
         MetadataRecord::link(topic, None),
         push(),

@@ -63,10 +63,10 @@ const MAY_USE: &[(&str, &str)] = &[
     ("broker/gateway", "client data-plane http identity metadata model protocol registry-service search settings view"),
     ("broker/ingest", "client data-plane http identity metadata model mqtt protocol settings view"),
     ("broker/control-plane", "coordinator data-plane metadata model partition protocol push replication settings storage"),
-    ("broker/mirrors", "admin-api archive control-plane coordinator data-plane metadata mirror mirror-client model partition protocol storage"),
+    ("broker/supervisor", "admin-api control-plane data-plane metadata model protocol push"),
+    ("broker/mirrors", "admin-api archive control-plane coordinator data-plane metadata mirror mirror-client model partition protocol push storage supervisor"),
     ("broker/recovery", "admin-api archive control-plane coordinator data-plane metadata model protocol push settings storage table tiering"),
     ("broker/maintenance", "archive control-plane coordinator data-plane identity metadata model operations protocol recovery replication storage"),
-    ("broker/supervisor", "admin-api control-plane data-plane metadata model protocol push"),
     ("broker", "admin-api archive cli client control-plane coordinator data-plane gateway http identity ingest lake maintenance metadata mirror mirror-client mirror-service \
                 model operations partition protocol push push-worker recovery registry registry-service relay replication s3 settings storage supervisor table tiering"),
 ];

@@ -86,6 +86,27 @@ impl Source {
         Box::pin(async move { self.settings_of_kind(GROUP_RESOURCE, None, groups).await })
     }
 
+    /// The complete values that a Klamm source has for a made-up topic. They may contain anything, and must not be displayed.
+    pub fn raw_settings<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> LocalBoxFuture<'a, Result<BTreeMap<String, String>, SourceError>> {
+        Box::pin(async move {
+            let names = [name.to_owned()];
+            let response = self.call_any(|_| describe(TOPIC_RESOURCE, &names)).await?;
+            let result = response.results.first();
+            let result = result.ok_or_else(SourceError::incomplete)?;
+            SourceError::check(result.error_code, result.error_message.as_deref())?;
+            let mut values: BTreeMap<String, String> = BTreeMap::new();
+            // A long value comes in pieces with the same name.
+            for entry in &result.configs {
+                let value = values.entry(printable(&entry.name)).or_default();
+                value.push_str(entry.value.as_deref().unwrap_or_default());
+            }
+            Ok(values)
+        })
+    }
+
     /// The groups that have settings of their own, also if they have never run. Kafka lists them since 4.1.
     pub fn configured_groups(&self) -> LocalBoxFuture<'_, Result<Vec<String>, SourceError>> {
         Box::pin(async move {

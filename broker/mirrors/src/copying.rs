@@ -59,6 +59,7 @@ struct TopicSummary {
     /// Whether the source copies the topic from this cluster.
     follows_here: bool,
     is_fenced: bool,
+    is_at_klamm: bool,
 }
 
 impl TopicCopier {
@@ -75,6 +76,16 @@ impl TopicCopier {
             .iter()
             .flatten()
             .any(|(_, summary)| summary.follows_here)
+    }
+
+    /// The topics whose settings the source shows, if it is a Klamm cluster.
+    pub(super) fn described_klamm_topics(&self) -> BTreeSet<String> {
+        let summaries = self.summaries.borrow();
+        let at_klamm = summaries
+            .iter()
+            .flatten()
+            .filter(|(_, summary)| summary.is_at_klamm);
+        at_klamm.map(|(name, _)| name.clone()).collect()
     }
 
     /// The topics that the source copies from this cluster; `None` if it cannot be asked.
@@ -301,6 +312,7 @@ impl Round<'_> {
                         read_at: shard.clock.now(),
                         follows_here: settings.follows(&shard.cluster_id()),
                         is_fenced: settings.has_size_fence(),
+                        is_at_klamm: settings.is_klamm(),
                     };
                     summaries.insert(name.clone(), summary);
                     read.insert(name, settings);

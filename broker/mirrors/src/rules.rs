@@ -1,7 +1,9 @@
-//! Copies the source's rules for its clients, on the controller: ACLs, quotas and the settings of groups.
+//! Copies the source's rules for its clients, on the controller: ACLs, quotas, the settings of groups, and push
+//! subscriptions.
 
 mod acls;
 mod group_settings;
+mod subscriptions;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -115,6 +117,9 @@ async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(),
         && let Err(reason) = group_settings::copy(mirror, &source, problems).await
     {
         problems.push(format!("the settings of groups are not copied: {reason}"));
+    }
+    if let Err(reason) = subscriptions::copy(mirror, &source, problems).await {
+        problems.push(format!("push subscriptions are not copied: {reason}"));
     }
     copied.map_err(|reason| format!("ACLs are not copied, see --no-acls: {reason}"))
 }

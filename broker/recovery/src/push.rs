@@ -84,7 +84,12 @@ pub(super) fn subscription_starts(
                 .map(|(partition, start)| json!([definition.options.topic, partition, start]));
             // The topic may have been created again since.
             topic_ids
-                .contains(&definition.topic_id)
+                .contains(
+                    definition
+                        .topic_identity
+                        .as_ref()
+                        .unwrap_or(&definition.topic_id),
+                )
                 .then(|| (format!("{GROUP_PREFIX}{name}"), offsets.collect()))
         });
     groups.collect()

@@ -14,7 +14,7 @@ use klamm_model::TopicName;
 use klamm_protocol::OffsetSpec;
 use klamm_push::{GROUP_PREFIX, Options, check_name, masked};
 use klamm_supervisor::push::changes::{self, NewPush, PushError, definition_of};
-use klamm_supervisor::push::{GONE, secrets};
+use klamm_supervisor::push::{GONE, secrets, sharing};
 use serde_json::{Map, Value};
 
 use super::access_check::Client;
@@ -264,6 +264,11 @@ fn describe(broker: &Broker, name: &str, push: &PushImage, progress: PushProgres
     let unreadable = definition.as_ref().err().map(PushError::to_string);
     let definition = definition.unwrap_or_default();
     let credentials = secrets::credentials(&broker.shard, &definition);
+    let stands_by = sharing::stands_by(&image, &definition);
+    let denial = definition.options.to.parse().ok().and_then(|destination| {
+        let allowed = broker.shard.config().push.allow.check(&destination);
+        allowed.err().map(|denial| denial.to_string())
+    });
     let options = Options {
         to: masked(&definition.options.to),
         ..definition.options
@@ -275,6 +280,8 @@ fn describe(broker: &Broker, name: &str, push: &PushImage, progress: PushProgres
     let (state, reason) = match partitions {
         _ if unreadable.is_some() => (PushState::Failing, unreadable),
         _ if push.pause.is_some() => (PushState::Paused, push.pause.clone()),
+        // Nobody has checked a copy's destination against this cluster's settings.
+        _ if stands_by => (PushState::Standby, denial),
         _ if let Err(error) = &credentials => (PushState::Failing, Some(error.to_string())),
         None => (
             PushState::Failing,
@@ -315,6 +322,7 @@ fn failure(error: PushError) -> Failure {
         PushError::Request(_) => StatusCode::BAD_REQUEST,
         PushError::Missing => StatusCode::NOT_FOUND,
         PushError::Exists
+        | PushError::StandsBy
         | PushError::Credentials(_)
         | PushError::Unreadable(_)
         | PushError::Refused(_) => StatusCode::CONFLICT,

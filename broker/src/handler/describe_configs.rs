@@ -2,6 +2,7 @@
 //! value.
 
 use klamm_metadata::acl::Operation::DescribeConfigs;
+use klamm_metadata::acl::Resource;
 use klamm_metadata::{ConfigEntry, ConfigSource, ConfigSynonym, Describer, ResourceKind};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_configs_request::{
@@ -12,6 +13,8 @@ use klamm_protocol::messages::describe_configs_response::{
     DescribeConfigsSynonym,
 };
 use klamm_protocol::messages::text_of;
+use klamm_push::OFFERS_RESOURCE;
+use klamm_supervisor::push::sharing;
 
 use super::{broker_loggers, permissions, refusal};
 use crate::broker::Broker;
@@ -28,8 +31,12 @@ pub(crate) fn handle(call: Call, request: &DescribeConfigsRequest) {
     let results = request.resources.iter().map(|resource| {
         let kind = resource.resource_type;
         let name = &resource.resource_name;
-        if ResourceKind::from_wire(kind) == Some(ResourceKind::Topic) && **name == *PORTS {
+        let is_topic = ResourceKind::from_wire(kind) == Some(ResourceKind::Topic);
+        if is_topic && **name == *PORTS {
             return ports(&call.broker, resource);
+        }
+        if is_topic && **name == *OFFERS_RESOURCE {
+            return offers(&call, resource);
         }
         if let Err(error) = permissions::check_settings(&call.rights, DescribeConfigs, kind, name) {
             return denied(resource, error);
@@ -51,10 +58,40 @@ fn ports(broker: &Broker, resource: &DescribeConfigsResource) -> DescribeConfigs
     let ports = broker.web_ports.borrow();
     // The first entry tells a broker without such ports from one that does not know the name.
     let id = [("broker", broker.shard.node_id.0.to_string())];
-    let entries = id.iter().chain(&*ports).map(|(name, value)| {
+    read_only(resource, id.iter().chain(&*ports).cloned())
+}
+
+/// The longest text before version 4. A longer value is sent as several settings with the same name.
+const TEXT_BYTES_MAX: usize = i16::MAX as usize;
+
+/// The push subscriptions for a standby, each as a setting. A client sees those of the topics whose settings it may read.
+fn offers(call: &Call, resource: &DescribeConfigsResource) -> DescribeConfigsResult {
+    let offers = sharing::offers(&call.broker.shard).into_iter();
+    let visible = offers.filter(|(_, offer)| {
+        let topic = Resource::topic(&offer.topic);
+        call.rights.allow(DescribeConfigs, topic)
+    });
+    let mut entries = Vec::new();
+    for (name, offer) in visible {
+        let json = serde_json::to_string(&offer).expect("it has only texts");
+        let mut rest = json.as_str();
+        while !rest.is_empty() {
+            let piece;
+            (piece, rest) = rest.split_at(rest.floor_char_boundary(TEXT_BYTES_MAX));
+            entries.push((name.clone(), piece.to_owned()));
+        }
+    }
+    read_only(resource, entries.into_iter())
+}
+
+fn read_only(
+    resource: &DescribeConfigsResource,
+    entries: impl Iterator<Item = (impl AsRef<str>, String)>,
+) -> DescribeConfigsResult {
+    let entries = entries.map(|(name, value)| {
         DescribeConfigsResourceResult::default()
-            .with_name(text_of(name))
-            .with_value(Some(text_of(value)))
+            .with_name(text_of(name.as_ref()))
+            .with_value(Some(value.into()))
             .with_read_only(true)
             .with_config_source(ConfigSource::StaticBroker as i8)
     });

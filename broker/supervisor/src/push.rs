@@ -7,6 +7,7 @@ pub mod changes;
 mod dead_letter_topics;
 mod process;
 pub mod secrets;
+pub mod sharing;
 mod topic_ids;
 mod worker_configs;
 

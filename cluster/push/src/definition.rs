@@ -3,7 +3,7 @@
 //! [`Definition`] is a stored format, in JSON: no field is renamed or removed, and a new one has a
 //! default.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base64::Engine;
@@ -15,6 +15,8 @@ use crate::{Credentials, Destination, StoredCredentials};
 
 /// The id of a subscription's group is this prefix and the subscription's name.
 pub const GROUP_PREFIX: &str = "klamm.push.";
+/// A name that no topic can have. DescribeConfigs answers for it with the subscriptions that a standby may copy.
+pub const OFFERS_RESOURCE: &str = "klamm:push";
 /// Five attempts span three minutes, which outlasts a deployment or the failover of a database.
 const RETRY_PAUSES_MS: [u32; 4] = [1_000, 10_000, 60_000, 120_000];
 const DAY_MS: u32 = 24 * 60 * 60 * 1_000;
@@ -94,6 +96,12 @@ pub struct Definition {
     /// are masked or empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sealed: Option<String>,
+    /// The ids of the other clusters that have this subscription, because a mirror has copied it in either direction.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub shared_with: BTreeSet<String>,
+    /// The topic's identity, if `topic_id` is the topic's id in another cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topic_identity: Option<String>,
 }
 
 /// The complete configuration of a broker's delivering process. Each one replaces the one before.

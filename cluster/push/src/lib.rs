@@ -20,8 +20,8 @@ mod masking;
 pub use allow_list::{AllowList, Denial, RequestTarget};
 pub use credentials::{Credentials, OAuthClient, StoredCredentials};
 pub use definition::{
-    Definition, Format, GROUP_PREFIX, Options, Order, Subscription, WorkerConfig, check_name,
-    new_secret,
+    Definition, Format, GROUP_PREFIX, OFFERS_RESOURCE, Options, Order, Subscription, WorkerConfig,
+    check_name, new_secret,
 };
 pub use destination::Destination;
 pub use dispatcher::{

@@ -47,6 +47,7 @@ names! {
         Running = "running",
         Failing = "failing",
         Paused = "paused",
+        Standby = "standby",
         Deleted = "deleted",
     }
 }

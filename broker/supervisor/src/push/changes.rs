@@ -16,6 +16,7 @@ use klamm_push::{
 
 use super::dead_letter_topics;
 use super::secrets::{self, CredentialsError};
+use super::sharing::stands_by;
 use super::topic_ids::bind_to_topics;
 use crate::jobs;
 
@@ -34,6 +35,11 @@ pub enum PushError {
     /// The name is taken.
     #[error("another subscription has this name: choose another name, or replace it")]
     Exists,
+    /// The subscription follows the one in another cluster, which would overwrite the change.
+    #[error(
+        "the subscription is a copy while its topic is a mirror: change it on the primary, or promote the topic first"
+    )]
+    StandsBy,
     /// The stored definition is damaged, or a newer Klamm has written it.
     #[error(
         "the subscription's definition cannot be read, so nothing is delivered: upgrade this broker, or delete the subscription and create it again ({0})"
@@ -133,6 +139,9 @@ pub fn create(
         if old.is_none() && new.replaces {
             return Err(PushError::Missing);
         }
+        if stands_by(&image, &definition) {
+            return Err(PushError::StandsBy);
+        }
         check_unmasked(&new.options)?;
         update_credentials(controller, &mut definition, new.credentials, &new.options)?;
         // A signing secret that cannot be decrypted is replaced.
@@ -144,6 +153,7 @@ pub fn create(
                 .topic(&new.options.topic)
                 .map(|topic| image.identity_of(topic.id).to_string());
             definition.topic_id = topic.unwrap_or_default();
+            definition.topic_identity = None;
             definition.starts = starts;
             // The group keeps its offsets. A new id lets the consumers recognise them as those of a predecessor.
             definition.id = entropy::seed();
@@ -315,17 +325,17 @@ pub fn delete<'a>(
     })
 }
 
-/// Finds a subscription. Only the controller knows for sure that there is none.
+/// Finds a subscription that may be changed here. Only the controller knows for sure that there is none.
 pub fn find(controller: &Controller, name: &str) -> Result<PushImage, PushError> {
     if !controller.shard.is_controller() {
         return Err(PushError::NoController);
     }
-    let push = controller
-        .shard
-        .image()
-        .push(name)
-        .map(|push| PushImage::clone(push));
-    push.ok_or(PushError::Missing)
+    let image = controller.shard.image();
+    let push = image.push(name).ok_or(PushError::Missing)?;
+    match definition_of(&controller.shard, push) {
+        Ok(definition) if stands_by(&image, &definition) => Err(PushError::StandsBy),
+        _ => Ok(PushImage::clone(push)),
+    }
 }
 
 async fn update(
@@ -347,7 +357,7 @@ async fn update(
     Ok(push)
 }
 
-async fn replace(
+pub(super) async fn replace(
     controller: &Rc<Controller>,
     name: &str,
     old: Option<&PushImage>,

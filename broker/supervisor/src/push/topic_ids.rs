@@ -15,7 +15,9 @@ pub(super) fn ids_of(image: &MetadataImage, topic: &TopicImage) -> [String; 2] {
 pub(super) fn bind_to_topics(image: &MetadataImage, definition: &mut Definition) {
     if let Some(topic) = image.topic(&definition.options.topic) {
         let ids = ids_of(image, topic);
-        if !ids.contains(&definition.topic_id) {
+        let stored = definition.topic_identity.as_ref();
+        if !ids.contains(stored.unwrap_or(&definition.topic_id)) {
+            definition.topic_identity = None;
             let [identity, _] = ids;
             definition.topic_id = identity;
             definition.starts.clear();

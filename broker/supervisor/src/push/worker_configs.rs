@@ -11,6 +11,7 @@ use klamm_push::{Subscription, WorkerConfig};
 
 use super::changes::definition_of;
 use super::secrets;
+use super::sharing::stands_by;
 use super::topic_ids::{bind_to_topics, ids_of};
 use crate::jobs;
 
@@ -86,7 +87,8 @@ impl WorkerConfigs {
         ))
     }
 
-    /// `None` while the topic does not exist, or if definition or credentials cannot be read. The status says so.
+    /// `None` while the topic does not exist or belongs to another cluster, or if definition or credentials cannot be read.
+    /// The status says so.
     fn subscription(
         &mut self,
         image: &MetadataImage,
@@ -98,7 +100,11 @@ impl WorkerConfigs {
         let Ok(credentials) = secrets::credentials(&self.shard, &definition) else {
             return Ok(None);
         };
-        // Encrypting the credentials with another secret should not restart the subscription.
+        if stands_by(image, &definition) {
+            return Ok(None);
+        }
+        // Neither a new standby nor another encryption of the credentials should restart the subscription.
+        definition.shared_with.clear();
         definition.credentials = None;
         let Some(topic) = image.topic(&definition.options.topic) else {
             return Ok(None);

@@ -1,0 +1,154 @@
+"""Push delivery follows its topic to the standby, and back."""
+
+import collections
+import contextlib
+import http.server
+import json
+import secrets
+import threading
+
+from testbed import Testbed
+
+from runner.programs import eventually
+
+Call = collections.namedtuple("Call", ["value", "id", "key"])
+
+
+class Endpoint(contextlib.AbstractContextManager):
+    """A web service that notes the calls that it accepts."""
+
+    def __init__(self):
+        self.calls = []
+        self.is_down = False
+        endpoint = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                value = int(self.rfile.read(int(self.headers["content-length"])))
+                is_down = endpoint.is_down
+                if not is_down:
+                    endpoint.calls.append(Call(value, self.headers["webhook-id"], self.headers["x-api-key"]))
+                self.send_response_only(503 if is_down else 204)
+                self.end_headers()
+
+        class Server(http.server.ThreadingHTTPServer):
+            request_queue_size = 128
+
+        self._server = Server(("127.0.0.1", 0), Handler)
+        self.url = f"http://127.0.0.1:{self._server.server_port}/"
+        threading.Thread(target=self._server.serve_forever, daemon=True).start()
+
+    def __exit__(self, *_):
+        self._server.shutdown()
+        self._server.server_close()
+
+    def wait_for(self, values):
+        eventually(f"{values} is delivered", lambda: {call.value for call in list(self.calls)} >= set(values))
+
+
+def pair(bed, size, has_common_secret):
+    settings = {"klamm.push.allow": "127.0.0.1"}
+    if has_common_secret:
+        settings["klamm.cluster.secret"] = secrets.token_hex()
+    west, east = bed.klamm(1, settings), bed.klamm(size, settings)
+    west.create("orders")
+    # These records are older than the subscription, and are never delivered.
+    west.write("orders", range(-10, 0))
+    return west, east
+
+
+def mirror_each_other(west, east):
+    east.follow(west, "--forward", name="west")
+    west.follow(east, "--forward", "--skip-existing", name="east")
+
+
+def subscribe(side, endpoint):
+    """Returns the signing secret."""
+    options = ["--topic", "orders", "--to", endpoint.url, "--header", "X-Api-Key: key", "--output", "json"]
+    # With these, the subscription is too long for one text of Kafka's protocol.
+    options += [f"--header=X-Long-{number}: {'x' * 8000}" for number in range(4)]
+    return json.loads(side.cluster.klamm("push", "create", "billing", *options))["secret"]
+
+
+def wait_for_state(side, state):
+    def has_state():
+        done = side.cluster.try_klamm("push", "status", "billing", "--output", "json")
+        return (json.loads(done.stdout)["state"] if done.returncode == 0 else None) == state
+
+    eventually(f"the subscription is in the state {state}", has_state)
+
+
+def test_planned_switches_move_a_subscription_without_repeating_a_record():
+    with Testbed() as bed, Endpoint() as endpoint:
+        west, east = pair(bed, 3, has_common_secret=True)
+        secret = subscribe(west, endpoint)
+        mirror_each_other(west, east)
+        wait_for_state(east, "standby")
+        assert "change it on the primary" in east.cluster.try_klamm("push", "pause", "billing").stderr
+        assert subscribe(east, endpoint) == secret
+
+        for turn, (old, new, name) in enumerate([(west, east, "west"), (east, west, "east")]):
+            first = turn * 200
+            old.write("orders", range(first, first + 100), key=str)
+            endpoint.wait_for(range(first + 100))
+            endpoint.is_down = True
+            old.write("orders", range(first + 100, first + 200), key=str)
+            new.promote("--fence", "switch", name=name)
+            wait_for_state(old, "standby")
+            endpoint.is_down = False
+            endpoint.wait_for(range(first + 200))
+        assert sorted(call.value for call in endpoint.calls) == list(range(400))
+        assert len({call.id.split(":")[0] for call in endpoint.calls}) == 1
+        assert {call.key for call in endpoint.calls} == {"key"}
+
+        west.cluster.klamm("push", "delete", "billing")
+        wait_for_state(east, None)
+
+
+def check_disaster_and_return(has_common_secret):
+    with Testbed() as bed, Endpoint() as endpoint:
+        west, east = pair(bed, 1, has_common_secret)
+        subscribe(west, endpoint)
+        mirror_each_other(west, east)
+        west.write("orders", range(100), key=str)
+        endpoint.wait_for(range(100))
+        endpoint.is_down = True
+        west.write("orders", range(100, 200), key=str)
+        east.wait_for_copy(west, "orders")
+        eventually("the offset is copied", lambda: east.committed("klamm.push.billing") == {"orders": 110})
+        if has_common_secret:
+            wait_for_state(east, "standby")
+        else:
+            east.wait_for("the status names it", lambda status: "billing is not copied" in str(status), "west")
+        west.cluster.kill()
+
+        endpoint.is_down = False
+        east.mirror("promote", "west", "--force")
+        if not has_common_secret:
+            subscribe(east, endpoint)
+        east.write("orders", range(200, 300), key=str)
+        endpoint.wait_for(range(300))
+        eventually("all is committed", lambda: east.committed("klamm.push.billing") == {"orders": 310})
+
+        west.brokers[0].start()
+        resync = ["mirror", "resync", "east", "orders", "--execute"]
+        eventually("the resync is done", lambda: west.cluster.try_klamm(*resync).returncode == 0)
+        west.wait_for_copy(east, "orders")
+        west.promote("--fence", "switch", name="east")
+        if not has_common_secret:
+            east.cluster.klamm("push", "pause", "billing")
+        west.write("orders", [300], key=str)
+        endpoint.wait_for(range(301))
+
+        # Only the backlog that west had when it was lost can come twice.
+        counts = collections.Counter(call.value for call in endpoint.calls)
+        assert min(counts) == 0 and all(value in range(100, 200) for value in counts if counts[value] > 1), counts
+        assert len({call.id for call in endpoint.calls}) == 301
+
+
+def test_a_copied_subscription_delivers_the_backlog_after_a_disaster_and_returns():
+    check_disaster_and_return(has_common_secret=True)
+
+
+def test_a_subscription_that_is_created_again_delivers_the_backlog_after_a_disaster_and_returns():
+    check_disaster_and_return(has_common_secret=False)

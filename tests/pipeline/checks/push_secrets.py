@@ -141,7 +141,11 @@ def deliver_and_lose_the_disk(bed, receiver, new_cluster_secret):
 
 
 def check_continues(receiver, secret):
-    call = receiver.wait_for(2)[1]
+    def is_new(call):
+        return call.body == b"2"
+
+    # The first record comes again if its commit was not archived.
+    call = eventually("the new record arrives", lambda: next(filter(is_new, list(receiver.taken)), None))
     assert Webhook(secret).verify(call.body, call.headers) == 2
     assert (call.path, call.headers["x-api-key"]) == (f"/?code={IN_URL}", KEY)
 

@@ -43,6 +43,8 @@ WITH_PERMISSIONS = {
     "super_users": "User:ANONYMOUS",
 }
 PASSWORD = "secret"
+# The single broker encrypts its subscription with this secret, which only these tests use.
+WITH_SECRET = {"klamm_cluster_secret": "59b48a03a0799a14956d3fdf9de88114201c7b19a14073aed4e1789d486b338f"}
 
 ORDER = {
     "type": "record",
@@ -78,7 +80,7 @@ def open_all(world, name):
     """Opens the data of a release with this build, and returns what clients find in it."""
     folder = unpack(world, name)
     store = Directory(folder)
-    one = world.cluster(store, data=[folder / name for name in ONE], **KEEP_ALL, **WITH_PERMISSIONS)
+    one = world.cluster(store, data=[folder / name for name in ONE], **KEEP_ALL, **WITH_PERMISSIONS, **WITH_SECRET)
     data = [folder / name for name in THREE]
     three = world.cluster(world.no_store(), size=3, data=data, **KEEP_ALL, **WITH_PERMISSIONS)
     found = {"one": survey(world, one, store), "three": survey(world, three)}
@@ -109,7 +111,7 @@ def write(world, name):
     settings = {"offsets_topic_num_partitions": 50, "log_cleaner_backoff_ms": 200}
     # The single broker's metadata begins with a snapshot, and that of the three has every change.
     settings["klamm_metadata_snapshot_bytes"] = 4096
-    one = world.cluster(store, klamm_schema_registry_url=schemas.url, **settings, **WITH_PERMISSIONS)
+    one = world.cluster(store, klamm_schema_registry_url=schemas.url, **settings, **WITH_PERMISSIONS, **WITH_SECRET)
     fill(one)
     fill_typed_tables(one, schemas)
     fill_groups(one)
@@ -232,7 +234,16 @@ def fill_groups(cluster):
 def fill_push(cluster):
     """Creates a paused subscription. Its topic is empty, so nothing is ever called."""
     cluster.klamm("topic", "create", "pushed")
-    options = ["--to", "https://example.invalid/hook", "--batch", 7, "--dead-letters", "jobs"]
+    options = [
+        "--to",
+        "https://example.invalid/hook?code=example",
+        "--order",
+        "partition",
+        "--batch",
+        7,
+        "--dead-letters",
+        "jobs",
+    ]
     options += ["--retry-pauses", "2s,1m", "--header", "X-Api-Key: example"]
     cluster.klamm("push", "create", "hook", "--topic", "pushed", *options)
     cluster.klamm("push", "pause", "hook")
@@ -314,7 +325,7 @@ def survey(world, cluster, store=None):
     eventually("all partitions have a leader", lambda: has_all_leaders(admin))
     topics = [name for name in admin.list_topics(timeout=30).topics if not name.startswith("__")]
     described = admin.describe_topics(TopicCollection(topics))
-    found = {"topics": {}, "groups": {}, "rows": {}}
+    found = {"topics": {}, "groups": {}, "rows": {}, "identities": {}}
     if "_schemas" in topics:
         # A broker may add records of its own to this topic.
         topics.remove("_schemas")
@@ -327,6 +338,9 @@ def survey(world, cluster, store=None):
         settings = explicit_settings(admin, name)
         partitions = [partition_contents(cluster, name, partition.id) for partition in topic.partitions]
         found["topics"][name] = {"id": str(topic.topic_id), "settings": settings, "partitions": partitions}
+        (all_settings,) = admin.describe_configs([ConfigResource("topic", name)]).values()
+        if identity := all_settings.result().get("klamm.topic.identity"):
+            found["identities"][name] = identity.value
         if settings.get("klamm.table.enable") == "true":
             duckdb = world.duckdb(cluster, store, name)
             is_typed = settings.get("klamm.table.value.format") in ["avro", "json-schema"]

@@ -37,6 +37,10 @@ def private_topic(cluster):
     return f"orders-of-{cluster}"
 
 
+# Mirrors show these on a topic. They are no changes of its settings.
+READ_ONLY_SETTINGS = ("klamm.mirror.", "klamm.topic.identity")
+
+
 class World:
     def __init__(self, bed, model):
         self._bed = bed
@@ -85,7 +89,7 @@ class World:
         """The value of each setting. At Kafka also its origin, so that a default differs from an equal override."""
         entries = describe_settings(self.source, "topic", topic)
         if self.model.is_standby:
-            return {name: entry.value for name, entry in entries.items() if not name.startswith("klamm.mirror.")}
+            return {name: entry.value for name, entry in entries.items() if not name.startswith(READ_ONLY_SETTINGS)}
         return {name: (entry.value, entry.source) for name, entry in entries.items()}
 
     def _create_resources(self):

@@ -29,12 +29,19 @@ const STEPS: [(&str, u32); 6] = [
     ("pwritev", 4),
 ];
 
+/// On a busy machine, another thread would take over some writes, and strace counts the calls of each thread. A periodic
+/// sync could also come before that of the commit.
+const ONLY_CALLS_OF_THE_COMMIT: [(&str, &str); 2] = [
+    ("klamm.log.writer", "inline"),
+    ("log.flush.interval.ms", "3600000"),
+];
+
 #[test]
 fn a_commit_is_whole_or_absent_wherever_a_crash_interrupts_it() {
     let dir = TempDir::new();
     let mut answered = Vec::new();
     for (step, (call, nth)) in STEPS.into_iter().enumerate() {
-        let mut broker = Broker::start(&dir, &[]);
+        let mut broker = Broker::start(&dir, &ONLY_CALLS_OF_THE_COMMIT);
         let mut client = broker.client();
         if step == 0 {
             for topic in TOPICS {

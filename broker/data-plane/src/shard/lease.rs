@@ -52,6 +52,15 @@ pub(super) struct Lease {
     newer: RefCell<Option<TopicList>>,
     /// The topics of this broker's image that are missing from that list.
     deleted: RefCell<BTreeSet<TopicId>>,
+    lag: Cell<Option<Lag>>,
+}
+
+/// Changes of the metadata that another broker has applied, and this one has not.
+#[derive(Clone, Copy)]
+struct Lag {
+    /// The end of the other broker's image.
+    image_end: Offset,
+    noticed_at: Instant,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -101,8 +110,34 @@ impl Shard {
             .collect()
     }
 
+    /// For how long this broker has lacked a change of the metadata that another has applied.
+    pub fn metadata_lag(&self) -> Duration {
+        let lag = self.lease.lag.get();
+        lag.map_or(Duration::ZERO, |lag| self.clock.now().since(lag.noticed_at))
+    }
+
+    fn review_lag(&self) {
+        let now = self.clock.now();
+        let own_end = self.image_end.get();
+        let answers = self.lease.answers.borrow();
+        // Older answers may be about changes that a forced election has given up.
+        let recent = answers
+            .values()
+            .filter(|answer| now < answer.asked_at + LEASE_TIME);
+        let furthest = recent.filter_map(|answer| answer.image_end).max();
+        let lasting = self.lease.lag.get().filter(|lag| own_end < lag.image_end);
+        let lag = furthest.filter(|end| own_end < *end).map(|image_end| {
+            lasting.unwrap_or(Lag {
+                image_end,
+                noticed_at: now,
+            })
+        });
+        self.lease.lag.set(lag);
+    }
+
     /// Call when the image has changed, a broker has answered, or one has turned out to be down.
     pub(super) fn review_lease(&self) {
+        self.review_lag();
         let lease = &self.lease;
         let image = self.image();
         let answers = lease.answers.borrow();

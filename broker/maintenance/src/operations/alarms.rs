@@ -11,6 +11,9 @@ use klamm_operations::{Alarm, Code, words};
 
 use super::Operations;
 
+/// A broker usually applies a change of the metadata within milliseconds.
+const METADATA_LAG_MAX: Duration = Duration::from_secs(10);
+
 /// All current alarms of this broker.
 pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
     let shard = &operations.shard;
@@ -18,6 +21,7 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
         recovery(shard),
         withheld(shard),
         lease(shard),
+        metadata_lag(shard),
         archive(operations),
         relay(shard),
         clock(shard),
@@ -69,6 +73,13 @@ fn withdrawal(cause: Cause) -> Option<Alarm> {
 fn lease(shard: &Shard) -> Option<Alarm> {
     let text = "no topic is served, because most brokers are silent: start them, or `klamm cluster remove` those that are gone for good";
     (!shard.is_lease_valid()).then(|| problem(Code::Network, text.to_owned()))
+}
+
+/// A broker without replicas that is stuck shows in no other way, but gives its clients outdated answers.
+fn metadata_lag(shard: &Shard) -> Option<Alarm> {
+    let text = "the metadata lags behind that of other brokers: if that lasts, check the disks, and the link to the controller";
+    let lags = shard.metadata_lag() >= METADATA_LAG_MAX;
+    lags.then(|| problem(Code::BrokerNotReady, text.to_owned()))
 }
 
 /// One alarm for each broker to which the link is saturated or slow.

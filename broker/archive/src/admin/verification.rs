@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use klamm_admin_api::job::Verification;
 use klamm_admin_api::to_json;
+use klamm_data_plane::shard::confirmation::confirm_leadership;
 use klamm_model::{Offset, PartitionIndex};
 use klamm_tiering::{ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, ReadAheadLimits};
 use serde_json::Value;
@@ -102,7 +103,14 @@ async fn verify_partitions(
     let mut rows = Vec::new();
     for partition in led_partitions(archiver, topic) {
         let table = tables.remove(&partition.id().partition);
+        let epoch = partition.driver().leader_epoch();
         let result = verify_partition(archive, reader, &partition, table).await?;
+        // What a successor has deleted or added looks like damage.
+        if !result.damages.is_empty()
+            && !confirm_leadership(&archiver.shard, &partition, epoch).await
+        {
+            return Err(VerificationError::NotLeader(partition.id().to_string()));
+        }
         rows.push((partition.id().partition, result));
     }
     Ok(rows)

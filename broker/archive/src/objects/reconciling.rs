@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
+use klamm_data_plane::shard::confirmation::confirm_leadership;
 use klamm_model::archive::ArchiveState;
 use klamm_model::{Instant, LeaderEpoch};
 use klamm_partition::PartitionDriver;
@@ -65,7 +66,7 @@ impl Archiver {
 }
 
 /// Returns the objects of a partition that is led here, if they match `state`. `None` if the difference
-/// was just resolved: the caller has to begin again.
+/// was just resolved, or may be the work of a successor: the caller has to begin again.
 pub(crate) async fn matching_objects(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
@@ -99,6 +100,11 @@ pub(crate) async fn matching_objects(
         Err(error) => return Err(error.into()),
     };
     local.unload();
+    // The errors advise an operator to give up the disks or the archive, so they must not be a mistake.
+    if !confirm_leadership(&archiver.shard, partition, epoch).await {
+        tracing::debug!(partition = %partition.id(), ?difference, "the archive differs, but another broker may lead");
+        return Ok(None);
+    }
     local.differs_from_disks.set(true);
     let rewind_to = match (&difference, archiver.current_order()) {
         // The records that seem to be missing may be in an object that also has foreign ones.

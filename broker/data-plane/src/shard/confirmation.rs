@@ -1,4 +1,4 @@
-//! Confirms that this broker's metadata is current, before it does something that cannot be undone.
+//! Confirms that this broker's view is current, before it acts on it or blames others.
 //!
 //! A broker that is cut off from the controller keeps its old settings, and may still lead partitions. If it applied
 //! a retention limit that an operator has lifted since, it would delete records that must stay. So the order is:
@@ -14,10 +14,11 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use klamm_model::LeaderEpoch;
 use klamm_partition::HoldingReport;
 
 use super::Shard;
-use crate::partition::holders::{METADATA_GROUP, broker_of_metadata_replica};
+use crate::partition::Partition;
 use crate::peer::{Answer, Request};
 
 /// How long the voters may take to answer, and this broker to apply what they hold.
@@ -39,15 +40,58 @@ pub fn confirm_metadata(shard: &Shard) -> LocalBoxFuture<'_, bool> {
     })
 }
 
+/// Returns whether this broker has led the partition in `epoch` until the call. A leader that was cut off or paused
+/// does not know of its successor at once. Nothing is written, so this also works with full disks.
+pub fn confirm_leadership<'a>(
+    shard: &'a Shard,
+    partition: &'a Partition,
+    epoch: LeaderEpoch,
+) -> LocalBoxFuture<'a, bool> {
+    Box::pin(async move {
+        let members = partition.driver().members().clone();
+        let mut asking = ask_for_reports(shard, partition);
+        let mut reports = Vec::from_iter(partition.driver().holding());
+        // A successor has the votes of a majority, so each majority has a replica in its term.
+        let knows_no_successor = |reports: &[HoldingReport], voter| {
+            let report = reports.iter().find(|report| report.replica == voter);
+            report.is_some_and(|report| report.term.leader_epoch() <= epoch)
+        };
+        while !members.have_majority(|voter| knows_no_successor(&reports, voter)) {
+            match asking.next().await {
+                Some(report) => reports.extend(report),
+                None => return false,
+            }
+        }
+        let driver = partition.driver();
+        driver.is_leader() && driver.leader_epoch() == epoch
+    })
+}
+
+/// Asks the partition's other voters what they hold. Each request ends with `None` if it gets no report.
+fn ask_for_reports<'a>(
+    shard: &'a Shard,
+    partition: &Partition,
+) -> FuturesUnordered<impl Future<Output = Option<HoldingReport>> + use<'a>> {
+    let group = partition.group();
+    let ask = move |broker| async move {
+        let request = Request::ReportLog(group);
+        match shard.peers.ask(broker, &request, TIMEOUT).await {
+            Ok(Answer::LogReport(report)) => Some(*report),
+            Ok(_) | Err(_) => None,
+        }
+    };
+    let driver = partition.driver();
+    let voters = driver.members().all_voters();
+    voters
+        .filter_map(|voter| partition.broker_of(voter))
+        .filter(|broker| *broker != shard.node_id)
+        .map(ask)
+        .collect()
+}
+
 async fn ask_voters(shard: &Shard) -> bool {
     let members = shard.metadata().driver().members().clone();
-    let request = Request::ReportLog(METADATA_GROUP);
-    let mut asking: FuturesUnordered<_> = members
-        .all_voters()
-        .filter_map(broker_of_metadata_replica)
-        .filter(|broker| *broker != shard.node_id)
-        .map(|broker| shard.peers.ask(broker, &request, TIMEOUT))
-        .collect();
+    let mut asking = ask_for_reports(shard, shard.metadata());
     let mut reports = Vec::from_iter(shard.metadata().driver().holding());
     loop {
         // A replica that may not vote may have lost changes.
@@ -63,11 +107,7 @@ async fn ask_voters(shard: &Shard) -> bool {
         }
         tokio::select! {
             biased;
-            Some(answer) = asking.next() => {
-                if let Ok(Answer::LogReport(report)) = answer {
-                    reports.push(*report);
-                }
-            }
+            Some(report) = asking.next() => reports.extend(report),
             () = tokio::time::sleep(PAUSE) => {}
         }
     }

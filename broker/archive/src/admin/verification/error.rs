@@ -21,6 +21,8 @@ pub(super) enum VerificationError {
         "the table has not caught up with {0} yet: see `klamm archive status`, and run the command again"
     )]
     TableBehind(String),
+    #[error("the leader of {0} has changed, or cannot reach its followers: run the command again")]
+    NotLeader(String),
     #[error(transparent)]
     Records(#[from] ArchiveReadError),
     #[error(transparent)]

@@ -147,7 +147,8 @@ pub enum PeerMessage {
         /// The leader's last entry.
         through: LogIndex,
     },
-    /// The answer of any other replica to [`PeerMessage::Recovering`].
+    /// The answer of any other replica to [`PeerMessage::Recovering`]. A recovering replica also sends it to one
+    /// that has answered with outdated members.
     Holds {
         /// The `life` of the question.
         life: u64,

@@ -38,7 +38,7 @@ impl Replica {
                 last,
                 configuration,
                 ..
-            } => self.note_holds(envelope.from, *life, *last, configuration),
+            } => self.note_holds(envelope.from, *life, *last, configuration, effects),
             PeerMessage::CatchUpTo { life, .. } => self.note_guarantor(&envelope, *life),
             _ => {}
         }

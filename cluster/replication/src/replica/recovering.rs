@@ -15,7 +15,8 @@
 //!
 //! If too many are barred to elect a leader, all voters report their last entry, and the barred
 //! ones vote for the one with the most up-to-date log. The list of voters may be lost too. So every
-//! answer contains the configuration, and the newest one determines which voters to ask.
+//! answer contains the configuration, and the newest one determines which voters to ask. A voter
+//! that answers with an older one is told the commit, because it may not know that it is a voter.
 
 use klamm_model::LogIndex;
 
@@ -23,6 +24,9 @@ use super::Replica;
 use crate::envelope::{Configuration, EntryId, Envelope, PeerMessage};
 use crate::recovery::Recovery;
 use crate::{Effect, Members, ReplicaId};
+
+/// The `life` of a [`PeerMessage::Holds`] that answers no question. Only its commit counts.
+const UNASKED: u64 = u64::MAX;
 
 impl Replica {
     /// Whether this replica takes no part in elections, because it may have lost acknowledged
@@ -119,13 +123,16 @@ impl Replica {
             effects.push(self.send_to(from, PeerMessage::CatchUpTo { life, through }));
         }
         if !self.consensus.is_leader() {
-            let holds = PeerMessage::Holds {
-                life,
-                last: self.last_entry(),
-                commit: self.committed_entry(),
-                configuration: Box::new(self.configuration()),
-            };
-            effects.push(self.send_to(from, holds));
+            effects.push(self.send_to(from, self.holds(life)));
+        }
+    }
+
+    fn holds(&self, life: u64) -> PeerMessage {
+        PeerMessage::Holds {
+            life,
+            last: self.last_entry(),
+            commit: self.committed_entry(),
+            configuration: Box::new(self.configuration()),
         }
     }
 
@@ -142,9 +149,16 @@ impl Replica {
         life: u64,
         last: EntryId,
         configuration: &Configuration,
+        effects: &mut Vec<Effect>,
     ) {
-        if let Some(recovery) = &mut self.recovery {
-            recovery.holds(peer, life, last, configuration);
+        let Some(recovery) = &mut self.recovery else {
+            return;
+        };
+        recovery.holds(peer, life, last, configuration);
+        // If the peer has the best log but takes itself for a learner, nobody would stand for election.
+        let is_outdated = configuration.since < self.configurations.since();
+        if is_outdated && life != UNASKED {
+            effects.push(self.send_to(peer, self.holds(UNASKED)));
         }
     }
 

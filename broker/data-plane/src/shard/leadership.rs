@@ -179,7 +179,8 @@ pub(crate) fn step_down(
 /// Whether the voters on other running brokers with responsive disks are a majority.
 fn can_elect_without_own_vote(shard: &Shard, partition: &Partition) -> bool {
     let causes = shard.withdrawal_causes();
-    // The disks of such a broker cannot be probed from here, so they are trusted.
+    // The disks of such a broker cannot be probed from here, and its last report on them may be long out of date. So they
+    // are trusted.
     let is_reached_by_others = |broker: BrokerId| {
         causes.iter().any(
             |cause| matches!(cause, Cause::Links(broken) if broken.unreached.contains(&broker)),
@@ -188,9 +189,8 @@ fn can_elect_without_own_vote(shard: &Shard, partition: &Partition) -> bool {
     let can_vote = |broker: BrokerId| {
         let unfitness = shard.peers.unfit(broker, partition.group());
         let is_quick = shard.peers.is_alive(broker) && shard.disk_probes.is_quick(broker);
-        broker != shard.node_id
-            && (is_quick || is_reached_by_others(broker))
-            && unfitness < Some(Unfitness::Hangs)
+        let is_responsive = is_quick && unfitness < Some(Unfitness::Hangs);
+        broker != shard.node_id && (is_responsive || is_reached_by_others(broker))
     };
     let driver = partition.driver();
     let members = driver.members();

@@ -75,7 +75,17 @@ impl World {
     pub(super) fn is_decided(&self) -> bool {
         self.replicas().all(|(_, partition)| {
             let driver = partition.driver();
-            driver.last_stable_offset() == driver.log_end_offset()
+            driver.last_stable_offset() == driver.log_end_offset() || self.is_dismissed(&partition)
+        })
+    }
+
+    /// Whether a replica has left its group. It gets no more records, but stays open until the reassignment ends.
+    fn is_dismissed(&self, replica: &Partition) -> bool {
+        let id = replica.driver().replica_id();
+        self.replicas().any(|(_, other)| {
+            other.group() == replica.group()
+                && leads(&other)
+                && !other.driver().members().contains(id)
         })
     }
 

@@ -13,11 +13,13 @@ use klamm_storage::{AbortedTransaction, Attempt, ExportReader, ReadError};
 
 use super::error::TableError;
 use crate::objects::reading::{self, ArchiveFetch, ArchivedBatches};
-use crate::state::table_progress::table_end_offset;
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 
 /// Bytes to read from the archive at once, if the memory allows it.
 const ARCHIVED_BYTES: usize = 16 << 20;
+/// The most archived objects in one plan. They are read one after the other.
+const PLAN_OBJECTS_MAX: usize = 256;
+const HOUR_MS: i64 = 3_600_000;
 
 /// Whole batches in order, and the aborted transactions among them.
 #[derive(Debug, Default)]
@@ -29,42 +31,77 @@ pub(super) struct Records {
     pub(super) aborted: Vec<AbortedTransaction>,
 }
 
-/// Returns the end offset of a plan that begins at `from`.
-pub(super) async fn end_of_plan_from(
+/// The records of a plan, as far as the group has to agree on them.
+#[derive(Clone, Copy)]
+pub(super) struct Extent {
+    pub(super) end: Offset,
+    /// The time under which the rows are stored: now or, for records that are only in the archive, approximately when
+    /// they were written.
+    pub(super) at: Timestamp,
+}
+
+/// Chooses the records of a plan that begins at `from`.
+pub(super) async fn extent_from(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
     from: Offset,
-) -> Result<Offset, TableError> {
+) -> Result<Extent, TableError> {
     let bytes_max = plan_bytes(archiver, partition);
-    let committed = partition.driver().decided_offset();
-    if !partition.driver().needs_archive(from) {
-        return Ok(end_in_log(archiver, partition, from..committed, bytes_max).await?);
+    if partition.driver().needs_archive(from) {
+        let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
+        return extent_in_archive(archiver, partition, from, bytes_max).await;
     }
-    let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
-    let archived = read_archived(archiver, partition, from, bytes_max).await?;
-    let last = batches(archived.records.records, from)?.pop();
-    Ok(last.ok_or(TableError::Damaged(from))?.next_offset())
+    let committed = partition.driver().decided_offset();
+    Ok(Extent {
+        end: end_in_log(archiver, partition, from..committed, bytes_max).await?,
+        at: archiver.shard.clock.wall(),
+    })
 }
 
-/// Returns the time under which a plan's rows are stored: now or, for records that are only in the
-/// archive, approximately when they were written.
-pub(super) async fn time_of(
+/// Combines small objects of the same hour, whose rows belong in the same folder. With a plan for each object, a table
+/// would never catch up if its commits took longer than `klamm.archive.interval.ms`.
+async fn extent_in_archive(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
-    end: Offset,
-) -> Result<Timestamp, TableError> {
-    let now = archiver.shard.clock.wall();
-    if end > partition.driver().log_start_offset() {
-        return Ok(now);
+    from: Offset,
+    mut bytes_left: usize,
+) -> Result<Extent, TableError> {
+    let hour = |extent: Extent| extent.at.millis() / HOUR_MS;
+    let mut extent = next_piece(archiver, partition, from, &mut bytes_left).await?;
+    for _ in 1..PLAN_OBJECTS_MAX {
+        if bytes_left == 0 || !partition.driver().needs_archive(extent.end) {
+            break;
+        }
+        match next_piece(archiver, partition, extent.end, &mut bytes_left).await {
+            Ok(next) if hour(next) == hour(extent) => extent = next,
+            // A damaged object must not hold up those before it. The next plan reports it.
+            Ok(_) | Err(_) => break,
+        }
     }
-    let from = table_end_offset(&partition.driver());
-    let bytes_max = usize::try_from(plan_bytes(archiver, partition)).unwrap_or(usize::MAX);
-    let archived = read_archived(archiver, partition, from, bytes_max).await?;
+    Ok(extent)
+}
+
+/// Reads at least one batch from one object, and subtracts the size from `bytes_left`.
+async fn next_piece(
+    archiver: &Rc<Archiver>,
+    partition: &Rc<ArchivedPartition>,
+    from: Offset,
+    bytes_left: &mut usize,
+) -> Result<Extent, TableError> {
+    let archived = read_archived(archiver, partition, from, *bytes_left).await?;
+    *bytes_left = bytes_left.saturating_sub(archived.records.records.len());
     let batches = batches(archived.records.records, from)?;
-    Ok(latest_plausible(
-        batches.iter().map(|batch| batch.header().max_timestamp()),
-        now,
-    ))
+    let end = batches
+        .last()
+        .ok_or(TableError::Damaged(from))?
+        .next_offset();
+    let now = archiver.shard.clock.wall();
+    let times = batches.iter().map(|batch| batch.header().max_timestamp());
+    let at = match end > partition.driver().log_start_offset() {
+        true => now,
+        false => latest_plausible(times, now),
+    };
+    Ok(Extent { end, at })
 }
 
 /// The latest time that has passed. The time of any single batch may come from a wrong clock, and would then put the

@@ -105,8 +105,7 @@ async fn make_plan(
         }
     }
     let from = table_end_offset(&partition.driver());
-    let plan_end = records::end_of_plan_from(archiver, partition, from).await?;
-    let at = records::time_of(archiver, partition, plan_end).await?;
+    let extent = records::extent_from(archiver, partition, from).await?;
     let schema = columns::latest(archiver, archive, partition)
         .await?
         .version();
@@ -115,9 +114,9 @@ async fn make_plan(
         partition.local().counts.start.set(Some(start));
     }
     let part = |epoch| TablePart {
-        end: plan_end,
+        end: extent.end,
         epoch,
-        at,
+        at: extent.at,
         schema,
     };
     Ok(agree_on_plan(archiver, partition, part).await)

@@ -120,7 +120,7 @@ async fn build(
         if partition.driver().decided_offset() < end {
             return Err(TableError::ArchiveUnavailable);
         }
-        end = records::end_of_plan_from(archiver, partition, start).await?;
+        end = records::extent_from(archiver, partition, start).await?.end;
         files = convert(archiver, archive, partition, &order, start..end).await?;
     }
     Ok(archive

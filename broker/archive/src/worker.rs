@@ -133,7 +133,7 @@ fn next(archiver: &Archiver, partition: &ArchivedPartition) -> Step {
         shortened_to: partition.local().shortened_to(),
         log_start,
         committed,
-        closed: driver.log().closed_segment_end(end, committed),
+        closed: driver.log().joined_segments_end(end, committed),
         is_enabled: config.remote.is_enabled,
         copy_disabled: config.remote.copy_disabled,
         // The records of earlier leaders may have waited for any length of time.

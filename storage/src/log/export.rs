@@ -27,6 +27,12 @@ use crate::segment::buffered::BufferedSegment;
 use crate::segment::residency::WaitPolicy;
 use crate::segment::{Segment, file_name};
 
+/// Small segments are exported together if their newest records are at most this far apart. Retention treats an export as
+/// a whole, so it is delayed by this much.
+const JOINED_SPAN_MS: u64 = 60_000;
+/// An export opens the files of all its segments.
+const JOINED_SEGMENTS_MAX: usize = 64;
+
 /// Why records cannot be exported.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ExportError {
@@ -144,9 +150,9 @@ impl Log {
         })
     }
 
-    /// The end of an export from `from` on with about `bytes_max` bytes: after a batch of
-    /// the same segment, and at most at `upper`, which is the end of a batch too. Does not block on
-    /// the disk.
+    /// The end of an export from `from` on with about `bytes_max` bytes: after a batch of the same segment or of
+    /// [small ones](Self::joined_segments_end) behind it, and at most at `upper`, which is the end of a batch too. Does
+    /// not block on the disk.
     pub fn try_export_end(
         &mut self,
         from: Offset,
@@ -168,8 +174,11 @@ impl Log {
         let end = self.segments[at].end_offset().min(upper);
         let written = self.written(at, WaitPolicy::Elsewhere)?;
         let (start, _) = self.entry_before(at, &written, from)?;
-        if written.length() <= start.saturating_add(bytes_max) {
-            return Ok(end);
+        if let Some(bytes_left) = start
+            .saturating_add(bytes_max)
+            .checked_sub(written.length())
+        {
+            return Ok(self.join_small_segments(at, upper, bytes_left).min(upper));
         }
         let (position, ends_with) = self.entry_before_position(at, &written, start + bytes_max)?;
         let checked = self.check_index_entry(at, &written, position, ends_with)?;
@@ -186,6 +195,40 @@ impl Log {
         let mut ends = closed.iter().map(Segment::end_offset);
         let end = ends.find(|end| *end > after)?;
         (end <= bound).then_some(end)
+    }
+
+    /// Like [`closed_segment_end`](Self::closed_segment_end), but continues over small segments that were filled at about
+    /// the same time. With a short `segment.ms`, segments can be closed faster than they could be exported one by one.
+    pub fn joined_segments_end(&self, after: Offset, bound: Offset) -> Option<Offset> {
+        let first_end = self.closed_segment_end(after, bound)?;
+        let first = self
+            .segments
+            .partition_point(|segment| segment.end_offset() < first_end);
+        Some(self.join_small_segments(first, bound, u64::MAX))
+    }
+
+    /// The end of the segment at `first`, or of the last closed one that can be exported with it. Together they are no
+    /// larger than one segment may be, and the added ones have at most `bytes_max` bytes.
+    fn join_small_segments(&self, first: usize, bound: Offset, bytes_max: u64) -> Offset {
+        let closed = &self.segments[..self.segments.len() - 1];
+        let following = closed
+            .iter()
+            .take(first + JOINED_SEGMENTS_MAX)
+            .skip(first + 1);
+        let first = &self.segments[first];
+        let time = |segment: &Segment| segment.max_time().timestamp.millis();
+        let room = u64::from(self.config().segment_bytes).saturating_sub(first.length());
+        let mut bytes = 0;
+        let mut end = first.end_offset();
+        for segment in following {
+            bytes += segment.length();
+            let is_close = time(segment).abs_diff(time(first)) <= JOINED_SPAN_MS;
+            if !is_close || bytes > room.min(bytes_max) || segment.end_offset() > bound {
+                break;
+            }
+            end = segment.end_offset();
+        }
+        end
     }
 }
 

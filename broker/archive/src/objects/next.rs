@@ -18,7 +18,7 @@ pub struct Situation {
     pub log_start: Offset,
     /// Records below this offset are on the disks of a majority.
     pub committed: Offset,
-    /// End of the first closed segment that is committed but not archived.
+    /// End of the first closed segment that is committed but not archived, or of several small ones.
     pub closed: Option<Offset>,
     /// `remote.storage.enable`.
     pub is_enabled: bool,

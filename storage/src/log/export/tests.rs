@@ -145,6 +145,30 @@ fn an_export_ends_with_a_batch_of_its_segment_and_has_about_the_wanted_size() {
 }
 
 #[test]
+fn small_segments_of_about_the_same_time_are_exported_together() {
+    let mut world = World::new(small_config());
+    for time in [1_000, 2_000, 61_000, 62_000, 63_000] {
+        append(&mut world.log, vec![batch(time, &["a"])]).unwrap();
+        world.log.roll(NOW).unwrap();
+    }
+    let end = |after, bound| world.log.joined_segments_end(at(after), at(bound));
+    assert_eq!(end(0, 5), Some(at(3)), "the next one is a minute later");
+    assert_eq!(end(0, 2), Some(at(2)));
+    assert_eq!(end(3, 5), Some(at(5)));
+    assert_eq!(end(5, 5), None);
+    for (bytes_max, expected) in [(1 << 20, 3), (150, 2)] {
+        let end = world.log.try_export_end(at(0), at(5), bytes_max).unwrap();
+        assert!(matches!(end, Attempt::Done(end) if end == at(expected)));
+    }
+
+    let full = long().log;
+    assert_eq!(
+        full.joined_segments_end(at(0), at(30)),
+        full.closed_segment_end(at(0), at(30))
+    );
+}
+
+#[test]
 fn a_batch_whose_first_records_were_deleted_is_exported_whole() {
     let mut world = World::new(LogConfig::default());
     append(&mut world.log, vec![batch(1, &["a"])]).unwrap();

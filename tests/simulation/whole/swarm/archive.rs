@@ -2,7 +2,7 @@
 //!
 //! The scanners judge the archived records, because they read them like all others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -187,26 +187,15 @@ impl Swarm {
         let world = &self.world;
         let find_lagging = |world: &World| {
             let mut replicas = world.replicas();
-            replicas.find_map(|(_, replica)| {
-                let lag = lag(&replica).filter(|_| replica.group() != METADATA)?;
-                Some((replica.id().to_string(), lag))
-            })
+            let lagging =
+                replicas.find(|(_, replica)| replica.group() != METADATA && lags(replica));
+            lagging.map(|(_, replica)| replica.id().to_string())
         };
-        // A table that reads its backlog from the archive takes one commit for each object. With the tiny objects of a
-        // simulation, that can take longer than the faults did. So a lag may take longer, as long as it keeps halving.
-        let mut lags_before = BTreeMap::new();
-        loop {
-            world
-                .wait_for(PATIENCE, |world| find_lagging(world).is_none())
-                .await;
-            let Some((partition, lag)) = find_lagging(world) else {
-                break;
-            };
-            let before = lags_before.insert(partition.clone(), lag);
-            assert!(
-                before.is_none_or(|before| lag <= before / 2),
-                "the archive or a table does not catch up: {partition}"
-            );
+        world
+            .wait_for(PATIENCE, |world| find_lagging(world).is_none())
+            .await;
+        if let Some(partition) = find_lagging(world) {
+            panic!("the archive or a table does not catch up: {partition}");
         }
         for name in NAMES {
             self.check_verification(name).await;
@@ -259,20 +248,16 @@ pub(super) fn erasure_of(name: &str, key: u8) -> ErasureRequest {
     }
 }
 
-/// The number of a leader's offsets that are not in the archive or the table yet, if there are any.
-fn lag(replica: &Partition) -> Option<i64> {
+/// Whether a leader has records that are not in the archive or the table yet.
+fn lags(replica: &Partition) -> bool {
     let config = replica.config();
     let driver = replica.driver();
     if !driver.is_leader() || !config.remote.is_enabled {
-        return None;
+        return false;
     }
     let start = driver.log_start_offset();
     let archive_end = driver.archive().map_or(start, |state| state.end());
     let table_end = driver.archive().map_or(start, |state| state.table_end());
     let end = driver.decided_offset();
-    let done = match config.table.is_enabled {
-        true => archive_end.min(table_end),
-        false => archive_end,
-    };
-    (done < end).then(|| end.get() - done.get())
+    archive_end < end || config.table.is_enabled && table_end < end
 }

@@ -63,6 +63,8 @@ class Application:
 class Member:
     def __init__(self, application, protocol, subscription=None):
         self.app, self.ending = application, threading.Event()
+        # The partitions of which nothing was read since they were assigned.
+        self.unread = set()
         settings = {"group.id": application.group, "group.protocol": protocol, "auto.offset.reset": "earliest"}
         self.consumer = Consumer({**of_librdkafka(), **settings})
         callbacks = {"on_assign": self.assigned, "on_revoke": self.revoked, "on_lost": self.lost}
@@ -78,7 +80,11 @@ class Member:
             message = self.consumer.poll(0.1)
             if message is not None and not message.error():
                 if message.offset() != positions[message.partition()]:
-                    self.app.faults.append(f"read {message.offset()} instead of {positions[message.partition()]}")
+                    # Only a member's first record depends on the offset that the broker has stored.
+                    where = "first" if message.partition() in self.unread else "later"
+                    expected = positions[message.partition()]
+                    self.app.faults.append(f"read {message.offset()} instead of {expected}, as a {where} record")
+                self.unread.discard(message.partition())
                 positions[message.partition()] = message.offset() + 1
         self.consumer.close()
 
@@ -90,6 +96,7 @@ class Member:
     def assigned(self, _consumer, partitions):
         self.app.changes += len(partitions)
         for one in partitions:
+            self.unread.add(one.partition)
             if self.app.owners.setdefault(one.partition, self) is not self:
                 self.app.faults.append(f"partition {one.partition} has two owners")
 

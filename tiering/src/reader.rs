@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_model::record_batch::BatchHeader;
 use klamm_model::{Offset, Timestamp};
 use klamm_storage::{GroupId, TimestampOffset};
 use parking_lot::Mutex;
@@ -275,6 +276,7 @@ impl ObjectRead<'_> {
         let mut at = self.index.position_of(request.from);
         let mut bytes = INTERVAL_BYTES + request.bytes_max as u64;
         let mut has_refetched = false;
+        let mut is_dense = self.index.has_all_records();
         loop {
             let range = at.position..(at.position + bytes).min(self.object.bytes);
             let window = self.cache.read(self.object, range.clone()).await;
@@ -282,6 +284,7 @@ impl ObjectRead<'_> {
             let is_short = (window.len() as u64) < range.end - range.start;
             let walked = Window {
                 index: self.index,
+                is_dense,
                 at,
                 bytes: &window,
             };
@@ -292,6 +295,10 @@ impl ObjectRead<'_> {
                 WalkResult::Incomplete(next, needed) if !is_short => {
                     at = next;
                     bytes = needed.max(bytes);
+                }
+                // The records below the base offset have hidden that a compaction has removed just as many.
+                WalkResult::Corrupt(_) if is_dense && self.begins_within_batch().await? => {
+                    is_dense = false;
                 }
                 // The batch is valid as far as it goes, but the object ends too early.
                 WalkResult::Earlier(next) | WalkResult::Incomplete(next, _) if has_refetched => {
@@ -306,6 +313,14 @@ impl ObjectRead<'_> {
                 }
             }
         }
+    }
+
+    /// Whether records were deleted from the first batch before it was archived. It is stored whole.
+    async fn begins_within_batch(&self) -> Result<bool, ArchiveReadError> {
+        let range = 0..self.object.bytes.min(BatchHeader::SIZE_BYTES as u64);
+        let bytes = self.cache.read(self.object, range).await;
+        let first = BatchHeader::peek(&bytes.map_err(from_store_error)?);
+        Ok(first.is_ok_and(|first| first.base_offset() < self.index.facts().base))
     }
 
     fn corrupt(&self, position: u64) -> ArchiveReadError {

@@ -153,12 +153,11 @@ impl SegmentIndex {
         self.positions.get(after).copied().unwrap_or(end)
     }
 
-    /// Whether the batch at this position must start at exactly this offset, given that the
-    /// previous one ends there. This is the case if no batch is missing.
-    pub(crate) fn is_known(&self, at: PositionEntry) -> bool {
+    /// Whether the object has as many records as offsets. Then no batch is missing, unless the first one also has
+    /// records below the object's base offset.
+    pub(crate) fn has_all_records(&self) -> bool {
         let offsets = self.facts.end.since(self.facts.base);
-        let is_dense = u64::try_from(offsets) == Ok(self.facts.records);
-        is_dense || self.position_of(at.offset) == at
+        u64::try_from(offsets) == Ok(self.facts.records)
     }
 
     /// The position from which to search for the first record with a timestamp of at least

@@ -21,6 +21,8 @@ pub(super) struct ReadRequest {
 #[derive(Debug)]
 pub(super) struct Window<'a> {
     pub(super) index: &'a SegmentIndex,
+    /// Whether each batch has to begin where the previous one ends.
+    pub(super) is_dense: bool,
     pub(super) at: PositionEntry,
     pub(super) bytes: &'a Bytes,
 }
@@ -121,7 +123,8 @@ impl Window<'_> {
         let next = self.index.next_entry(at.position);
         let next_offset = header.last_offset().plus(1);
         let end = at.position + header.size_bytes() as u64;
-        let follows = match self.index.is_known(at) {
+        let is_offset_known = self.is_dense || self.index.position_of(at.offset) == at;
+        let follows = match is_offset_known {
             _ if at.position == 0 && header.base_offset() < at.offset => {
                 header.last_offset() >= at.offset
             }

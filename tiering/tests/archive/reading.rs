@@ -1,11 +1,12 @@
 //! Tests that records are read back unchanged.
 
+use klamm_model::record_batch::Compression;
 use klamm_model::{Offset, ProducerId, Timestamp};
 use klamm_storage::AbortedTransaction;
 use klamm_tiering::ReadAheadLimits;
 
 use crate::readers::{CHUNK_BYTES, NO_READ_AHEAD, batches, bytes_of, read_all, reader};
-use crate::world::{GROUP, World, block_on};
+use crate::world::{GROUP, World, batch, block_on};
 
 #[test]
 fn archived_records_are_read_back_byte_for_byte() {
@@ -132,5 +133,22 @@ fn aborted_transactions_come_from_the_index() {
             .unwrap();
         assert_eq!(found.transactions, [transaction]);
         assert!(found.is_complete);
+    });
+}
+
+#[test]
+fn a_gap_is_no_damage_if_the_first_batch_has_as_many_deleted_records() {
+    block_on(async {
+        let world = World::new();
+        // Offsets 9 and 10 were deleted, and a compaction has removed 13 and 14.
+        let batches =
+            [(9, 4), (15, 4)].map(|(base, count)| batch(base, count, 1, Compression::None, 10));
+        let object = world.upload_from(Offset::new(11), &batches, 1, Vec::new());
+        let object = object.await;
+        let reader = reader(&world, 0, NO_READ_AHEAD);
+        for from in [13, 15] {
+            let read = reader.read(GROUP, &object, Offset::new(from), 1 << 20);
+            assert_eq!(read.await.unwrap().records, bytes_of(&batches[1..]));
+        }
     });
 }

@@ -57,7 +57,18 @@ impl World {
         epoch: i32,
         aborted: Vec<AbortedTransaction>,
     ) -> ArchivedObject {
-        let base = batches[0].base_offset();
+        self.upload_from(batches[0].base_offset(), batches, epoch, aborted)
+            .await
+    }
+
+    /// Like [`upload`](Self::upload), for an object that may begin within its first batch.
+    pub(crate) async fn upload_from(
+        &self,
+        base: Offset,
+        batches: &[RecordBatch],
+        epoch: i32,
+        aborted: Vec<AbortedTransaction>,
+    ) -> ArchivedObject {
         let end = batches[batches.len() - 1].next_offset();
         let mut log = BytesMut::new();
         let mut index = SegmentIndexBuilder::new(base, 1000, &[]);

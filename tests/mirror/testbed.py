@@ -68,14 +68,14 @@ class Testbed(contextlib.ExitStack):
     def kafka(self, version="4.4", size=1, **options):
         return Side(self._own(Kafka(self.path("kafka"), version, size, **options)))
 
-    def klamm(self, size=1, settings=None):
+    def klamm(self, size=1, settings=None, **options):
         common = {
             "klamm.http.listeners": "",
             "klamm.cluster.secret": secrets.token_hex(),
             "log.cleaner.backoff.ms": 200,
         }
         common |= {"offsets.topic.num.partitions": 3, "transaction.state.log.num.partitions": 3}
-        side = Side(self._own(Cluster(self.path("klamm"), size, common | (settings or {}))))
+        side = Side(self._own(Cluster(self.path("klamm"), size, common | (settings or {}), **options)))
         eventually("the cluster has formed", lambda: len(side.admin.list_topics(timeout=60).brokers) == size)
         return side
 

@@ -265,11 +265,14 @@ async fn search_or_erase(
         archive.store.clone(),
         first.topic_id(),
         &roots,
-        lake,
+        lake.clone(),
         Arc::new(row_selection),
     );
     let rows = tables::search(archive, rows, request).await?;
     let rows = abandoned::search(archiver, archive, led, rows).await?;
+    if let Some(lake) = lake.filter(|_| request.step == ErasureStep::Erase) {
+        tables::check_files_are_listed(archive, lake, led, &rows).await?;
+    }
     tables::finish_step(archive, rows, request, &mut matches, report).await?;
     if settings.prefix.contains("partitionKeyFromQuery") {
         let note = "folders of the table are named after fields of records, and keep their names";

@@ -29,6 +29,11 @@ pub(super) enum ErasureError {
     )]
     Behind(String),
     #[error(
+        "the Iceberg table does not list the earlier files of {0} yet: make sure that klamm.table.enable is true, see \
+         `klamm archive status`, and run the command again"
+    )]
+    FilesNotListed(String),
+    #[error(
         "the records of {0} before offset {1} are only on the disks, and would be lost before they expire: delete them with \
          `klamm topic delete-records`, or wait for the local retention"
     )]

@@ -1,13 +1,18 @@
 //! Takes a step of an erasure in the tables of a topic, and adds up what was found.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
 
 use klamm_admin_api::job::{Erasure, ErasureRequest, ErasureStep, FoundRecords};
-use klamm_lake::{FoundRows, LakeError, RowSearch};
+use klamm_lake::{FoundRows, Lake, LakeError, RowSearch};
 use klamm_model::{Offset, PartitionIndex};
+use klamm_tiering::layout;
 
+use super::error::ErasureError;
 use super::selection::FOREIGN_ROWS_PARTITION;
-use crate::state::OpenArchive;
+use crate::state::table_progress::table_end_offset;
+use crate::state::{ArchivedPartition, OpenArchive};
 
 /// The selected records and rows of one partition.
 #[derive(Default)]
@@ -37,6 +42,40 @@ pub(super) async fn search(
         Ok(search)
     });
     searching.await
+}
+
+/// Fails if selected rows are in files that the Iceberg table has yet to list, as after a switch from folders. An erasure
+/// takes a file outside the table for an old copy, and would delete it with all its other rows.
+pub(super) async fn check_files_are_listed(
+    archive: &OpenArchive,
+    lake: Arc<Lake>,
+    led: &[Rc<ArchivedPartition>],
+    search: &RowSearch,
+) -> Result<(), ErasureError> {
+    // The ends are read first, because the table has a plan before the group completes it.
+    let ends = Vec::from_iter(
+        led.iter()
+            .map(|partition| table_end_offset(&partition.driver())),
+    );
+    let version = archive
+        .run(async move { lake.rows.current().await })
+        .await?;
+    for (partition, table_end) in led.iter().zip(ends) {
+        let index = partition.id().partition;
+        let listed_end = version
+            .progress(index)
+            .map_or(Offset::ZERO, |listed| listed.end);
+        let has_unlisted_file = search.plan_files().any(|(key, name)| {
+            let is_awaited = listed_end < name.plan.end() && name.plan.end() <= table_end;
+            let would_be_deleted = search.found.contains_key(key) && !layout::is_lost(key);
+            name.partition == index && is_awaited && would_be_deleted
+        });
+        if has_unlisted_file {
+            tracing::debug!(partition = %partition.id(), "an erasure finds files that the table does not list yet");
+            return Err(ErasureError::FilesNotListed(partition.id().to_string()));
+        }
+    }
+    Ok(())
 }
 
 /// Erases the rows of a [`search`] if that is the step, and reports them. `matches` has the partitions that are searched.

@@ -7,6 +7,7 @@ use rustix::process::Signal;
 
 use super::encryption::SECRET;
 use super::moves::{ongoing, reassign, replicas};
+use super::zones::metric;
 use super::{Cluster, Follower, numbers};
 use crate::requests::batch;
 use crate::support::eventually;
@@ -153,13 +154,22 @@ fn a_new_replica_copies_a_large_log_within_the_rate_limit_while_records_are_prod
     let target = [before[0], before[1], new];
     let begun = Instant::now();
     assert_eq!(reassign(&mut client, "t", Some(&target)), 0);
-    eventually("the reassignment is complete", || {
-        client.produce("t", &batch(&[b"more"])).expect("it leads");
-        (ongoing(&mut client) == 0).then_some(())
-    });
+    let joined = cluster.slot_of_broker(new);
+    // The copy has a low priority, so on a busy machine only its progress can be expected.
+    let mut moved_bytes = 0;
+    while ongoing(&mut client) > 0 {
+        moved_bytes = eventually("the reassignment makes progress", || {
+            client.produce("t", &batch(&[b"more"])).expect("it leads");
+            let now = metric(&cluster, joined, "klamm_moved_bytes_total", &[]);
+            (now > moved_bytes || ongoing(&mut client) == 0).then_some(now)
+        });
+        assert!(
+            moved_bytes < (2 * VALUES * VALUE_BYTES) as u64,
+            "the log is copied again"
+        );
+    }
     let least = Duration::from_secs_f64(((VALUES - 6) * VALUE_BYTES) as f64 / RATE as f64);
     assert!(begun.elapsed() > least, "the copy exceeded the rate limit");
-    let joined = cluster.slot_of_broker(new);
     cluster.broker(joined).says(COPIED);
     cluster.assert_equal_on(&[leader, joined], "t", 0);
 }

@@ -33,7 +33,7 @@ fn start(settings: &[(&str, &str)]) -> Cluster {
 }
 
 /// The sum of a broker's series that have all these label values.
-fn metric(cluster: &Cluster, at: usize, name: &str, values: &[&str]) -> u64 {
+pub(super) fn metric(cluster: &Cluster, at: usize, name: &str, values: &[&str]) -> u64 {
     let metrics = ask(cluster.admin_port(at), "GET", "/metrics", "").expect("an answer");
     let lines = metrics.body.lines().filter(|line| {
         line.starts_with(name)

@@ -60,15 +60,18 @@ pub(super) async fn check_files_are_listed(
     let version = archive
         .run(async move { lake.rows.current().await })
         .await?;
+    let files_to_delete = search
+        .plan_files()
+        .filter(|(key, _)| search.found.contains_key(*key) && !layout::is_lost(key));
+    let files_to_delete = Vec::from_iter(files_to_delete.map(|(_, name)| name));
     for (partition, table_end) in led.iter().zip(ends) {
         let index = partition.id().partition;
         let listed_end = version
             .progress(index)
             .map_or(Offset::ZERO, |listed| listed.end);
-        let has_unlisted_file = search.plan_files().any(|(key, name)| {
+        let has_unlisted_file = files_to_delete.iter().any(|name| {
             let is_awaited = listed_end < name.plan.end() && name.plan.end() <= table_end;
-            let would_be_deleted = search.found.contains_key(key) && !layout::is_lost(key);
-            name.partition == index && is_awaited && would_be_deleted
+            name.partition == index && is_awaited
         });
         if has_unlisted_file {
             tracing::debug!(partition = %partition.id(), "an erasure finds files that the table does not list yet");

@@ -315,7 +315,8 @@ impl ObjectRead<'_> {
         }
     }
 
-    /// Whether records were deleted from the first batch before it was archived. It is stored whole.
+    /// Returns `true` if the first batch starts below the object's base offset. DeleteRecords can cause this, because
+    /// batches are archived whole.
     async fn begins_within_batch(&self) -> Result<bool, ArchiveReadError> {
         let range = 0..self.object.bytes.min(BatchHeader::SIZE_BYTES as u64);
         let bytes = self.cache.read(self.object, range).await;

@@ -153,8 +153,8 @@ impl SegmentIndex {
         self.positions.get(after).copied().unwrap_or(end)
     }
 
-    /// Whether the object has as many records as offsets. Then no batch is missing, unless the first one also has
-    /// records below the object's base offset.
+    /// Returns `true` if the record count equals the size of the offset range. This rules out gaps, unless the first
+    /// batch starts below the object's base offset.
     pub(crate) fn has_all_records(&self) -> bool {
         let offsets = self.facts.end.since(self.facts.base);
         u64::try_from(offsets) == Ok(self.facts.records)

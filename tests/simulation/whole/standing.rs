@@ -79,7 +79,7 @@ impl World {
         })
     }
 
-    /// Whether a replica has left its group. It gets no more records, but stays open until the reassignment ends.
+    /// A removed replica gets no more records, but stays open until its reassignment ends.
     fn is_dismissed(&self, replica: &Partition) -> bool {
         let id = replica.driver().replica_id();
         self.replicas().any(|(_, other)| {

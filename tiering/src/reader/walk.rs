@@ -21,7 +21,7 @@ pub(super) struct ReadRequest {
 #[derive(Debug)]
 pub(super) struct Window<'a> {
     pub(super) index: &'a SegmentIndex,
-    /// Whether each batch has to begin where the previous one ends.
+    /// If set, a gap between the offsets of two batches counts as corruption.
     pub(super) is_dense: bool,
     pub(super) at: PositionEntry,
     pub(super) bytes: &'a Bytes,

@@ -105,7 +105,7 @@ async fn verify_partitions(
         let table = tables.remove(&partition.id().partition);
         let epoch = partition.driver().leader_epoch();
         let result = verify_partition(archive, reader, &partition, table).await?;
-        // What a successor has deleted or added looks like damage.
+        // A former leader would mistake the new leader's changes to the archive for damage.
         if !result.damages.is_empty()
             && !confirm_leadership(&archiver.shard, &partition, epoch).await
         {

@@ -4,7 +4,8 @@
 //!
 //! The files are found by listing the topic's folders, because old snapshots, failed commits and recoveries leave
 //! copies that the current table does not have. A live file of an Iceberg table is replaced by a commit and then
-//! deleted. Files of tables in folders, and those under `lost/`, are rewritten under their own keys.
+//! deleted. Files whose rows may exist nowhere else are rewritten under their own keys: those of tables in folders, also if a
+//! switch to Iceberg has not listed them yet, and those under `lost/`.
 //!
 //! [`RowSearch::erase`] has the steps. `searching` and `file_search` find the rows, `purging` deletes the old data
 //! files, and `metadata` deletes the manifests that describe them.
@@ -20,11 +21,13 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use klamm_model::{PartitionIndex, TopicId};
+use klamm_table::TableFileName;
 use klamm_tiering::{ObjectKey, ObjectStore, layout};
 use roaring::RoaringTreemap;
 
 use self::file_search::FileSearch;
 use crate::error::LakeError;
+use crate::folder::Side;
 use crate::lake::Lake;
 use crate::rewrite::RecordId;
 use crate::table::{Replacement, Table, run_blocking};
@@ -142,7 +145,8 @@ impl RowSearch {
     /// The store or the catalogue fails, or a file cannot be rewritten. Some rows may be gone.
     pub async fn erase(&mut self) -> Result<(), LakeError> {
         let Some(lake) = self.lake.clone() else {
-            return self.replace_in_place(|_| true).await;
+            let files = Vec::from_iter(self.found.keys().cloned());
+            return self.replace_in_place(files).await;
         };
         // 1. Keep merges, redrives and rebuilds away. They would copy the rows to new files, and make the commits
         //    below fail.
@@ -161,14 +165,33 @@ impl RowSearch {
         //    a writer that has read them fails, because the files that it wants to replace have left the table.
         self.replace_all_live_files(&lake).await?;
 
-        // 5. List the folders again, for copies that were made since the first search. Files under `lost/` are
-        //    rewritten instead of deleted, because their other rows may exist nowhere else.
+        // 5. List the folders again, for copies that were made since the first search. Files whose other rows may exist
+        //    nowhere else are rewritten instead of deleted.
         self.search().await?;
-        self.replace_in_place(layout::is_lost).await?;
+        let version = lake.rows.current().await?;
+        let mut only_copies = Vec::from_iter(self.found.keys().cloned());
+        only_copies.retain(|key| layout::is_lost(key) || self.awaits_listing(&lake, &version, key));
+        self.replace_in_place(only_copies).await?;
 
         // 6. Delete the old files. This comes last, because a table cannot be read if one of its files is missing.
         self.purge(&lake, self.found.keys().cloned().collect())
             .await
+    }
+
+    /// Whether a file is from the table's time in folders, and the Iceberg table has not got that far. A topic can be deleted
+    /// in this state.
+    fn awaits_listing(&self, lake: &Lake, version: &Version, key: &ObjectKey) -> bool {
+        let is_in_lake = Side::ALL.into_iter().any(|side| {
+            key.as_str()
+                .starts_with(&lake.table(side).files.folder.root)
+        });
+        if is_in_lake || self.replaced.contains(key) || self.abandoned.contains(key) {
+            return false;
+        }
+        TableFileName::of(key, self.topic_id).is_some_and(|name| {
+            let listed = version.progress(name.partition);
+            listed.is_none_or(|listed| listed.end < name.plan.end())
+        })
     }
 
     /// Replaces live files until a round finds no selected row in either table.
@@ -208,11 +231,8 @@ impl RowSearch {
     }
 
     /// Replaces found files under their own keys. No Iceberg table may list them.
-    async fn replace_in_place(
-        &mut self,
-        is_wanted: fn(&ObjectKey) -> bool,
-    ) -> Result<(), LakeError> {
-        for key in Vec::from_iter(self.found.keys().filter(|key| is_wanted(key)).cloned()) {
+    async fn replace_in_place(&mut self, files: Vec<ObjectKey>) -> Result<(), LakeError> {
+        for key in files {
             // Read the object's ETag first: if a redrive changes the file after that, replacing it fails.
             let tag = self.store.head(&key).await?.tag;
             let (mut input, rows) = self.file_search().await?.read(&key).await?;

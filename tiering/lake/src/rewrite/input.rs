@@ -54,6 +54,10 @@ impl Input {
         })
     }
 
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.content.len() as u64
+    }
+
     /// Notes the partition in which a table lists the file.
     pub(crate) fn set_partition(&mut self, partition: &[PartitionValue]) {
         let lacking = partition.iter().filter(|field| {

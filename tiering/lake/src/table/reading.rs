@@ -22,14 +22,21 @@ impl Table {
     /// The records that are rows in a file, in its order.
     ///
     /// # Errors
-    /// The file is missing or damaged.
+    /// The file is missing or damaged, or has another size than the table says.
     pub async fn records(
         &self,
         version: &Version,
         deletes: &Deletes,
         file: &LiveFile,
     ) -> Result<Vec<RecordId>, LakeError> {
-        let read = self.with_input(version, deletes, file, |input| {
+        let listed_bytes = file.file().bytes;
+        let read = self.with_input(version, deletes, file, move |input| {
+            // Klamm could read the file, but engines look for its footer at the listed size.
+            if input.size_bytes() != listed_bytes {
+                return Err(LakeError::damaged(&input.key)(
+                    "it has changed since the table listed it",
+                ));
+            }
             let mut records = Vec::new();
             input.scan(|row| {
                 records.extend(row.record.filter(|_| !input.dropped.contains(row.position)))

@@ -5,7 +5,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use klamm_lake::{KeyLocations, Lake, LakeError, RecordId, RowFilter, RowSearch, TableMaintenance};
+use klamm_lake::{
+    Deletes, KeyLocations, Lake, LakeError, Progress, RecordId, RowFilter, RowSearch,
+    TableMaintenance,
+};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_table::{PlanNote, is_whole};
 use klamm_tiering::{ObjectKey, ObjectName, ObjectStore};
@@ -194,6 +197,44 @@ async fn files_in_folders_keep_their_names_and_their_plans() {
             PlanNote::of_file(&file.content)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn files_that_a_switch_to_iceberg_has_not_listed_keep_their_other_rows() {
+    let world = World::new(0);
+    let lake = world.broker();
+    let partition = PartitionIndex(0);
+    let write_to_folders = async |base: i64, number| {
+        let offsets = Offset::new(base)..Offset::new(base + 10);
+        let plan = ObjectName::new(offsets.start, offsets.end, LeaderEpoch(0), number).unwrap();
+        let files = world.build(partition, plan, false);
+        world.put(&files).await;
+        (plan, Vec::from_iter(files.into_iter().map(|file| file.key)))
+    };
+    let (listed, listed_keys) = write_to_folders(0, 1).await;
+    let (unlisted, unlisted_keys) = write_to_folders(10, 2).await;
+    let imported = lake.import(partition, None, listed, listed_keys).await;
+    assert_eq!(imported, Ok(true));
+
+    erase(&world, &lake, Offsets(vec![3, 13, 19])).await;
+    let from = Some(Progress::after(listed));
+    let imported = lake.import(partition, from, unlisted, unlisted_keys).await;
+    assert_eq!(imported, Ok(true));
+    let others = (0..20).filter(|offset| ![3, 13, 19].contains(offset));
+    check_all(&lake, 0, others).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listed_file_that_was_rewritten_under_its_own_key_counts_as_damaged() {
+    let world = World::new(0);
+    let lake = world.broker();
+    world.fill(&lake, 0, 1).await;
+    search(&world, None, Keys).await.erase().await.unwrap();
+    let version = lake.rows.current().await.unwrap();
+    let files = lake.rows.select(&version, |_| true).await.unwrap();
+    let deletes = Deletes::default();
+    let read = lake.rows.records(&version, &deletes, &files[0]).await;
+    assert!(matches!(read, Err(LakeError::Damaged { .. })), "{read:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -44,8 +44,8 @@ pub(super) async fn search(
     searching.await
 }
 
-/// Fails if selected rows are in files that the Iceberg table has yet to list, as after a switch from folders. An erasure
-/// takes a file outside the table for an old copy, and would delete it with all its other rows.
+/// Fails if selected rows are in files that the Iceberg table has yet to list, as after a switch from folders. The erasure
+/// would rewrite them under their own keys, while the table may be storing their sizes.
 pub(super) async fn check_files_are_listed(
     archive: &OpenArchive,
     lake: Arc<Lake>,
@@ -60,16 +60,16 @@ pub(super) async fn check_files_are_listed(
     let version = archive
         .run(async move { lake.rows.current().await })
         .await?;
-    let files_to_delete = search
+    let affected_files = search
         .plan_files()
         .filter(|(key, _)| search.found.contains_key(*key) && !layout::is_lost(key));
-    let files_to_delete = Vec::from_iter(files_to_delete.map(|(_, name)| name));
+    let affected_files = Vec::from_iter(affected_files.map(|(_, name)| name));
     for (partition, table_end) in led.iter().zip(ends) {
         let index = partition.id().partition;
         let listed_end = version
             .progress(index)
             .map_or(Offset::ZERO, |listed| listed.end);
-        let has_unlisted_file = files_to_delete.iter().any(|name| {
+        let has_unlisted_file = affected_files.iter().any(|name| {
             let is_awaited = listed_end < name.plan.end() && name.plan.end() <= table_end;
             name.partition == index && is_awaited
         });

@@ -20,6 +20,7 @@ mod error;
 mod files;
 mod first_file;
 pub mod iceberg;
+pub(crate) mod in_place;
 pub(crate) mod maintenance;
 mod occupied;
 pub mod orphans;

@@ -50,7 +50,7 @@ use crate::clients::blocking_schemas::RegistrySchemas;
 use crate::state::archiver::{led_partitions, report_on_led};
 use crate::state::job::{self, JobStartError};
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
-use crate::table::places;
+use crate::table::{in_place, places};
 
 /// How long a follower may take to delete what its leader has deleted.
 const FOLLOWER_WAIT_MAX: Duration = Duration::from_secs(15);
@@ -270,10 +270,15 @@ async fn search_or_erase(
     );
     let rows = tables::search(archive, rows, request).await?;
     let rows = abandoned::search(archiver, archive, led, rows).await?;
-    if let Some(lake) = lake.filter(|_| request.step == ErasureStep::Erase) {
+    let erases = request.step == ErasureStep::Erase;
+    if let Some(lake) = lake.filter(|_| erases) {
         tables::check_files_are_listed(archive, lake, led, &rows).await?;
     }
-    tables::finish_step(archive, rows, request, &mut matches, report).await?;
+    let finishing = tables::finish_step(archive, rows, request, &mut matches, report);
+    match erases && !settings.is_iceberg {
+        true => in_place::change_files(led, finishing).await??,
+        false => finishing.await?,
+    }
     if settings.prefix.contains("partitionKeyFromQuery") {
         let note = "folders of the table are named after fields of records, and keep their names";
         report.notes.push(note.to_owned());

@@ -10,7 +10,7 @@ use klamm_model::archive::TablePart;
 use klamm_model::{Instant, LeaderEpoch, Offset, Timestamp, TopicId};
 use klamm_table::TableCounts;
 use klamm_tiering::{ObjectKey, ObjectTag};
-use tokio::sync::Semaphore;
+use tokio::sync::{RwLock, Semaphore};
 
 use crate::clients::http_client::CatalogConnector;
 
@@ -107,6 +107,8 @@ impl Lakes {
 pub struct LakeState {
     /// `None` while the table may have changed in a way that the group does not know.
     pub(crate) position: RefCell<Option<Position>>,
+    /// Shared by those who change the partition's files in folders. A switch to Iceberg holds it alone to list them.
+    pub(crate) files_in_folders: RwLock<()>,
     /// The rounds up to this time have timers.
     pub(crate) scheduled_until: Cell<Option<Timestamp>>,
     /// The setting for keys and the type of their column, when this leader last read the table.

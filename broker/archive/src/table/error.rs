@@ -54,6 +54,12 @@ pub enum TableError {
     /// `klamm.table.catalog` names a catalogue that this broker does not have.
     #[error("klamm.table.catalog needs klamm.catalog.rest.uri on all brokers")]
     NoCatalog,
+    /// A command has begun on a table in folders, which is an Iceberg table now.
+    #[error("the table has switched to Iceberg meanwhile: run the command again")]
+    Switched,
+    /// A command that changes files was stopped, because another broker may lead their partition.
+    #[error("a partition has got another leader meanwhile: run the command again")]
+    NotLeader,
     /// The table cannot be defined in Glue.
     #[error(transparent)]
     Definition(#[from] NoDefinition),

@@ -21,7 +21,7 @@ use super::error::TableError;
 use super::plans::{FILE_BYTES_MAX, PlanFiles, Plans, plans_of};
 use super::schemas;
 use super::settings::table_config;
-use super::{columns, counts, files, places};
+use super::{columns, counts, files, in_place, places};
 use crate::state::archiver::{led_partitions, report_on_led};
 use crate::state::job::{self, JobStartError};
 use crate::state::table_progress::{has_table, table_end_offset};
@@ -56,7 +56,10 @@ async fn redrive_topic(archiver: Rc<Archiver>, topic: String) -> Result<Value, T
         let end = table_end_offset(&partition.driver());
         let result = match is_iceberg {
             true => lake::redrive_all(&archiver, &archive, &partition).await?,
-            false => redrive_in_folders(&archiver, &archive, &partition, plans, end).await?,
+            false => {
+                let redriving = redrive_in_folders(&archiver, &archive, &partition, plans, end);
+                in_place::change_files(std::slice::from_ref(&partition), redriving).await??
+            }
         };
         let add = |counts: &mut TableCounts| {
             counts.add_redrive(

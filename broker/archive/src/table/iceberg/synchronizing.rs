@@ -163,6 +163,11 @@ impl Synchronization<'_> {
         if from >= end || self.state.table_plan_number() == 0 {
             return Ok(ImportOutcome::Position(listed));
         }
+        let files = &self.partition.local().lake.files_in_folders;
+        if files.try_write().is_err() {
+            tracing::debug!(partition = %self.partition.id(), "a switch to Iceberg waits for a change of its files");
+        }
+        let _files = files.write().await;
         let _permit = self.archiver.lakes.import_permits.acquire().await;
         let index = self.partition.id().partition;
         let mut plans = plans_of(self.archive, Some(self.partition))

@@ -18,6 +18,7 @@ mod election;
 mod envelope;
 mod event;
 pub mod frame;
+mod inbox;
 mod log_progress;
 mod log_starts;
 mod members;

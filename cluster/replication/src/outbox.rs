@@ -2,7 +2,7 @@
 //!
 //! | message | waits for |
 //! |---|---|
-//! | vote request | vote, and the fsync of the whole log, because a candidate must not lose its last entries |
+//! | vote request | the fsync of the whole log, because a candidate must not lose its last entries |
 //! | `Written` | journal, and the write of the log up to `through` |
 //! | `Accepted` | journal, and the fsync of the log up to `through` |
 //! | `Append` | journal, and the effects that append its entries: a batch waits for earlier entries in the journal |
@@ -10,6 +10,9 @@
 //!
 //! *Vote* is the term and vote in the journal. Entries in the journal can wait much longer, until a
 //! full disk has room again.
+//!
+//! A vote request promises nothing about the candidate's own vote, which counts only once it is durable
+//! ([`inbox`](crate::inbox)). Only a leader's chosen successor waits for that, so that a hanging disk there deposes nobody.
 //!
 //! Only the furthest acknowledgement matters. So there is only one, which advances as log and
 //! journal do.
@@ -81,7 +84,12 @@ impl Outbox {
             return self.acknowledge(envelope, through, commit, journal);
         }
         let (queue, durable_through, journal) = match envelope.message {
-            PeerMessage::VoteRequest { .. } => (&mut self.vote_requests, last, persistence.vote()),
+            PeerMessage::VoteRequest { transfer: true, .. } => {
+                (&mut self.vote_requests, last, persistence.vote())
+            }
+            PeerMessage::VoteRequest { .. } => {
+                (&mut self.vote_requests, last, JournalTicket::default())
+            }
             PeerMessage::Append { .. } => (&mut self.appends, LogIndex::ZERO, journal),
             _ => (&mut self.others, LogIndex::ZERO, persistence.vote()),
         };

@@ -1,14 +1,15 @@
 //! Lets an election take as long as slow disks need.
 //!
-//! A candidate asks for votes after its own fsync, and each voter answers after another. If these take longer than
+//! A candidate and each voter have to fsync their votes. If that takes longer than
 //! the election timeout, each election is ended by the next one. So a replica without a leader does not stand:
 //!
 //! 1. while its own term or vote waits for the disk;
 //! 2. for twice that time afterwards, because the other disks may be just as slow; after its second vote for four times
 //!    as long, and so on;
-//! 3. for a time that doubles with each of its elections that remain unanswered, because they may be slower.
+//! 3. for seven seconds if its election remains unanswered, because they may be much slower. This time doubles with each
+//!    such election. Standing again would discard the votes that are on their way, and get no quicker answers.
 //!
-//! With quick disks, the first election is not delayed at all, and a candidate that is refused stands again at once.
+//! With quick disks, a replica that has voted is not delayed at all, and a candidate that is refused stands again at once.
 
 use klamm_model::Term;
 
@@ -16,6 +17,8 @@ use crate::election::ELECTION_TICKS;
 
 /// The limit for the second rule, 12 s. A disk that has hung for minutes says nothing about the others.
 const DISK_TICKS_MAX: usize = 12 * ELECTION_TICKS;
+/// The first wait by the third rule, 7 s.
+const DOUBLINGS_MIN: u32 = 3;
 /// The limit for the third rule, 63 s.
 const DOUBLINGS_MAX: u32 = 6;
 
@@ -46,11 +49,11 @@ impl Patience {
         self.ticks_left = self.disk_ticks;
     }
 
-    /// Called while the replica is a candidate whose vote requests have left. A majority has just granted its
+    /// Called while the replica is a candidate whose own vote is durable. A majority has just granted its
     /// pre-votes, so an outage alone does not make the waits grow.
     pub(crate) fn stands_in(&mut self, term: Term) {
         if std::mem::replace(&mut self.stood_in, term) != term {
-            let factor = 1 << self.candidacies.min(DOUBLINGS_MAX);
+            let factor = 1 << (DOUBLINGS_MIN + self.candidacies).min(DOUBLINGS_MAX);
             self.ticks_left += (factor - 1) * ELECTION_TICKS;
             self.candidacies += 1;
         }

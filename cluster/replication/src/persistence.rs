@@ -67,6 +67,11 @@ impl Persistence {
         self.vote
     }
 
+    /// Whether the current term and vote are durable.
+    pub(crate) fn is_vote_durable(&self) -> bool {
+        self.has_journaled(self.vote)
+    }
+
     /// Announces the next entry of the log.
     pub(crate) fn expect(&mut self, kind: Kind, index: LogIndex) {
         self.durable.expect(kind, index);

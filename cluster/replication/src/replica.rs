@@ -18,6 +18,7 @@ use crate::configurations::Configurations;
 use crate::consensus::{Consensus, Setup, StepOutput};
 use crate::early_election::{CandidateOrder, EarlyElection};
 use crate::election::TICK;
+use crate::inbox::Inbox;
 use crate::log_progress::{Kind, LogProgress};
 use crate::log_starts::LogStarts;
 use crate::outbox::Outbox;
@@ -58,7 +59,8 @@ use peers::Peers;
 /// - `commit` ≤ `visible` ≤ the last written entry.
 /// - raft-rs learns that an entry is persisted only after [`Event::Synced`] or
 ///   [`Event::JournalSynced`]. So Raft's proof holds for `commit`, whatever happens to `visible`.
-/// - A message is sent only when everything that it promises, such as a vote, is durable.
+/// - A message is sent only when everything that it promises, such as a vote, is durable. A candidate wins only when its
+///   vote for itself is.
 /// - The first entry of a term is its no-op; it is fsynced before a batch of the term is appended.
 /// - A replica that may have lost written entries in a power failure does not vote until it has
 ///   them again. So a visible entry is lost only if a majority loses it.
@@ -82,6 +84,7 @@ pub struct Replica {
     positions: Positions,
     write_queue: WriteQueue,
     persistence: Persistence,
+    inbox: Inbox,
     outbox: Outbox,
     leadership: Leadership,
     visible_when: VisibleWhen,
@@ -184,6 +187,7 @@ impl Replica {
             positions: Positions::new(last),
             write_queue: WriteQueue::new(last.index),
             persistence: Persistence::new(last.index),
+            inbox: Inbox::default(),
             outbox: Outbox::default(),
             leadership: Leadership::None,
             visible_when: settings.visible_when,
@@ -221,7 +225,7 @@ impl Replica {
             Event::Propose { batches, sync } => self.propose(batches, sync, effects),
             Event::Written { through } => self.note_written(through),
             Event::Synced { through } => self.note_synced(through),
-            Event::JournalSynced(ticket) => self.journal_synced(ticket, effects),
+            Event::JournalSynced(ticket) => self.journal_synced(now, ticket, effects),
             Event::Tick => self.tick(now, effects),
             Event::Received(envelope, entries) => self.receive(now, envelope, entries, effects),
             Event::SentThrough { to, through } => self.consensus.sent_through(to, through),
@@ -361,8 +365,11 @@ impl Replica {
         }
     }
 
-    fn journal_synced(&mut self, ticket: JournalTicket, effects: &mut Vec<Effect>) {
+    fn journal_synced(&mut self, now: Instant, ticket: JournalTicket, effects: &mut Vec<Effect>) {
         self.persistence.journal_synced(ticket);
+        for envelope in self.inbox.take() {
+            self.receive(now, envelope, Vec::new(), effects);
+        }
         let Some(through) = self.write_queue.journal_synced(ticket) else {
             return;
         };
@@ -402,7 +409,7 @@ impl Replica {
             return false;
         }
         let term = self.consensus.term();
-        if !self.persistence.has_journaled(self.persistence.vote()) {
+        if !self.persistence.is_vote_durable() {
             self.patience.wait_for_disk(term);
             return true;
         }

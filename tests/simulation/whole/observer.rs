@@ -29,6 +29,7 @@ struct SeenReplica {
     /// A partition that leaves the broker and returns is another replica.
     partition: Weak<Partition>,
     leads: Option<LeaderEpoch>,
+    epoch: LeaderEpoch,
     start: Offset,
     shown: Offset,
     end: Offset,
@@ -79,6 +80,7 @@ impl Observer {
         let new = || SeenReplica {
             partition: Rc::downgrade(partition),
             leads: None,
+            epoch: partition.driver().leader_epoch(),
             start: Offset::ZERO,
             shown: Offset::ZERO,
             end: Offset::ZERO,
@@ -143,7 +145,11 @@ impl Observer {
             world.oracle.borrow_mut().corrections += 1;
             world.target_truncated_log(place, group);
         }
-        let leads = driver.is_leader().then(|| driver.leader_epoch());
+        let epoch = driver.leader_epoch();
+        if std::mem::replace(&mut seen.epoch, epoch) != epoch {
+            world.note(format!("{}: {id} is in epoch {}", place + 1, epoch.0));
+        }
+        let leads = driver.is_leader().then_some(epoch);
         match (std::mem::replace(&mut seen.leads, leads), leads) {
             (before, Some(epoch)) if before != leads => {
                 world.note(format!("{}: leads {id} in epoch {}", place + 1, epoch.0));

@@ -6,6 +6,7 @@ use klamm_model::{Instant, LogIndex};
 use super::Replica;
 use crate::consensus::StepOutput;
 use crate::envelope::{EntryId, Envelope, PeerMessage};
+use crate::inbox::Inbox;
 use crate::{Effect, Members, Position};
 
 impl Replica {
@@ -18,6 +19,9 @@ impl Replica {
     ) {
         if !entries_match(&envelope, &entries) {
             return;
+        }
+        if Inbox::needs_durable_vote(&envelope.message) && !self.persistence.is_vote_durable() {
+            return self.inbox.hold(envelope);
         }
         self.learn_commit(&envelope.message);
         if !self.may_receive(&envelope) {

@@ -7,6 +7,8 @@ use klamm_replication::{
     Effect, Envelope, Event, JournalTicket, Members, PeerMessage, Replica, ReplicaId,
     ReplicaSettings, RestoredState, VisibleWhen,
 };
+use rand_chacha::ChaCha8Rng;
+use rand_core::{RngCore, SeedableRng};
 
 struct Group {
     replicas: Vec<Replica>,
@@ -124,18 +126,21 @@ fn a_majority_elects_one_leader() {
 }
 
 #[test]
-fn no_message_with_a_new_term_is_sent_before_the_journal_is_synced() {
+fn a_candidate_wins_only_once_its_own_vote_is_durable() {
     let mut group = Group::new(3);
-    for _ in 0..200 {
-        group.tick();
-        (0..6).for_each(|_| group.deliver());
+    // Only the time of the first replica passes, and only the journals of the others are synced.
+    for _ in 0..60 {
+        group.now = group.now + Duration::from_millis(50);
+        group.handle(0, Event::Tick);
+        for _ in 0..6 {
+            group.deliver();
+            (1..3).for_each(|nth| group.sync_journal(nth));
+        }
     }
-    // Pre-votes do not change the term, so they were sent. The only real candidate never sent its
-    // vote request.
-    assert!(group.terms().iter().all(|&term| term <= 1));
-    assert_eq!(group.leading(), 0);
-    let risen = group.terms().iter().filter(|&&term| term == 1).count();
-    assert!(risen >= 1, "one replica stood for election");
+    assert_eq!(group.terms(), [1, 1, 1], "the others have voted");
+    assert!(!group.replicas.iter().any(Replica::knows_leader));
+    group.exchange();
+    assert!(group.replicas[0].is_leading());
 }
 
 #[test]
@@ -170,23 +175,31 @@ fn two_candidates_that_refuse_each_other_stand_again_soon() {
     assert!(ticks[95] < 20, "{ticks:?}");
 }
 
-/// The time until a group of three has a leader, if its fsyncs take these times. A replica without a time is down. Panics
-/// if that leader is replaced afterwards.
+/// The time until a group of three has a leader, if its fsyncs take about these times. A replica without a time is down.
+/// Panics if that leader is replaced afterwards.
 fn election_time(seed: u64, fsync_ms: &[u64]) -> Duration {
+    /// Other partitions share the journal, so an fsync is always running. It covers what was written before its start.
+    struct Fsync {
+        end: Instant,
+        ticket: Option<JournalTicket>,
+    }
+
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
     let mut group = Group::seeded(3, seed);
     group.replicas.truncate(fsync_ms.len());
-    let mut running: Vec<Option<(Instant, JournalTicket)>> = vec![None; fsync_ms.len()];
+    let mut running = Vec::from_iter(fsync_ms.iter().map(|_| None::<Fsync>));
     let mut elected = None;
     for _ in 0..2_400 {
         group.tick();
-        for nth in 0..fsync_ms.len() {
-            if let Some((_, ticket)) = running[nth].take_if(|(end, _)| *end <= group.now) {
+        for (nth, usual_ms) in fsync_ms.iter().enumerate() {
+            let ended = running[nth].take_if(|fsync| fsync.end <= group.now);
+            if let Some(ticket) = ended.and_then(|fsync| fsync.ticket) {
                 group.handle(nth, Event::JournalSynced(ticket));
             }
-            if running[nth].is_none() {
-                let end = group.now + Duration::from_millis(fsync_ms[nth]);
-                running[nth] = group.unsynced[nth].take().map(|ticket| (end, ticket));
-            }
+            running[nth].get_or_insert_with(|| Fsync {
+                end: group.now + Duration::from_millis(usual_ms / 2 + random.next_u64() % usual_ms),
+                ticket: group.unsynced[nth].take(),
+            });
         }
         (0..4).for_each(|_| group.deliver());
         assert!(
@@ -211,13 +224,15 @@ fn an_election_gets_slower_with_the_disks_but_ends() {
             );
         }
     };
-    check(&[1, 1], 6);
-    check(&[2_000, 2_000], 20);
-    check(&[1, 2_000], 20);
-    check(&[5_000, 5_000], 45);
-    check(&[1, 8_000], 90);
-    // If two replicas stand, the vote of the third decides.
     check(&[1, 1, 1], 6);
-    check(&[2_000, 2_000, 2_000], 20);
+    check(&[1, 2_000, 2_000], 12);
+    check(&[2_000, 2_000, 2_000], 12);
+    check(&[5_000, 5_000, 5_000], 30);
     check(&[2_500, 2_500, 7_500], 30);
+    // If both stand in the same tick, they refuse each other's votes, and try again.
+    check(&[1, 1], 6);
+    check(&[2_000, 2_000], 35);
+    check(&[1, 2_000], 20);
+    check(&[5_000, 5_000], 65);
+    check(&[1, 8_000], 90);
 }

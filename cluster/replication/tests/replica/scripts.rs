@@ -27,7 +27,7 @@ scripts! {
     "lone_voter.txt": a_lone_voter_elects_itself_and_commits_what_is_fsynced,
     "restart.txt": a_restarted_replica_continues_in_the_next_term,
     "strict.txt": when_strict_nothing_is_visible_before_its_fsync,
-    "three_voters.txt": a_vote_is_requested_only_when_the_term_is_durable,
+    "three_voters.txt": pre_votes_without_an_answer_leave_the_term_unchanged,
     "follower.txt": a_follower_writes_in_order_and_acknowledges_twice,
     "conflict.txt": entries_that_conflict_with_the_leaders_are_replaced,
     "leader.txt": a_leader_shows_what_a_majority_has_written,

@@ -173,7 +173,9 @@ impl World<'_> {
             assert_eq!(replica.members(), members, "one configuration");
             assert!(!replica.is_recovering(), "no replica is barred forever");
             let is_alone = members.all().count() == 1;
-            assert!(is_alone || replica.is_asleep(), "{} is awake", id.get());
+            // A learner that was woken alone asks nobody for votes, so it stays awake until its leader's sleep ends.
+            let may_be_awake = is_alone || members.learners.contains(&id);
+            assert!(may_be_awake || replica.is_asleep(), "{} is awake", id.get());
             assert_eq!(node.disk.entries().len() as u64, last.index.0);
         }
     }

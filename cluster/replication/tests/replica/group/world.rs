@@ -125,6 +125,9 @@ impl<'a> World<'a> {
         let mut effects = Vec::new();
         let slept = replica.is_asleep();
         replica.handle(self.now, event, &mut effects);
+        if slept && !replica.is_asleep() {
+            self.trace.note(format!("{}: wakes", node + 1));
+        }
         if !slept && replica.is_asleep() {
             self.counts.sleeps += 1;
             self.trace.note(format!("{}: sleeps", node + 1));
@@ -383,6 +386,8 @@ impl<'a> World<'a> {
 
     fn greet(&mut self, at: usize, peer: usize) {
         let peer = self.id_as_known_by(peer, at);
+        self.trace
+            .note(format!("{}: greets {}", at + 1, peer.get()));
         self.handle(at, Event::PeerRestarted(peer));
     }
 

@@ -451,7 +451,7 @@ impl Shard {
     pub async fn drop_segments(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
-        ticket: DeleteTicket,
+        mut ticket: DeleteTicket,
     ) -> Result<(), AppendError> {
         let deleted = ticket.segment_count() as u64;
         self.counters().segments_deleted.add(deleted);

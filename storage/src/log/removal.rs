@@ -7,12 +7,12 @@ use bytes::Bytes;
 use klamm_model::raft::MetaEntry;
 use klamm_model::{LogIndex, Offset, Term, Timestamp};
 
-use super::{AppendError, Log, LogLocation, ReadError, SyncedEnd, is_noop};
+use super::{AppendError, Log, LogLocation, ReadError, SyncedEnd, is_noop, snapshots};
 use crate::EpochEntry;
 use crate::disk::DiskError;
 use crate::journal::{Anchor, CompactedPart};
+use crate::segment::Segment;
 use crate::segment::residency::WaitPolicy;
-use crate::segment::{Segment, file_name};
 
 impl Log {
     /// Removes every entry from `index` on, with and without records, after a Raft conflict.
@@ -240,6 +240,7 @@ impl Log {
         }
         Ok(DeleteTicket {
             place: self.place.clone(),
+            unsynced_snapshot: (count > 0 && !self.producers.is_empty()).then_some(first),
             segments,
             snapshots,
         })
@@ -331,6 +332,9 @@ pub struct DeleteTicket {
     place: LogLocation,
     segments: Vec<Segment>,
     snapshots: Vec<Offset>,
+    /// The snapshot at the new beginning of the log, until this ticket has synced it. Only it knows the producers of the
+    /// deleted records. Its segment may have begun a moment ago, and a log without new records is not synced.
+    unsynced_snapshot: Option<Offset>,
 }
 
 impl DeleteTicket {
@@ -339,14 +343,21 @@ impl DeleteTicket {
         self.segments.len()
     }
 
-    /// Syncs the journal, so that the new start of the log is durable. Only needed if the files are
-    /// to stay for a while; [`run`](Self::run) does it too.
-    pub fn make_durable(&self) -> Result<(), AppendError> {
+    /// Makes the new start of the log durable. Only needed if the files are to stay for a while; [`run`](Self::run) does
+    /// it too.
+    pub fn make_durable(&mut self) -> Result<(), AppendError> {
+        if let Some(offset) = self.unsynced_snapshot.take() {
+            match snapshots::sync(&self.place, offset) {
+                // The deletion may be what ends the shortage.
+                Err(error) if error.is_refusal() => {}
+                synced => synced.map_err(AppendError::of)?,
+            }
+        }
         Ok(self.place.journal.sync()?)
     }
 
-    /// Syncs the journal, so that the new start of the log is durable, then deletes the files.
-    pub fn run(self) -> Result<(), AppendError> {
+    /// Makes the new start of the log durable, then deletes the files.
+    pub fn run(mut self) -> Result<(), AppendError> {
         self.make_durable()?;
         self.delete().map_err(AppendError::of)
     }
@@ -354,11 +365,7 @@ impl DeleteTicket {
     fn delete(self) -> Result<(), DiskError> {
         let place = self.place;
         for snapshot in self.snapshots {
-            let path = place.directory.join(file_name(snapshot, "snapshot"));
-            match place.disk.remove_file(&path) {
-                Ok(()) | Err(DiskError::NotFound { .. }) => {}
-                Err(error) => return Err(error),
-            }
+            snapshots::remove(&place, snapshot)?;
         }
         for mut segment in self.segments {
             segment.unmap(&place.mappings);

@@ -53,6 +53,17 @@ pub(super) fn write(
     Ok(file)
 }
 
+/// Makes a snapshot and its name durable, if it exists.
+pub(super) fn sync(place: &LogLocation, offset: Offset) -> Result<(), DiskError> {
+    let opened = place.disk.open(&path_of(place, offset), OpenMode::Existing);
+    let Some(file) = disk::if_exists(opened)? else {
+        return Ok(());
+    };
+    file.sync_data()?;
+    // The whole log may have been deleted meanwhile.
+    disk::if_exists(place.disk.sync_dir(&place.directory)).map(drop)
+}
+
 /// Removes a snapshot, if it exists.
 pub(super) fn remove(place: &LogLocation, offset: Offset) -> Result<(), DiskError> {
     disk::if_exists(place.disk.remove_file(&path_of(place, offset))).map(drop)

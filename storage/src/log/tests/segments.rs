@@ -126,6 +126,22 @@ fn a_truncated_beginning_of_a_segment_leaves_no_trace() {
 }
 
 #[test]
+fn producers_of_deleted_segments_survive_a_power_loss() {
+    for seed in 0..10 {
+        let mut world = World::open(MemDisk::new(seed), LogConfig::default());
+        lead(&mut world.log, 1).unwrap();
+        append(&mut world.log, vec![produced(4, 0, 0, &["a"])]).unwrap();
+        world.log.sync().unwrap();
+        world.log.roll(NOW).unwrap();
+        let end = world.log.log_end_offset();
+        let ticket = world.log.delete_records(end, end).unwrap().unwrap();
+        ticket.run().unwrap();
+        let world = world.reopen_after(Crash::PowerLoss);
+        assert_eq!(world.log.producers().len(), 1, "seed {seed}");
+    }
+}
+
+#[test]
 fn an_empty_segment_is_replaced_if_its_entry_never_arrives() {
     let mut world = World::new(LogConfig::default());
     for _ in 0..5 {

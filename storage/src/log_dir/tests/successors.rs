@@ -43,7 +43,7 @@ fn late_retention_of_a_deleted_log_removes_no_segment_of_its_successor() {
     let mut world = World::new(small_config());
     append_many(&mut world.log, 40);
     let before = Offset::new(25);
-    let ticket = world.log.delete_records(before, before).unwrap().unwrap();
+    let mut ticket = world.log.delete_records(before, before).unwrap().unwrap();
     ticket.make_durable().unwrap();
     assert_successor_is_untouched(world, |_| drop(ticket.run()));
 }

@@ -30,8 +30,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// a transaction without a marker after 10 to 14 seconds, and each new leader counts from the start.
 const MARKING: Duration = Duration::from_secs(45);
 /// Time until all reassignments have finished. They wait for a broker whose disk has refused an append
-/// without being full. Such a disk counts as nearly full for a minute.
-pub(super) const REASSIGNMENT: Duration = Duration::from_secs(70);
+/// without being full. Such a disk counts as nearly full for a minute. With tiny indexes, a flood leaves hundreds of
+/// segments, and copying them from slow disks takes two minutes.
+const REASSIGNMENT: Duration = Duration::from_secs(180);
 /// Time until everything is synced, and followers are up to date.
 const REST: Duration = Duration::from_secs(12);
 

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::super::host::Service;
 use super::super::plans::target;
 use super::super::rules::{BALANCE_AFTER_MS, broker_id, place_of};
-use super::super::settle::{Check, REASSIGNMENT, ensure};
+use super::super::settle::{Check, ensure};
 use super::super::standing::{METADATA, leads};
 use super::super::world::World;
 use super::remove;
@@ -31,7 +31,7 @@ const STEP: Duration = Duration::from_secs(1);
 const JOINT: Duration = Duration::from_secs(60);
 /// Time until all moves are done. One may wait for a disk, and then for a minute until its receiver is
 /// given up.
-const MOVES: Duration = REASSIGNMENT.saturating_add(Duration::from_secs(70));
+const MOVES: Duration = Duration::from_secs(140);
 /// How long nothing has to happen. By then, an idle planner would have begun to balance.
 const QUIET: Duration = Duration::from_millis(BALANCE_AFTER_MS + 6_000);
 

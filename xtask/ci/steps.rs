@@ -282,7 +282,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("pipeline", Full, Tests(Optimised, "python3 tests/pipeline"))
         .what("devices write over HTTP, MQTT and AWS's APIs; push delivery calls services and functions")
         .parts(&["records. aws. mqtt. fences. security. quotas. kills.", "push. push_secrets. functions.", "agents. bad_network. roaming. slow_links."])
-        .takes(320, 210).reads(PIPELINE_FILES).watches(&["broker/ingest", "protocol/mqtt", "cluster/push", "cli/push-worker"])
+        .takes(320, 210).reads(PIPELINE_FILES).watches(&["broker/ingest", "protocol/mqtt", "cluster/push", "broker/push-worker"])
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, GO, MOSQUITTO, MOSQUITTO_CLIENTS, LOGGERS]),
     mirror("mirror", &["copying. options.", "fences. manual.", "groups. commands.", "failures. moving.", "msk. slow_sources.", "permissions. security.", "standby. pushing. failover."])
         .what("applications move from Apache Kafka and back while brokers are killed; logins; a standby")

@@ -50,7 +50,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tiering/table", "model schema tiering"),
     // A Kafka client. Only `dump` and `secure` use the formats of a broker's files.
     ("cli", "admin-api coordinator encoding identity languages model properties protocol registry schema search storage view"),
-    ("cli/push-worker", "admin-api push identity model s3 view"),
+    // Runs in a child process, so it uses nothing of the data plane.
+    ("broker/push-worker", "admin-api push identity model s3 view"),
     // A setting may name an object store; the rules for topic settings are metadata.
     ("broker/settings", "push identity metadata model mqtt properties tiering"),
     ("broker/data-plane", "identity metadata model partition protocol relay replication settings storage"),
@@ -78,13 +79,13 @@ const HOMES: &[(&str, &str)] = &[
     ("raft slog", "cluster/replication"),
     ("memmap2", "storage"),
     // The interface of object storage is async, and its SDK runs on tokio.
-    ("tokio", "broker broker/archive broker/client broker/control-plane broker/data-plane broker/gateway broker/http broker/ingest broker/maintenance broker/mirror-client broker/mirrors broker/recovery broker/registry broker/supervisor cli/push-worker tiering tiering/lake tiering/s3"),
-    ("socket2", "broker broker/data-plane broker/gateway broker/ingest cli/push-worker"),
-    ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest cli/push-worker"),
+    ("tokio", "broker broker/archive broker/client broker/control-plane broker/data-plane broker/gateway broker/http broker/ingest broker/maintenance broker/mirror-client broker/mirrors broker/recovery broker/registry broker/supervisor broker/push-worker tiering tiering/lake tiering/s3"),
+    ("socket2", "broker broker/data-plane broker/gateway broker/ingest broker/push-worker"),
+    ("hyper hyper-util http-body-util", "broker broker/gateway broker/http broker/ingest broker/push-worker"),
     ("matchit", "broker/http"),
     ("prometheus-client", "broker"),
     ("clap", "broker cli"),
-    ("rdkafka hdrhistogram", "cli cli/push-worker"),
+    ("rdkafka hdrhistogram", "cli broker/push-worker"),
     ("openssl-src", ""),
     ("parquet", "tiering/lake tiering/table"),
     ("prost", "broker/ingest records/encoding records/languages records/schema"),

@@ -203,6 +203,12 @@ fn damaged_notes_are_named_and_let_no_group_skip_work() {
     client.create_topic("t", &ARCHIVED);
     assert_eq!(client.produce("t", &batch(&[b"a", b"b"])), Ok(0));
     archive_orders(&broker, archive.path());
+    // Without its records, the recovered topic would begin at the committed offset.
+    eventually("the other topic is archived, too", || {
+        let status = klamm(&broker, &["tier", "status", "--output", "json"]).ok()?;
+        let status: Value = serde_json::from_str(&status).ok()?;
+        (status["partitions"][1]["log"]["end"] == 2).then_some(())
+    });
     let request = FindCoordinatorRequest::default().with_key(text("billing"));
     client.call(1, &request);
     commit(&mut client, "billing", 2);

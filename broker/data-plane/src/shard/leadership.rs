@@ -168,8 +168,15 @@ pub(crate) fn step_down(
     let replica = partition.replica_on(successor);
     let has_caught_up = replica.is_some_and(|replica| partition.has_caught_up(replica));
     let is_overdue = hangs && has_caught_up && shard.disks.longest_wait() >= HANDOVER_TIME_MAX;
-    // A duty alone is not worth the pause of an election.
-    if is_overdue || is_blocked && own.unfitness.is_some() {
+    // On a disk that is only slow, the entry will be written. If the leader resigned before, the successor might lack entries
+    // and be unable to win. This replica would then be elected and resign, again and again.
+    let directory = shard.log_dirs.written_by(partition.writer());
+    let has_unfit_disk =
+        directory.is_some_and(|directory| shard.disks.unfitness(directory).is_some());
+    if is_blocked && !has_unfit_disk {
+        tracing::debug!(partition = %partition.id(), "a handover waits for a slow journal");
+    }
+    if is_overdue || is_blocked && has_unfit_disk {
         resign(shard, partition);
         return true;
     }
@@ -179,8 +186,8 @@ pub(crate) fn step_down(
 /// Whether the voters on other running brokers with responsive disks are a majority.
 fn can_elect_without_own_vote(shard: &Shard, partition: &Partition) -> bool {
     let causes = shard.withdrawal_causes();
-    // The disks of such a broker cannot be probed from here, and its last report on them may be long out of date. So they
-    // are trusted.
+    // The disks of such a broker cannot be probed from here, and its last report of a hanging one may be long out of date. So
+    // they are trusted.
     let is_reached_by_others = |broker: BrokerId| {
         causes.iter().any(
             |cause| matches!(cause, Cause::Links(broken) if broken.unreached.contains(&broker)),
@@ -190,7 +197,8 @@ fn can_elect_without_own_vote(shard: &Shard, partition: &Partition) -> bool {
         let unfitness = shard.peers.unfit(broker, partition.group());
         let is_quick = shard.peers.is_alive(broker) && shard.disk_probes.is_quick(broker);
         let is_responsive = is_quick && unfitness < Some(Unfitness::Hangs);
-        broker != shard.node_id && (is_responsive || is_reached_by_others(broker))
+        let is_trusted = is_reached_by_others(broker) && unfitness < Some(Unfitness::Offline);
+        broker != shard.node_id && (is_responsive || is_trusted)
     };
     let driver = partition.driver();
     let members = driver.members();

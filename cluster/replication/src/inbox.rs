@@ -12,7 +12,7 @@ use std::mem::discriminant;
 
 use crate::envelope::{Envelope, PeerMessage};
 
-/// The newest message of each kind from each replica, in the order of their arrival.
+/// The newest message of each kind from each replica.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox(Vec<Envelope>);
 
@@ -33,7 +33,10 @@ impl Inbox {
         self.0.push(envelope);
     }
 
+    /// The votes come first, so that a candidate that wins with them grants no pre-vote.
     pub(crate) fn take(&mut self) -> Vec<Envelope> {
+        self.0
+            .sort_by_key(|held| matches!(held.message, PeerMessage::VoteRequest { .. }));
         std::mem::take(&mut self.0)
     }
 }

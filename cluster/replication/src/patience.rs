@@ -32,7 +32,7 @@ pub(crate) struct Patience {
     slow_term: Term,
     /// The wait after that vote, by the second rule.
     disk_ticks: usize,
-    /// The elections in which this replica has stood since it last knew a leader.
+    /// The elections in a row in which this replica has stood without being refused, since it last knew a leader.
     candidacies: u32,
     /// The term of the last of them.
     stood_in: Term,
@@ -59,18 +59,26 @@ impl Patience {
         }
     }
 
-    /// Called while the replica is a candidate that was refused. The second rule still holds: the deciding vote for
-    /// its rival may be waiting for a disk, and standing again would depose each winner in turn.
+    /// Called while the replica is a candidate that was refused.
     pub(crate) fn note_refusal(&mut self, term: Term) {
+        self.candidacies = 0;
+        self.expect_no_votes(term);
+    }
+
+    /// Called while the replica cannot win the current term. The second rule still holds: the deciding vote for a rival
+    /// may be waiting for a disk, and standing again would depose each winner in turn.
+    pub(crate) fn expect_no_votes(&mut self, term: Term) {
         self.ticks_left = match term == self.slow_term {
             true => self.ticks_left.min(self.disk_ticks),
             false => 0,
         };
     }
 
-    /// Called when waiting is pointless, because messages were lost.
-    pub(crate) fn give_up(&mut self) {
+    /// Called when waiting is pointless, because messages of this term were lost.
+    pub(crate) fn give_up(&mut self, term: Term) {
         self.ticks_left = 0;
+        // Otherwise the third rule would begin to apply once the replica's vote is durable.
+        self.stood_in = term;
     }
 
     /// Counts a tick. Returns whether the replica still waits.

@@ -417,6 +417,8 @@ impl Replica {
             self.patience.note_refusal(term);
         } else if self.consensus.is_candidate() {
             self.patience.stands_in(term);
+        } else {
+            self.patience.expect_no_votes(term);
         }
         self.patience.tick()
     }

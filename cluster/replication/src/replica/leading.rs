@@ -101,7 +101,7 @@ impl Replica {
 
     pub(super) fn peer_restarted(&mut self, peer: ReplicaId) {
         self.peers.restarted(peer);
-        self.patience.give_up();
+        self.patience.give_up(self.consensus.term());
         self.consensus.peer_restarted(peer);
         if let Some(recovery) = &mut self.recovery {
             recovery.peer_restarted(peer);

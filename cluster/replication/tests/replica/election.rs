@@ -144,6 +144,30 @@ fn a_candidate_wins_only_once_its_own_vote_is_durable() {
 }
 
 #[test]
+fn a_candidate_whose_requests_were_lost_with_a_link_stands_again_soon() {
+    let mut group = Group::new(3);
+    group.replicas.pop();
+    let tick_first = |group: &mut Group| {
+        group.now = group.now + Duration::from_millis(50);
+        group.handle(0, Event::Tick);
+    };
+    while group.terms() == [0, 0] {
+        tick_first(&mut group);
+        // The request for a pre-vote, and the answer.
+        (0..2).for_each(|_| group.deliver());
+    }
+    group.in_flight.clear();
+    group.handle(0, Event::PeerRestarted(ReplicaId::new(2).unwrap()));
+    // The longest election timeout.
+    for _ in 0..40 {
+        group.exchange();
+        tick_first(&mut group);
+    }
+    group.exchange();
+    assert!(group.replicas[0].is_leading());
+}
+
+#[test]
 fn two_candidates_that_refuse_each_other_stand_again_soon() {
     let ticks = |seed| {
         let mut group = Group::seeded(3, seed);

@@ -346,11 +346,12 @@ impl DeleteTicket {
     /// Makes the new start of the log durable. Only needed if the files are to stay for a while; [`run`](Self::run) does
     /// it too.
     pub fn make_durable(&mut self) -> Result<(), AppendError> {
-        if let Some(offset) = self.unsynced_snapshot.take() {
+        if let Some(offset) = self.unsynced_snapshot {
             match snapshots::sync(&self.place, offset) {
-                // The deletion may be what ends the shortage.
+                Ok(()) => self.unsynced_snapshot = None,
+                // The deletion may be what ends the shortage, so it goes on.
                 Err(error) if error.is_refusal() => {}
-                synced => synced.map_err(AppendError::of)?,
+                Err(error) => return Err(AppendError::of(error)),
             }
         }
         Ok(self.place.journal.sync()?)

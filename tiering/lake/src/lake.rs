@@ -168,15 +168,16 @@ impl Lake {
     ) -> Result<bool, LakeError> {
         let mut files = self.rows.describe(keys).await?;
         files.retain(|new| new.file.rows > 0);
-        let (errors, rows): (Vec<_>, _) = files.into_iter().partition(NewFile::has_errors);
-        let mut errors = self.errors.with_days(errors).await?;
-        let rows = self.rows.with_days(rows).await?;
+        let (mut errors, rows): (Vec<_>, _) = files.into_iter().partition(NewFile::has_errors);
         // These plans are decided already, so the errors come first. An earlier attempt may have listed some.
         let listed = self.errors.current().await?.progress(partition);
         errors.retain(|new| {
             let name = TableFileName::of(&new.key, self.rows.files.folder.topic_id);
             name.map(|name| name.plan.plan()) > listed.map(|listed| listed.plan)
         });
+        let errors = self.errors.without_redriven(errors, &rows).await?;
+        let errors = self.errors.with_days(errors).await?;
+        let rows = self.rows.with_days(rows).await?;
         let append = Append {
             partition,
             condition: Condition::At(listed),

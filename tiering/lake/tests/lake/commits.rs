@@ -1,12 +1,14 @@
 //! Each plan is in its table once, whoever commits it, and whenever.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use klamm_lake::{LakeError, NewFile, Progress, TableMaintenance};
 use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
+use klamm_table::{TableConfig, ValueFormat, redrive};
 use klamm_tiering::{ObjectName, ObjectStore};
 
 use crate::world::{HOUR, START, World, check_all, commits, offsets, run_maintenance};
@@ -199,6 +201,30 @@ async fn files_in_folders_are_listed_where_they_are() {
             .iter()
             .all(|key| !key.as_str().starts_with("iceberg/"))
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_switch_from_folders_completes_an_interrupted_redrive() {
+    let world = World::new(0);
+    let lake = world.broker();
+    let range = ObjectName::new(Offset::ZERO, Offset::new(20), LeaderEpoch(0), 1).unwrap();
+    let mut files = world.build(FIRST, range, false);
+    let errors = &files.last().unwrap().content;
+    let config = TableConfig {
+        value: ValueFormat::Raw,
+        ..TableConfig::default()
+    };
+    // Of the errors 9 and 19, only the first becomes a row. Its file of errors is never replaced.
+    let skipped = BTreeSet::from([Offset::new(19)]);
+    let plan = world.plan(FIRST, range);
+    let redriven = redrive(errors, (&plan, 1), &config, &skipped, |_| Ok::<_, ()>(None));
+    files.extend(redriven.unwrap().files);
+    world.put(&files).await;
+
+    let keys = files.into_iter().map(|file| file.key).collect();
+    assert_eq!(lake.import(FIRST, None, range, keys).await, Ok(true));
+    assert_eq!(offsets(&lake.rows, 0).await, Vec::from_iter(0..19));
+    assert_eq!(offsets(&lake.errors, 0).await, [19]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -113,6 +113,18 @@ impl World {
         self.random.lock().next_u64() % limit
     }
 
+    pub(crate) fn plan(&self, partition: PartitionIndex, range: ObjectName) -> TablePlan {
+        TablePlan {
+            topic: topic(),
+            topic_id: TOPIC_ID,
+            partition,
+            range,
+            at: self.now(),
+            schema: TableSchema::default(),
+            aborted: Vec::new(),
+        }
+    }
+
     /// The files of a plan. Each record has the key `k<offset>`, and every tenth is an error.
     pub(crate) fn build(
         &self,
@@ -132,18 +144,7 @@ impl World {
             ..TableConfig::default()
         };
         let at = self.now();
-        let schema = TableSchema::default();
-        let aborted = Vec::new();
-        let plan = TablePlan {
-            topic: topic(),
-            topic_id: TOPIC_ID,
-            partition,
-            range,
-            at,
-            schema,
-            aborted,
-        };
-        let mut builder = TableBuilder::new(plan, config);
+        let mut builder = TableBuilder::new(self.plan(partition, range), config);
         let mut batch = BatchBuilder::new();
         for offset in range.base().get()..range.end().get() {
             let value = if offset % 10 == 9 { "{" } else { "{}" };

@@ -103,6 +103,18 @@ fn hole(missing: &Range<Offset>) -> String {
     format!("objects of the archive are missing from={start} to={end}")
 }
 
+/// Moves `at` to the start of the archive, if retention or DeleteRecords has passed it meanwhile. Returns whether it has. A
+/// failure to read such records is no damage.
+fn skip_deleted(objects: &PartitionArchive, at: &mut Offset) -> bool {
+    let start = objects.range().start;
+    let is_deleted = *at < start;
+    if is_deleted {
+        tracing::debug!("a verification skips records that were deleted meanwhile");
+        *at = start;
+    }
+    is_deleted
+}
+
 /// Reads every batch. Notes damage and continues with the next object; stops if the store does not
 /// answer.
 pub(super) async fn read_all(
@@ -114,7 +126,11 @@ pub(super) async fn read_all(
     let Range { start, end } = objects.range();
     let mut at = start;
     while at < end {
-        let object = match objects.find(at).await {
+        let found_object = objects.find(at).await;
+        if skip_deleted(objects, &mut at) {
+            continue;
+        }
+        let object = match found_object {
             Ok(Some(object)) => object,
             Ok(None) => {
                 found
@@ -137,7 +153,11 @@ pub(super) async fn read_all(
                 continue;
             }
         };
-        match reader.read(objects.group(), &object, at, READ_BYTES).await {
+        let read = reader.read(objects.group(), &object, at, READ_BYTES).await;
+        if skip_deleted(objects, &mut at) {
+            continue;
+        }
+        match read {
             Ok(read) => {
                 found.bytes += read.records.len() as u64;
                 at = read.next_offset;

@@ -292,8 +292,14 @@ pub(super) async fn scan(client: &mut Client, name: &str, leader: Leader) -> Opt
             ));
             return None;
         }
+        // During an election, a fetch is answered without records and without watermarks, whatever its offset.
+        let is_served = found.high_watermark >= 0
+            || found
+                .records
+                .as_ref()
+                .is_some_and(|bytes| !bytes.is_empty());
         assert!(
-            position >= told_start,
+            position >= told_start || !is_served,
             "deleted records return: {name}-{} at {} serves {position}, but began at {told_start}",
             group.partition.0,
             leader.place + 1

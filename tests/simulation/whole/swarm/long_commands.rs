@@ -39,6 +39,8 @@ const PUBLISHING: Duration = Duration::from_millis(3 * INTERVAL_MAX_MS);
 const ONLY_ON_DISKS: &str = "only on the disks";
 /// What `recover` says if the interrupted run had got past its commit point.
 const IS_RECOVERED: &str = "runs with its archive";
+/// The same in a drill, where a controller that leads no archived partition has not opened the archive.
+const HAS_TOPICS: &str = "this one has topics";
 
 /// A cluster with a little of everything that the archive stores.
 const SMALL_CLUSTER: &str = "
@@ -178,7 +180,8 @@ impl Swarm {
         self.replace_all_brokers().await;
         self.interrupt(step, async || self.order_recovery("").await)
             .await;
-        self.repeat_command(async || self.order_recovery("").await, &[IS_RECOVERED])
+        let answers = [IS_RECOVERED, HAS_TOPICS];
+        self.repeat_command(async || self.order_recovery("").await, &answers)
             .await;
         self.check_all_restored(&archived).await;
         for name in archived.keys() {

@@ -280,6 +280,7 @@ export interface Mirror {
   name: string;
   source: string[];
   problems: string[];
+  uncopied: string[];
   topics: MirrorTopic[];
   groups: MirrorGroup[];
 }

@@ -38,11 +38,12 @@ export default function Mirrors() {
 }
 
 /** @param {{mirror: Mirror, denied?: string}} props */
-function MirrorSection({ mirror: { name, source, problems, topics, groups }, denied }) {
+function MirrorSection({ mirror: { name, source, problems, uncopied, topics, groups }, denied }) {
   const id = (/** @type {{name: string}} */ row) => row.name;
   return html`
     <h2>${text(name)} <small>from ${text(source.join(', '))}</small></h2>
     ${problems.map((problem) => html`<${Notice} tone="bad">${text(problem)}<//>`)}
+    ${uncopied.map((line) => html`<${Notice}>${text(line)}<//>`)}
     <${Table} caption="Topics of ${name}" columns=${topicColumns(name, denied)} rows=${topics} id=${id} />
     ${groups.length > 0 && html`<${Table} caption="Groups of ${name}" columns=${GROUP_COLUMNS} rows=${groups} id=${id} />`}`;
 }

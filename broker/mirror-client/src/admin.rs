@@ -1,4 +1,4 @@
-//! The settings, ACLs and quotas of a source.
+//! The settings, ACLs, users and quotas of a source.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +18,7 @@ use klamm_protocol::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
 };
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -145,6 +146,24 @@ impl Source {
             }
         }
         Ok(by_name)
+    }
+
+    /// The settings that were changed for all brokers while the cluster was running.
+    pub fn shared_broker_settings(
+        &self,
+    ) -> LocalBoxFuture<'_, Result<SourceSettings, SourceError>> {
+        Box::pin(async move {
+            let all_brokers = [String::new()];
+            let response = self
+                .call_any(|_| describe(BROKER_RESOURCE, &all_brokers))
+                .await?;
+            settings_of(
+                response
+                    .results
+                    .first()
+                    .ok_or_else(SourceError::incomplete)?,
+            )
+        })
     }
 
     pub(crate) async fn broker_settings(
@@ -303,6 +322,20 @@ impl Source {
             response.filter_results.iter().try_for_each(|result| {
                 SourceError::check(result.error_code, result.error_message.as_deref())
             })
+        })
+    }
+
+    /// The names of the users who log in with a password.
+    pub fn users(&self) -> LocalBoxFuture<'_, Result<Vec<String>, SourceError>> {
+        Box::pin(async move {
+            let request = |_| DescribeUserScramCredentialsRequest::default().with_users(None);
+            let response = self.call_any(request).await?;
+            SourceError::check(response.error_code, response.error_message.as_deref())?;
+            let names = response
+                .results
+                .iter()
+                .map(|result| result.user.to_string());
+            Ok(names.collect())
         })
     }
 

@@ -18,7 +18,6 @@ use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm_protocol::messages::describe_producers_request::{
     DescribeProducersRequest, TopicRequest,
 };
-use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use klamm_protocol::messages::text_of;
@@ -186,7 +185,7 @@ impl Source {
             groups: to_answer(self.survey_groups().await),
             transactional_ids: to_answer(self.transactional_ids(metadata).await),
             acls: to_answer(self.acls(None).await),
-            users: to_answer(self.count_users().await),
+            users: to_answer(self.users().await.map(|users| users.len())),
             quotas: to_answer(self.quotas().await),
             metrics,
         }
@@ -447,14 +446,6 @@ impl Source {
             );
         }
         Ok(ids)
-    }
-
-    async fn count_users(&self) -> Result<usize, SourceError> {
-        let response = self
-            .call_any(|_| DescribeUserScramCredentialsRequest::default().with_users(None))
-            .await?;
-        SourceError::check(response.error_code, response.error_message.as_deref())?;
-        Ok(response.results.len())
     }
 }
 

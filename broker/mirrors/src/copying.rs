@@ -9,9 +9,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_metadata::controller::Decision;
-use klamm_metadata::{Fence, FenceState, MirrorPhase, TopicConfig};
+use klamm_metadata::{Fence, FenceState, MetadataImage, MirrorPhase, ResourceKind, TopicConfig};
 use klamm_mirror::copying::SourceSettings;
-use klamm_mirror::first_names;
+use klamm_mirror::{first_names, uncopied};
 use klamm_mirror_client::{PartitionKey, Source, SourceTopic};
 use klamm_model::{Instant, TopicId};
 use tokio::sync::Notify;
@@ -53,13 +53,15 @@ pub(super) struct TopicCopier {
 }
 
 /// The facts from a topic's settings at the source that are kept between rounds.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct TopicSummary {
     read_at: Instant,
     /// Whether the source copies the topic from this cluster.
     follows_here: bool,
     is_fenced: bool,
     is_at_klamm: bool,
+    /// The settings that the topic lacks here, if the source is a Klamm cluster.
+    uncopied_settings: Vec<String>,
 }
 
 impl TopicCopier {
@@ -86,6 +88,18 @@ impl TopicCopier {
             .flatten()
             .filter(|(_, summary)| summary.is_at_klamm);
         at_klamm.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Describes the settings that the topics which follow this mirror lack.
+    pub(super) fn uncopied_settings(&self, image: &MetadataImage, mirror: &str) -> Vec<String> {
+        let summaries = self.summaries.borrow();
+        let followed = summaries.iter().flatten().filter(|(name, _)| {
+            let link = image.link_of(name);
+            link.is_some_and(|link| link.mirror == mirror && link.phase.fetches())
+        });
+        uncopied::topics(
+            followed.map(|(name, summary)| (name.as_str(), &summary.uncopied_settings[..])),
+        )
     }
 
     /// The topics that the source copies from this cluster; `None` if it cannot be asked.
@@ -305,14 +319,22 @@ impl Round<'_> {
         summaries.retain(|name, _| topics.contains_key(name));
         let names = self.topics_to_describe(topics, &summaries);
         let mut read = BTreeMap::new();
-        for (name, settings) in self.source.settings(None, &names).await? {
+        let described = self.source.settings(None, &names).await?;
+        let image = shard.image();
+        let defaults = self.defaults();
+        for (name, settings) in described {
             match settings {
                 Ok(settings) => {
+                    let own = image.configs(ResourceKind::Topic, &name);
                     let summary = TopicSummary {
                         read_at: shard.clock.now(),
                         follows_here: settings.follows(&shard.cluster_id()),
                         is_fenced: settings.has_size_fence(),
                         is_at_klamm: settings.is_klamm(),
+                        uncopied_settings: match settings.is_klamm() {
+                            true => uncopied::topic_settings(&settings, own, &defaults),
+                            false => Vec::new(),
+                        },
                     };
                     summaries.insert(name.clone(), summary);
                     read.insert(name, settings);

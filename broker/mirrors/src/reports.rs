@@ -336,6 +336,12 @@ async fn report(mirror: &Rc<Mirror>, topics: &[String], kind: ReportKind) -> Bro
     if mirror.shard().is_controller() {
         report.problems = mirror.copier.rounds.problems();
         report.problems.extend(mirror.rules.rounds.problems());
+        report.uncopied = mirror
+            .copier
+            .uncopied_settings(&mirror.shard().image(), &mirror.name);
+        report
+            .uncopied
+            .extend(mirror.rules.uncopied.borrow().clone());
         report.late_records = mirror.copier.late_records.borrow().clone();
     }
     report

@@ -1,9 +1,10 @@
 //! Copies the source's rules for its clients, on the controller: ACLs, quotas, the settings of groups, and push
-//! subscriptions.
+//! subscriptions. Each round also looks for what a standby [lacks](uncopied).
 
 mod acls;
 mod group_settings;
 mod subscriptions;
+mod uncopied;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -33,6 +34,8 @@ pub(super) struct RuleCopier {
     pub(super) rounds: Rounds,
     /// The ACLs that were removed here lately, and when. Every broker notes them, to be ready as controller.
     removed_acls: RefCell<BTreeMap<Acl, Instant>>,
+    /// What the last round has found only at a Klamm source.
+    pub(super) uncopied: RefCell<Vec<String>>,
 }
 
 /// The numbers of a mirror's topics and groups. A change of either starts a round.
@@ -121,6 +124,13 @@ async fn copy_all(mirror: &Rc<Mirror>, problems: &mut Vec<String>) -> Result<(),
     if let Err(reason) = subscriptions::copy(mirror, &source, problems).await {
         problems.push(format!("push subscriptions are not copied: {reason}"));
     }
+    let is_standby =
+        size.following_topics > 0 && !mirror.copier.described_klamm_topics().is_empty();
+    let uncopied = match is_standby {
+        true => uncopied::find(mirror, &source).await,
+        false => Vec::new(),
+    };
+    mirror.rules.uncopied.replace(uncopied);
     copied.map_err(|reason| format!("ACLs are not copied, see --no-acls: {reason}"))
 }
 

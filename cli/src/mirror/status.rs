@@ -184,6 +184,9 @@ impl Status {
             printer.rows(GROUPS, &mirror.groups, "")?;
         }
         note_problems(&mirror);
+        for line in &mirror.uncopied {
+            note(&printable(line));
+        }
         Ok(())
     }
 }

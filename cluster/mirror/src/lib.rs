@@ -29,6 +29,7 @@ pub mod status;
 #[cfg(test)]
 mod testing;
 pub mod translation;
+pub mod uncopied;
 
 pub use definition::{Definition, Selector, check_name};
 pub use progress::{Progress, WriterTracker};

@@ -53,6 +53,7 @@ impl StatusInputs<'_> {
             .clone()
             .flat_map(|report| report.problems.clone())
             .collect();
+        let uncopied = brokers.clone().flat_map(|report| report.uncopied.clone());
         let group_problems = brokers.filter_map(|report| report.groups_problem.as_ref());
         problems.extend(
             group_problems
@@ -68,6 +69,7 @@ impl StatusInputs<'_> {
             is_paused: self.definition.is_paused,
             settings: self.definition.settings.clone(),
             problems,
+            uncopied: uncopied.collect(),
             topics: topics.collect(),
             groups: self.groups(),
         }

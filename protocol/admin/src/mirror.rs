@@ -140,6 +140,8 @@ pub struct MirrorStatus {
     pub settings: BTreeMap<String, String>,
     /// What cannot be copied at the moment, apart from records.
     pub problems: Vec<String>,
+    /// What a Klamm source has and this cluster lacks, because mirrors do not copy it.
+    pub uncopied: Vec<String>,
     pub topics: Vec<TopicStatus>,
     pub groups: Vec<GroupStatus>,
 }

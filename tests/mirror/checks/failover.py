@@ -227,3 +227,28 @@ def test_a_pipeline_survives_each_step_of_the_manual():
         for side in [west, east]:
             side.cluster.wait_for_rows("orders", len(values))
             side.cluster.klamm("archive", "verify", "orders")
+
+
+def test_the_status_names_what_is_not_copied():
+    with Testbed() as bed:
+        secret = secrets.token_hex()
+        west, east = start_cluster(bed, 1, secret), start_cluster(bed, 1, secret)
+        password = bed.file("password", "correct horse")
+
+        def configure(side):
+            side.cluster.klamm("config", "set", "topic", "orders", *TABLE)
+            side.cluster.klamm("config", "set", "broker", "default", "log.cleaner.backoff.ms=20000")
+            side.cluster.klamm("user", "set", "alice", "--password-file", password)
+            side.cluster.klamm("quota", "set", "--user", "alice", "request_percentage=50")
+
+        west.create("orders")
+        configure(west)
+        east.follow(west, "--quotas")
+        names = ["klamm.table.enable", "log.cleaner.backoff.ms", ": alice", "request_percentage of user=alice"]
+        status = east.wait_for("all are named", lambda status: all(name in str(status["uncopied"]) for name in names))
+        assert status["problems"] == []
+        assert "users are not copied" in east.cluster.try_klamm("mirror", "status", "old").stderr
+
+        configure(east)
+        status = east.wait_for("only the last line is left", lambda status: len(status["uncopied"]) == 1)
+        assert "are never copied" in status["uncopied"][0]

@@ -10,7 +10,7 @@ use crate::state::table_progress::table_end_offset;
 use crate::state::table_state::OwnPlan;
 use crate::state::{ArchivedPartition, Archiver};
 
-/// Has the group agree on a plan.
+/// Has the group agree on a plan. Returns `false` if that has to be tried again later.
 pub(super) async fn agree_on_plan(
     archiver: &Rc<Archiver>,
     partition: &Rc<ArchivedPartition>,
@@ -18,6 +18,11 @@ pub(super) async fn agree_on_plan(
 ) -> bool {
     agree(archiver, partition, |driver, now, outcomes| {
         let part = part(driver.leader_epoch());
+        // After a restart, a leader may know its group's plan before it knows what is committed.
+        if part.end > driver.committed_offset() {
+            tracing::debug!(partition = %partition.id(), "a plan waits until its records are known to be committed");
+            return;
+        }
         // The plan's records may have been deleted meanwhile.
         if part.end > table_end_offset(driver) {
             partition

@@ -49,6 +49,10 @@ impl World<'_> {
             true => self.restore_members(),
             false => self.rest(300),
         }
+        if self.leader().is_none() {
+            // This network also loses votes without a new connection. Their candidate then waits for up to 63 s.
+            self.rest(1_400);
+        }
         self.close_those_who_left();
         self.rest(100);
         if !self.faults.strict && self.random.one_in(8) {

@@ -59,6 +59,11 @@ fn settings_of(result: &DescribeConfigsResult) -> Result<SourceSettings, SourceE
     })
 }
 
+/// The result of a request that describes one resource.
+fn only_result(results: &[DescribeConfigsResult]) -> Result<&DescribeConfigsResult, SourceError> {
+    results.first().ok_or_else(SourceError::incomplete)
+}
+
 fn describe(kind: i8, names: &[String]) -> DescribeConfigsRequest {
     let resource = |name: &String| {
         DescribeConfigsResource::default()
@@ -95,8 +100,7 @@ impl Source {
         Box::pin(async move {
             let names = [name.to_owned()];
             let response = self.call_any(|_| describe(TOPIC_RESOURCE, &names)).await?;
-            let result = response.results.first();
-            let result = result.ok_or_else(SourceError::incomplete)?;
+            let result = only_result(&response.results)?;
             SourceError::check(result.error_code, result.error_message.as_deref())?;
             let mut values: BTreeMap<String, String> = BTreeMap::new();
             // A long value comes in pieces with the same name.
@@ -157,12 +161,7 @@ impl Source {
             let response = self
                 .call_any(|_| describe(BROKER_RESOURCE, &all_brokers))
                 .await?;
-            settings_of(
-                response
-                    .results
-                    .first()
-                    .ok_or_else(SourceError::incomplete)?,
-            )
+            settings_of(only_result(&response.results)?)
         })
     }
 
@@ -174,12 +173,7 @@ impl Source {
         let response = self
             .call(address, |_| describe(BROKER_RESOURCE, &[id.to_string()]))
             .await?;
-        settings_of(
-            response
-                .results
-                .first()
-                .ok_or_else(SourceError::incomplete)?,
-        )
+        settings_of(only_result(&response.results)?)
     }
 
     /// Gives each topic a value for one setting; `None` removes it. Topics that no longer exist are left out.

@@ -34,7 +34,7 @@ pub(super) struct RuleCopier {
     pub(super) rounds: Rounds,
     /// The ACLs that were removed here lately, and when. Every broker notes them, to be ready as controller.
     removed_acls: RefCell<BTreeMap<Acl, Instant>>,
-    /// What the last round has found only at a Klamm source.
+    /// The status lines from the last comparison with a Klamm source.
     pub(super) uncopied: RefCell<Vec<String>>,
 }
 

@@ -71,7 +71,7 @@ pub struct BrokerReport {
     pub groups_problem: Option<String>,
     /// The topics, settings and ACLs that cannot be copied, with the reasons. Only the controller reports them.
     pub problems: Vec<String>,
-    /// What a Klamm source has and this cluster [lacks](crate::uncopied). Only the controller reports it.
+    /// The [uncopied](crate::uncopied) users, quotas and settings of a Klamm source. Only the controller reports them.
     pub uncopied: Vec<String>,
     /// How many records the source has after the promotion of each topic, if this is the controller.
     pub late_records: BTreeMap<String, i64>,

@@ -10,7 +10,8 @@
 //!
 //! Whatever the operator has set on the standby counts as intended, even if its value differs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use klamm_metadata::image::{COPIED_SETTINGS, IDENTITY_SETTING};
 use klamm_metadata::{Configs, MetadataImage, ResourceKind, TopicConfig};
@@ -96,48 +97,31 @@ pub fn broker_settings(at_source: &SourceSettings, here: &MetadataImage) -> Opti
 
 /// Names the quotas that only the source has.
 pub fn quotas(at_source: &[SourceQuota], here: &MetadataImage) -> Option<String> {
-    let mut own = Vec::new();
-    for quotas in here.client_quotas().described() {
-        let parts = quotas
-            .entity
-            .iter()
-            .map(|(kind, name)| (*kind, name.as_deref()));
-        let entity = entity_name(parts);
-        own.extend(
-            quotas
-                .limits
-                .iter()
-                .map(|(key, _)| format!("{key} of {entity}")),
-        );
-    }
-    own.sort_unstable();
-    let mut lacking = Vec::new();
-    for quotas in at_source {
-        let parts = quotas
-            .entity
-            .iter()
-            .map(|(kind, name)| (kind.as_str(), name.as_deref()));
-        let entity = entity_name(parts);
-        lacking.extend(
-            quotas
-                .limits
-                .iter()
-                .map(|(key, _)| format!("{key} of {entity}")),
-        );
-    }
-    lacking.retain(|quota| own.binary_search(quota).is_err());
+    let own = here.client_quotas().described();
+    let own: BTreeSet<_> = own
+        .flat_map(|quotas| quota_names(&quotas.entity, &quotas.limits))
+        .collect();
+    let of_source = at_source
+        .iter()
+        .flat_map(|quotas| quota_names(&quotas.entity, &quotas.limits));
     line(
         "quotas are not copied, see --quotas and `klamm quota set`",
-        lacking.into_iter(),
+        of_source.filter(|name| !own.contains(name)),
     )
 }
 
-/// For example `client-id=<default> user=alice`.
-fn entity_name<'a>(parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> String {
-    let parts = parts.map(|(kind, name)| format!("{kind}={}", name.unwrap_or("<default>")));
+/// One name for each limit of an entity, such as `request_percentage of client-id=<default> user=alice`.
+fn quota_names<Key: Display>(
+    entity: &[(Key, Option<String>)],
+    limits: &[(Key, f64)],
+) -> Vec<String> {
+    let parts = entity
+        .iter()
+        .map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>")));
     let mut parts = Vec::from_iter(parts);
     parts.sort_unstable();
-    parts.join(" ")
+    let entity = parts.join(" ");
+    Vec::from_iter(limits.iter().map(|(key, _)| format!("{key} of {entity}")))
 }
 
 /// `None` if there are no names.

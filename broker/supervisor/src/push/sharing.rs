@@ -1,6 +1,6 @@
 //! Shares subscriptions between a primary and its standby.
 //!
-//! The primary [offers](offers) each subscription, encrypted with its `klamm.cluster.secret`. The standby's mirror
+//! The primary [offers] each subscription, encrypted with its `klamm.cluster.secret`. The standby's mirror
 //! [takes](take_offers) those whose topics it follows. Only a cluster with that secret can read an offer, or make one that a
 //! standby accepts. So the standby can trust the user that an offer names.
 //!

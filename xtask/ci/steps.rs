@@ -300,9 +300,10 @@ pub(crate) const STEPS: &[Step] = &[
         .parts(&["records. administration. security. commands. copies. decoding.", "failures. losses. mirrors. validation. load."])
         .takes(360, 170).reads(REGISTRY_FILES).watches(&["records", "broker/registry"])
         .needs(&[PYTHON, NODE, GO, UTIL_LINUX, OPENSSL]),
+    // Searches have the lowest priority, so beside other steps one in a million records takes many minutes.
     step("console", Full, Tests(Optimised, "node tests/console/run.js"))
         .what("the web console in Chromium: tasks, bad input, accessibility, screenshots; its types")
-        .takes(150, 155).reads(CONSOLE_FILES).watches(&["console", "broker/gateway"]).after(&["versitygw"])
+        .takes(150, 155).alone().reads(CONSOLE_FILES).watches(&["console", "broker/gateway"]).after(&["versitygw"])
         .needs(BROWSER_AND_PROXY).download(DOWNLOAD_CONSOLE),
 
     // Real clients.

@@ -40,6 +40,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("records/encoding", "languages schema"),
     ("records/languages", "schema"),
     ("records/registry", "languages"),
+    ("records/replay", "model"),
     ("records/schema", "model"),
     // Decodes the records of the coordinators, too.
     ("records/search", "coordinator model schema view"),
@@ -49,7 +50,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("tiering/s3", "identity model tiering"),
     ("tiering/table", "model schema tiering"),
     // A Kafka client. Only `dump` and `secure` use the formats of a broker's files.
-    ("cli", "admin-api coordinator encoding identity languages model properties protocol registry schema search storage view"),
+    ("cli", "admin-api coordinator encoding identity languages model properties protocol registry replay schema search storage view"),
     // Runs in a child process, so it uses nothing of the data plane.
     ("broker/push-worker", "admin-api push identity model s3 view"),
     // A setting may name an object store; the rules for topic settings are metadata.

@@ -1,28 +1,21 @@
 //! `klamm replay`: copies the records of a time range into a topic.
 //!
-//! Each copy has a header that names the replay and the original record ([`lineage`]). Producers
-//! write each partition in order and without gaps, so the last copy in a partition shows where to
-//! continue ([`resume`]). An interrupted replay therefore continues when the same command is run
-//! again, and no record is copied twice. No other state is kept, and source and target can be any
-//! Kafka-compatible cluster.
+//! [`klamm_replay`] decides what to copy, and where an interrupted replay continues. This module has
+//! the options, the output, and the [`client`] and the producer ([`target`]), which are librdkafka's.
 //!
 //! Either this process copies the records ([`run`]), or the brokers start one that does ([`jobs`]).
 
+mod client;
 mod export;
-mod gaps;
 mod heartbeat;
 mod jobs;
-mod lineage;
 mod options;
 mod progress;
+mod reading;
 mod request;
-mod resume;
 mod run;
-mod scope;
 mod selection;
-mod source;
 mod target;
-mod topic_settings;
 
 use clap::{Args, Subcommand};
 

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use klamm_replay::Window;
+use pollster::block_on;
 
-use super::gaps::Gaps;
+use super::client::ReplayClient;
 use super::progress::Progress;
-use super::selection::Selection;
-use super::source::{ReadPlan, open_transaction_warning};
-use super::topic_settings::TopicSettings;
-use crate::cluster::Cluster;
+use super::reading::{check_gaps, for_each_record, open_transaction_warning};
+use super::selection::SelectionOptions;
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::files;
@@ -26,7 +26,7 @@ pub(super) struct Export {
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionOptions,
     // Must come last: its help heading applies to all arguments after it.
     #[command(flatten)]
     connection: Connection,
@@ -35,37 +35,27 @@ pub(super) struct Export {
 impl Export {
     pub(super) fn run(self) -> Result<(), CliError> {
         self.selection.check()?;
-        let cluster = Cluster::connect(&self.connection)?;
-        let partitions = self.selection.partitions(&cluster, &self.topic)?;
-        let settings = TopicSettings::read(&cluster, &self.topic)?;
-        let spans = self
-            .selection
-            .spans(&cluster, &self.topic, &settings, &partitions)?;
-        open_transaction_warning(&self.connection, &self.topic, &spans).inspect(|text| note(text));
-        let mut gaps = Gaps::at_start(&cluster, &self.topic, &settings, &self.selection, &spans)?;
+        let client = ReplayClient::connect(self.connection.clone())?;
+        self.selection.check_offsets(&client.cluster, &self.topic)?;
+        let selection = self.selection.to_selection();
+        let window = block_on(Window::find(&client, &self.topic, &selection))?;
+        open_transaction_warning(&self.connection, &self.topic, &window.spans)
+            .inspect(|text| note(text));
         let interrupt = Interrupt::catch()?;
         let mut printer = match &self.file {
             Some(path) => Printer::to(files::create(path)?),
             None => Printer::new(Output::Json),
         };
-        let read_plan = ReadPlan {
-            cluster: &cluster,
-            topic: &self.topic,
-            selection: &self.selection,
-            spans: &spans,
-            skips_copies: false,
-        };
-        let progress = Progress::with_bar(&spans, &spans);
-        let overtaken = read_plan.for_each_record(progress, &interrupt, |_, message| {
-            printer.raw(&record::json_line(message))
+        let progress = Progress::with_bar(&window.spans, &window.spans);
+        let gaps = for_each_record(window.scan()?, progress, &interrupt, |_, record| {
+            printer.raw(&record::json_line(&record.0))
         })?;
-        gaps.merge(overtaken);
         printer.flush()?;
         match interrupt.is_requested() {
             true => Err(CliError::Interrupted(
                 "not all records were written".to_owned(),
             )),
-            false => gaps.check(&self.topic),
+            false => check_gaps(&gaps, &self.topic),
         }
     }
 }

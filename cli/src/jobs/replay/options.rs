@@ -2,8 +2,9 @@
 //! selection of records.
 
 use clap::Args;
+use klamm_replay::Replay;
 
-use super::selection::Selection;
+use super::selection::SelectionOptions;
 use super::target::RateLimits;
 use crate::error::CliError;
 
@@ -19,7 +20,7 @@ pub(super) struct Options {
     #[arg(long, value_parser = name)]
     pub(super) name: String,
     #[command(flatten)]
-    pub(super) selection: Selection,
+    pub(super) selection: SelectionOptions,
     /// Create the target topic if it does not exist, with as many partitions as the source, and
     /// without a time limit for its records (retention.ms=-1)
     #[arg(long)]
@@ -49,6 +50,15 @@ impl Options {
                     .to_owned(),
             )),
             false => Ok(()),
+        }
+    }
+
+    pub(super) fn to_replay(&self) -> Replay {
+        Replay {
+            name: self.name.clone(),
+            to: self.to.clone(),
+            creates_target: self.create_target,
+            has_new_timestamps: self.timestamps_now,
         }
     }
 }

@@ -7,8 +7,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 use klamm_admin_api::replay::ReplayProgress;
 use klamm_admin_api::to_json;
 use klamm_model::wording::counted;
+use klamm_replay::Span;
 
-use super::source::Span;
 use super::target::Target;
 use crate::clock::Deadline;
 use crate::error::CliError;

@@ -1,28 +1,22 @@
 //! `klamm replay run`: copies records in this process.
 
-use std::collections::BTreeMap;
-
 use clap::Args;
 use klamm_admin_api::to_json;
 use klamm_model::wording::{counted, counted_were};
-use rdkafka::message::BorrowedMessage;
+use klamm_replay::{Copies, Gaps, NextCopy, Window};
+use pollster::block_on;
 use serde_json::json;
 
-use super::gaps::{Gaps, log_starts};
+use super::client::ReplayClient;
 use super::heartbeat;
-use super::lineage::Lineage;
 use super::options::Options;
 use super::progress::{self, Progress};
-use super::resume;
-use super::scope::Scope;
-use super::source::{ReadPlan, Span, open_transaction_warning};
+use super::reading::{check_gaps, for_each_record, open_transaction_warning};
 use super::target::Target;
-use super::topic_settings::TopicSettings;
-use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
-use crate::native::topics;
+use crate::isolation::Isolation;
 use crate::output::{Column, Printer, note};
 
 /// See the [module](self).
@@ -53,12 +47,6 @@ const COLUMNS: &[Column] = &[
     ("BYTES", "bytes"),
 ];
 
-/// The result of this process.
-struct RunResult {
-    delivered: u64,
-    gaps: Gaps,
-}
-
 impl Run {
     pub(super) fn run(self) -> Result<(), CliError> {
         let options = &self.options;
@@ -70,26 +58,19 @@ impl Run {
             false => Vec::new(),
         };
         let source = self.connection.with_overrides(None, &login);
-        let cluster = Cluster::connect(&source)?;
-        let settings = TopicSettings::read(&cluster, &options.topic)?;
+        let client = ReplayClient::connect(source.clone())?;
         // 2. Fix the offset ranges. Records that arrive later are not part of this run.
-        let partitions = options.selection.partitions(&cluster, &options.topic)?;
-        let whole = options
+        options
             .selection
-            .spans(&cluster, &options.topic, &settings, &partitions)?;
+            .check_offsets(&client.cluster, &options.topic)?;
+        let selection = options.selection.to_selection();
+        let window = block_on(Window::find(&client, &options.topic, &selection))?;
+        let whole = window.spans.clone();
         let warning =
             open_transaction_warning(&source, &options.topic, &whole).inspect(|text| note(text));
-        let mut gaps = Gaps::at_start(
-            &cluster,
-            &options.topic,
-            &settings,
-            &options.selection,
-            &whole,
-        )?;
         let interrupt = Interrupt::catch()?;
         if self.dry_run {
-            gaps.merge(self.count(&cluster, &whole, &interrupt)?);
-            return gaps.check(&options.topic);
+            return self.count(window, &interrupt);
         }
         let connection = match &options.target_bootstrap {
             None => source.with_overrides(None, &self.target_property),
@@ -98,99 +79,36 @@ impl Run {
                 .connection
                 .with_overrides(other.as_deref(), &self.target_property),
         };
-        let partition_count = Cluster::partitions(cluster.topic(&options.topic)?).len();
-        let mut target = Target::open(&connection, options, &settings, partition_count)?;
+        let mut target = ReplayClient::connect(Isolation::ReadUncommitted.apply(&connection))?;
         // 3. Skip what earlier processes have copied, and copy the rest.
-        let topic_id = topics::id(&cluster, &options.topic)?;
-        let scope_of = |span: &Span| options.selection.scope(topic_id.clone(), span.partition);
-        let scopes = Vec::from_iter(whole.iter().map(scope_of));
-        let copies = resume::last_copies(&connection, options, &whole)?;
-        for (span, scope) in whole.iter().zip(&scopes) {
-            if let Some(last) = copies.get(&span.partition) {
-                resume::check_continuation(&last.lineage, scope)?;
-            }
-        }
-        resume::check_originals(&cluster, options, &copies)?;
-        let last_copies = copies
-            .into_iter()
-            .map(|(partition, copy)| (partition, copy.lineage))
-            .collect();
-        let remaining = self.remaining_spans(&last_copies, &whole);
-        gaps.merge(self.gaps_after(&cluster, &last_copies, &whole)?);
-        target.continue_after(&last_copies);
+        let replay = options.to_replay();
+        let mut copies = block_on(Copies::resume(&replay, window, &mut target))?;
+        // Only now, because the time of the search must not count towards the rate. The copies would begin with a burst.
+        let target = Target::open(target.cluster, &copies.target_settings, copies.earlier)?;
         let progress = match self.led {
-            true => Progress::for_broker(&whole, &remaining, &target),
-            false => Progress::with_bar(&whole, &remaining),
+            true => Progress::for_broker(&whole, &copies.remaining, &target),
+            false => Progress::with_bar(&whole, &copies.remaining),
         };
-        let copied = self.copy(&cluster, &target, &remaining, &scopes, progress, &interrupt)?;
-        gaps.merge(copied.gaps);
-        self.report(&target, copied.delivered, warning, &gaps)
-    }
-
-    /// Finds the partitions whose next records were deleted while the replay was interrupted.
-    fn gaps_after(
-        &self,
-        cluster: &Cluster,
-        last_copies: &BTreeMap<i32, Lineage>,
-        whole: &[Span],
-    ) -> Result<Gaps, CliError> {
-        let selection = &self.options.selection;
-        let mut gaps = Gaps::default();
-        for (span, log_start) in whole
-            .iter()
-            .zip(log_starts(cluster, &self.options.topic, whole)?)
-        {
-            let Some(last) = last_copies.get(&span.partition) else {
-                continue;
-            };
-            let next = last.offset + 1;
-            // With a later start, the records before it are not selected.
-            let has_later_start =
-                span.from > log_start || selection.first_offset(span.partition) >= Some(log_start);
-            if next < log_start && !has_later_start && selection.may_reach(span.partition, next) {
-                gaps.note(span.partition, log_start);
-            }
-        }
-        Ok(gaps)
-    }
-
-    /// The part of `whole` that earlier processes with the same name have not copied.
-    fn remaining_spans(&self, last_copies: &BTreeMap<i32, Lineage>, whole: &[Span]) -> Vec<Span> {
-        if !last_copies.is_empty() {
-            let name = &self.options.name;
-            note(&format!("continuing {name} where it was interrupted"));
-        }
-        let remaining = whole.iter().map(|span| {
-            let next = last_copies
-                .get(&span.partition)
-                .map_or(span.from, |last| last.offset + 1);
-            Span {
-                from: span.from.max(next),
-                ..*span
-            }
-        });
-        remaining.collect()
+        let delivered = self.copy(&mut copies, &target, progress, &interrupt)?;
+        self.report(&target, delivered, warning, &copies.into_gaps())
     }
 
     /// Counts the records that a replay would copy.
     fn count(
         &self,
-        cluster: &Cluster,
-        spans: &[Span],
+        window: Window<'_, ReplayClient>,
         interrupt: &Interrupt,
-    ) -> Result<Gaps, CliError> {
+    ) -> Result<(), CliError> {
+        let spans = window.spans.clone();
         let mut counts = vec![(0_u64, 0_u64); spans.len()];
-        let progress = Progress::with_bar(spans, spans);
-        let gaps = self.read_plan(cluster, spans).for_each_record(
-            progress,
-            interrupt,
-            |index, message| {
-                let (records, bytes) = &mut counts[index];
-                *records += 1;
-                *bytes += size(message);
-                Ok(())
-            },
-        )?;
+        let progress = Progress::with_bar(&spans, &spans);
+        let scan = window.scan_for(&self.options.to)?;
+        let gaps = for_each_record(scan, progress, interrupt, |index, record| {
+            let (records, bytes) = &mut counts[index];
+            *records += 1;
+            *bytes += record.size();
+            Ok(())
+        })?;
         let rows = spans.iter().zip(counts).map(|(span, (records, bytes))| {
             json!({
                 "partition": span.partition,
@@ -206,25 +124,34 @@ impl Run {
             &rows,
             "the topic has no such partition",
         )?;
-        Ok(gaps)
+        check_gaps(&gaps, &self.options.topic)
     }
 
+    /// Returns the number of copies that this process has made.
     fn copy(
         &self,
-        cluster: &Cluster,
+        copies: &mut Copies<'_, ReplayClient>,
         target: &Target,
-        spans: &[Span],
-        scopes: &[Scope],
-        progress: Progress<'_>,
+        mut progress: Progress<'_>,
         interrupt: &Interrupt,
-    ) -> Result<RunResult, CliError> {
-        let read_plan = self.read_plan(cluster, spans);
-        let copied = read_plan.for_each_record(progress, interrupt, |index, message| {
-            target.send(&self.options, &scopes[index], message, interrupt)
+    ) -> Result<u64, CliError> {
+        let sent: Result<(), CliError> = block_on(async {
+            while !interrupt.is_requested() {
+                match copies.next().await? {
+                    NextCopy::Copy(original, lineage) => {
+                        target.send(&self.options, &original, &lineage, interrupt)?;
+                    }
+                    NextCopy::Nothing => {}
+                    NextCopy::End => break,
+                }
+                progress.update(copies.passed())?;
+            }
+            progress.finish();
+            Ok(())
         });
         // Wait for the copies in flight even if reading has failed, so that the next run finds all of them.
         let delivered = target.finish()?;
-        let gaps = copied?;
+        sent?;
         if interrupt.is_requested() {
             let time_arguments = self.options.selection.time_arguments();
             let time_arguments = if time_arguments.is_empty() {
@@ -237,7 +164,7 @@ impl Run {
                 counted_were(delivered, "record")
             )));
         }
-        Ok(RunResult { delivered, gaps })
+        Ok(delivered)
     }
 
     /// Prints the result. `delivered` counts only the copies that this process has made.
@@ -268,21 +195,6 @@ impl Run {
         }
         let object = json!({"name": name, "topic": topic, "to": to, "copied": delivered});
         printer.say(&object, &sentence)?;
-        gaps.check(topic)
+        check_gaps(gaps, topic)
     }
-
-    fn read_plan<'a>(&'a self, cluster: &'a Cluster, spans: &'a [Span]) -> ReadPlan<'a> {
-        ReadPlan {
-            cluster,
-            topic: &self.options.topic,
-            selection: &self.options.selection,
-            spans,
-            skips_copies: self.options.to == self.options.topic,
-        }
-    }
-}
-
-/// Size of a record's key and value in bytes.
-pub(super) fn size(message: &BorrowedMessage<'_>) -> u64 {
-    (message.key_len() + message.payload_len()) as u64
 }

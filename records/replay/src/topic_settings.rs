@@ -2,27 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::Cluster;
-use crate::config::{self, Resource};
-use crate::error::CliError;
-
-/// The settings of a topic; none if the user may not read them.
-pub(super) struct TopicSettings(BTreeMap<String, String>);
+/// The settings of a topic, by their names. The default knows none, as a user who may not read them.
+#[derive(Clone, Debug, Default)]
+pub struct TopicSettings(pub BTreeMap<String, String>);
 
 impl TopicSettings {
-    /// # Errors
-    /// The cluster does not answer. A refusal is no error, because reading and writing records needs other permissions.
-    pub(super) fn read(cluster: &Cluster, topic: &str) -> Result<Self, CliError> {
-        let entries = match config::entries(cluster, &Resource::Topic(topic.to_owned())) {
-            Err(CliError::Refused { .. }) => Vec::new(),
-            entries => entries?,
-        };
-        let values = entries
-            .into_iter()
-            .filter_map(|entry| Some((entry.name, entry.value?)));
-        Ok(Self(values.collect()))
-    }
-
     fn text(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
@@ -33,18 +17,23 @@ impl TopicSettings {
     }
 
     /// `max.message.bytes`.
-    pub(super) fn batch_bytes_max(&self) -> Option<u64> {
+    pub fn batch_bytes_max(&self) -> Option<u64> {
         self.limit("max.message.bytes")
     }
 
+    /// Whether records may be in the relay, where no client sees them.
+    pub(crate) fn may_be_relayed(&self) -> bool {
+        self.0.is_empty() || self.text("klamm.relay") == Some("all")
+    }
+
     /// Whether the brokers replace the timestamps of records.
-    pub(super) fn has_append_times(&self) -> bool {
+    pub(crate) fn has_append_times(&self) -> bool {
         self.text("message.timestamp.type") == Some("LogAppendTime")
     }
 
     /// How far a record's timestamp can be ahead of the time at which it was written; `None` if that is unknown or
     /// unlimited.
-    pub(super) fn timestamp_lead_max_ms(&self) -> Option<i64> {
+    pub(crate) fn timestamp_lead_max_ms(&self) -> Option<i64> {
         if self.has_append_times() {
             return Some(0);
         }
@@ -53,13 +42,13 @@ impl TopicSettings {
     }
 
     /// Whether records are known to expire only by age, and not before this one.
-    pub(super) fn keeps_all_for(&self, age_ms: u64) -> bool {
+    pub(crate) fn keeps_all_for(&self, age_ms: u64) -> bool {
         let has_size_limit = self.limit("retention.bytes").is_some();
         !has_size_limit && self.retention_ms().is_some_and(|kept_ms| age_ms <= kept_ms)
     }
 
     /// The age at which records are deleted; `None` if they are not, or that is unknown.
-    pub(super) fn retention_ms(&self) -> Option<u64> {
+    pub(crate) fn retention_ms(&self) -> Option<u64> {
         let deletes = self.text("cleanup.policy")?.contains("delete");
         self.limit("retention.ms").filter(|_| deletes)
     }

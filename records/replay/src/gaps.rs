@@ -2,35 +2,34 @@
 
 use std::collections::BTreeMap;
 
-use super::selection::Selection;
-use super::source::Span;
-use super::topic_settings::TopicSettings;
-use crate::cluster::{BEGIN, Cluster, Partition};
-use crate::error::{CliError, PARTLY};
-use crate::output::note;
+use crate::client::{Client, Position};
+use crate::lineage::Lineage;
+use crate::selection::Selection;
+use crate::source::{Span, offsets};
+use crate::topic_settings::TopicSettings;
 
 /// Partitions that a message names.
 const NAMED_MAX: usize = 10;
 
 /// For each partition that may lack selected records, the offset before which they are deleted.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Gaps(BTreeMap<i32, i64>);
+pub struct Gaps(pub BTreeMap<i32, i64>);
 
 impl Gaps {
     /// Finds the partitions in which the selection begins before the oldest remaining record. A selection without a start
     /// begins at that record, unless it ends before it.
-    pub(super) fn at_start(
-        cluster: &Cluster,
+    pub(crate) async fn at_start<C: Client>(
+        client: &C,
         topic: &str,
         settings: &TopicSettings,
         selection: &Selection,
         spans: &[Span],
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, C::Error> {
         let mut gaps = Self::default();
         let mut doubtful = Self::default();
-        let log_starts = log_starts(cluster, topic, spans)?;
-        let first_too_late = match selection.until() {
-            Some(until) => cluster.offsets(&partitions(topic, spans), until)?,
+        let log_starts = offsets(client, topic, spans, Position::Beginning).await?;
+        let first_too_late = match selection.until {
+            Some(until) => offsets(client, topic, spans, Position::Time(until)).await?,
             None => vec![i64::MAX; spans.len()],
         };
         for ((span, log_start), first_too_late) in spans.iter().zip(log_starts).zip(first_too_late)
@@ -44,7 +43,7 @@ impl Gaps {
             }
             let ends_before_log =
                 first_too_late <= log_start || !selection.may_reach(partition, log_start);
-            match selection.age() {
+            match selection.age(client.now_ms()) {
                 // A quiet partition has no record just before the window either, so this is the usual case.
                 Some(age) if settings.keeps_all_for(age) => doubtful.note(partition, log_start),
                 Some(_) => gaps.note(partition, log_start),
@@ -55,7 +54,7 @@ impl Gaps {
             }
         }
         if let Some(places) = doubtful.places(topic) {
-            note(&format!(
+            client.note(&format!(
                 "the records in {places} are gone. Today's retention keeps the selected times, but if it was shorter, or \
                  records were deleted by hand, some of them were selected"
             ));
@@ -63,20 +62,45 @@ impl Gaps {
         Ok(gaps)
     }
 
+    /// Finds the partitions whose next records were deleted while the replay was interrupted.
+    pub(crate) async fn after_copies<C: Client>(
+        client: &C,
+        topic: &str,
+        selection: &Selection,
+        spans: &[Span],
+        last_copies: &BTreeMap<i32, Lineage>,
+    ) -> Result<Self, C::Error> {
+        let mut gaps = Self::default();
+        let log_starts = offsets(client, topic, spans, Position::Beginning).await?;
+        for (span, log_start) in spans.iter().zip(log_starts) {
+            let Some(last) = last_copies.get(&span.partition) else {
+                continue;
+            };
+            let next = last.offset + 1;
+            // With a later start, the records before it are not selected.
+            let has_later_start =
+                span.from > log_start || selection.first_offset(span.partition) >= Some(log_start);
+            if next < log_start && !has_later_start && selection.may_reach(span.partition, next) {
+                gaps.note(span.partition, log_start);
+            }
+        }
+        Ok(gaps)
+    }
+
     /// Notes that records of a partition were deleted before the replay could read them.
-    pub(super) fn note(&mut self, partition: i32, log_start: i64) {
+    pub(crate) fn note(&mut self, partition: i32, log_start: i64) {
         let known = self.0.entry(partition).or_default();
         *known = log_start.max(*known);
     }
 
-    pub(super) fn merge(&mut self, other: Self) {
+    pub(crate) fn merge(&mut self, other: Self) {
         for (partition, log_start) in other.0 {
             self.note(partition, log_start);
         }
     }
 
     /// A sentence about the gaps; `None` if there are none.
-    pub(super) fn describe(&self, topic: &str) -> Option<String> {
+    pub fn describe(&self, topic: &str) -> Option<String> {
         let places = self.places(topic)?;
         Some(format!(
             "records may be missing, because the selection begins before the oldest remaining ones: they are expired or deleted in {places}"
@@ -93,29 +117,4 @@ impl Gaps {
         }
         (!self.0.is_empty()).then_some(places)
     }
-
-    /// Fails if there are gaps, so that the exit code shows them.
-    pub(super) fn check(&self, topic: &str) -> Result<(), CliError> {
-        match self.describe(topic) {
-            Some(sentence) => Err(CliError::rejected(PARTLY, sentence)),
-            None => Ok(()),
-        }
-    }
-}
-
-/// The first remaining offset of each span's partition.
-pub(super) fn log_starts(
-    cluster: &Cluster,
-    topic: &str,
-    spans: &[Span],
-) -> Result<Vec<i64>, CliError> {
-    cluster.offsets(&partitions(topic, spans), BEGIN)
-}
-
-/// The partition of each span.
-pub(super) fn partitions(topic: &str, spans: &[Span]) -> Vec<Partition> {
-    spans
-        .iter()
-        .map(|span| (topic.to_owned(), span.partition))
-        .collect()
 }

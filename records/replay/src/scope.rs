@@ -8,22 +8,22 @@ use std::str::FromStr;
 
 /// The selection of a replay in one partition. Limits of the search are no part of it, because a replay continues beyond them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Scope {
+pub(crate) struct Scope {
     /// The id of the source topic, if its cluster has ids. A topic that was created again has other records at these offsets.
-    pub(super) topic_id: Option<String>,
+    pub(crate) topic_id: Option<String>,
     /// `--from`.
-    pub(super) from: Option<i64>,
+    pub(crate) from: Option<i64>,
     /// `--until`.
-    pub(super) until: Option<i64>,
+    pub(crate) until: Option<i64>,
     /// `--from-offset`.
-    pub(super) from_offset: Option<i64>,
+    pub(crate) from_offset: Option<i64>,
     /// A checksum of the filters for keys, values and headers, which may contain personal data.
-    pub(super) filters: Option<u32>,
+    pub(crate) filters: Option<u32>,
 }
 
 impl Scope {
     /// Why `later` may select records that this scope has not; `None` if it cannot.
-    pub(super) fn addition_by(&self, later: &Self) -> Option<&'static str> {
+    pub(crate) fn addition_by(&self, later: &Self) -> Option<&'static str> {
         let ids = self.topic_id.as_ref().zip(later.topic_id.as_ref());
         if ids.is_some_and(|(id, later_id)| id != later_id) {
             Some("another topic with the same name")
@@ -41,7 +41,7 @@ impl Scope {
     }
 
     /// Parses the output of [`Display`](fmt::Display). Later versions may append fields.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let fields = Vec::from_iter(text.split(','));
         let [topic_id, from, until, from_offset, filters, ..] = fields[..] else {
             return None;

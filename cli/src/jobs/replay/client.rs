@@ -1,0 +1,247 @@
+//! Gives [`klamm_replay`] its [`Client`], which is librdkafka. All functions block, so their futures are ready at once.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_replay::{Client, Header, Polled, Position, Reader, Record, Refusal, TopicSettings};
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
+use rdkafka::{Offset, TopicPartitionList};
+
+use crate::clock;
+use crate::cluster::{self, BEGIN, Cluster, END, ErrorRecorder};
+use crate::config::{self, Resource};
+use crate::connection::Connection;
+use crate::consume::is_permanent;
+use crate::error::CliError;
+use crate::native::topics::{self, NewTopic};
+use crate::output::note;
+
+/// Longest wait for a record before checking for an interrupt.
+const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The source or the target of a replay.
+pub(super) struct ReplayClient {
+    connection: Connection,
+    pub(super) cluster: Cluster,
+}
+
+impl ReplayClient {
+    pub(super) fn connect(connection: Connection) -> Result<Self, CliError> {
+        Ok(Self {
+            cluster: Cluster::connect(&connection)?,
+            connection,
+        })
+    }
+}
+
+impl From<Refusal> for CliError {
+    fn from(Refusal { what, why }: Refusal) -> Self {
+        Self::Refused { what, why }
+    }
+}
+
+impl Client for ReplayClient {
+    type Error = CliError;
+    type Reader = Consumer;
+
+    async fn partitions(&self, topic: &str) -> Result<Option<Vec<i32>>, CliError> {
+        Ok(self.cluster.topic(topic).ok().map(Cluster::partitions))
+    }
+
+    async fn topic_id(&self, topic: &str) -> Result<Option<String>, CliError> {
+        topics::id(&self.cluster, topic)
+    }
+
+    async fn settings(&self, topic: &str) -> Result<TopicSettings, CliError> {
+        let entries = match config::entries(&self.cluster, &Resource::Topic(topic.to_owned())) {
+            Err(CliError::Refused { .. }) => Vec::new(),
+            entries => entries?,
+        };
+        let values = entries
+            .into_iter()
+            .filter_map(|entry| Some((entry.name, entry.value?)));
+        Ok(TopicSettings(values.collect()))
+    }
+
+    async fn create_topic(
+        &mut self,
+        topic: &str,
+        partitions: usize,
+        settings: &[(String, String)],
+    ) -> Result<(), CliError> {
+        let new = NewTopic {
+            name: topic,
+            partitions: Some(i32::try_from(partitions).unwrap_or(i32::MAX)),
+            replicas: None,
+            settings,
+        };
+        if let Some(Err(refusal)) = topics::create(&self.cluster, &[new])?.into_iter().next()
+            && refusal.code != RDKafkaErrorCode::TopicAlreadyExists
+        {
+            return Err(refusal.of("topic"));
+        }
+        // A `Cluster` keeps the metadata of its first answer.
+        self.cluster = Cluster::connect(&self.connection)?;
+        Ok(())
+    }
+
+    async fn offsets(
+        &self,
+        topic: &str,
+        partitions: &[i32],
+        position: Position,
+    ) -> Result<Vec<i64>, CliError> {
+        let named = Vec::from_iter(partitions.iter().map(|id| (topic.to_owned(), *id)));
+        let at = match position {
+            Position::Beginning => BEGIN,
+            Position::End => END,
+            Position::Time(millis) => millis,
+        };
+        self.cluster.offsets(&named, at)
+    }
+
+    fn reader(&self, topic: &str) -> Result<Consumer, CliError> {
+        let mut config = self.cluster.config();
+        config.set("enable.partition.eof", "true");
+        // A follower may report its end before it has all records of the span.
+        config.remove("client.rack");
+        config.set("enable.auto.commit", "false");
+        // The client must not skip deleted records by itself, because they have to be reported.
+        config.set("auto.offset.reset", "error");
+        // librdkafka requires a group id even of a consumer that joins no group.
+        config.set("group.id", "klamm-replay");
+        Ok(Consumer {
+            consumer: cluster::client(&config)?,
+            topic: topic.to_owned(),
+            timeout: self.cluster.timeout(),
+        })
+    }
+
+    fn now_ms(&self) -> u64 {
+        clock::unix_ms()
+    }
+
+    async fn sleep(&self, time: Duration) {
+        clock::sleep(time);
+    }
+
+    fn note(&self, text: &str) {
+        note(text);
+    }
+}
+
+/// A consumer of one topic.
+pub(super) struct Consumer {
+    consumer: BaseConsumer<ErrorRecorder>,
+    topic: String,
+    timeout: Duration,
+}
+
+impl Consumer {
+    fn failed(&self, error: &KafkaError) -> CliError {
+        let what = format!("topic {}", self.topic);
+        CliError::of_cluster(what, error, self.timeout.as_secs())
+    }
+}
+
+impl Reader for Consumer {
+    type Error = CliError;
+    type Record<'a> = Consumed<'a>;
+
+    fn assign(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<(), CliError> {
+        let mut begin_at = TopicPartitionList::new();
+        for (partition, offset) in offsets {
+            begin_at
+                .add_partition_offset(&self.topic, *partition, Offset::Offset(*offset))
+                .map_err(|error| self.failed(&error))?;
+        }
+        let assigned = self.consumer.assign(&begin_at);
+        assigned.map_err(|error| self.failed(&error))
+    }
+
+    async fn poll(&mut self) -> Result<Polled<Consumed<'_>>, CliError> {
+        match self.consumer.poll(INTERRUPT_CHECK_INTERVAL) {
+            Some(Ok(message)) => Ok(Polled::Record(Consumed(message))),
+            Some(Err(KafkaError::PartitionEOF(partition))) => Ok(Polled::EndOf(partition)),
+            Some(Err(KafkaError::MessageConsumption(RDKafkaErrorCode::AutoOffsetReset))) => {
+                Ok(Polled::OutOfRange)
+            }
+            Some(Err(error)) if is_permanent(&error) => Err(self.failed(&error)),
+            Some(Err(_)) | None => Ok(Polled::Nothing),
+        }
+    }
+}
+
+/// A record in librdkafka's buffers.
+pub(super) struct Consumed<'a>(pub(super) BorrowedMessage<'a>);
+
+impl Consumed<'_> {
+    /// Size of the key and the value in bytes.
+    pub(super) fn size(&self) -> u64 {
+        (self.0.key_len() + self.0.payload_len()) as u64
+    }
+}
+
+impl Record for Consumed<'_> {
+    fn partition(&self) -> i32 {
+        self.0.partition()
+    }
+
+    fn offset(&self) -> i64 {
+        self.0.offset()
+    }
+
+    fn timestamp(&self) -> Option<i64> {
+        self.0.timestamp().to_millis()
+    }
+
+    fn key(&self) -> Option<&[u8]> {
+        self.0.key()
+    }
+
+    fn value(&self) -> Option<&[u8]> {
+        self.0.payload()
+    }
+
+    fn headers(&self) -> impl Iterator<Item = Header<'_>> {
+        let headers = self.0.headers().into_iter();
+        let headers = headers.flat_map(|headers| headers.iter());
+        headers.map(|header| Header {
+            name: header.key,
+            value: header.value,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_replay::{ReadOutcome, Selection, Window};
+    use pollster::block_on;
+    use rdkafka::types::RDKafkaApiKey::Fetch;
+
+    use super::*;
+    use crate::mock::{Mock, NO_ERROR, OUT_OF_RANGE, TOPIC};
+
+    #[test]
+    fn each_record_is_read_once_although_an_offset_is_out_of_range_for_a_moment() {
+        let mock = Mock::start();
+        mock.fill(3);
+        let client = ReplayClient::connect(mock.arguments(&[])).expect("it answers");
+        let selection = Selection::default();
+        let window = block_on(Window::find(&client, TOPIC, &selection)).expect("it answers");
+        // The first batch is read. Then the client stops, and is assigned again.
+        mock.0.request_errors(Fetch, &[NO_ERROR, OUT_OF_RANGE]);
+        let mut scan = window.scan().expect("it opens");
+        let mut read = Vec::new();
+        loop {
+            match block_on(scan.next()).expect("it continues") {
+                ReadOutcome::Record(_, record) => read.push(record.offset()),
+                ReadOutcome::Nothing => {}
+                ReadOutcome::End => break,
+            }
+        }
+        assert_eq!(read, [0, 1, 2, 3, 4, 5]);
+    }
+}

@@ -1,0 +1,178 @@
+//! Reads ranges of offsets from partitions.
+
+use std::collections::BTreeMap;
+
+use crate::client::{Client, Polled, Position, Reader, Record as _, Refusal};
+use crate::gaps::Gaps;
+
+/// A range of offsets of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Span {
+    /// The number of the partition.
+    pub partition: i32,
+    /// The first offset.
+    pub from: i64,
+    /// The offset after the last one.
+    pub to: i64,
+}
+
+/// The offset of a position in each span's partition.
+pub(crate) async fn offsets<C: Client>(
+    client: &C,
+    topic: &str,
+    spans: &[Span],
+    position: Position,
+) -> Result<Vec<i64>, C::Error> {
+    let partitions = Vec::from_iter(spans.iter().map(|span| span.partition));
+    client.offsets(topic, &partitions, position).await
+}
+
+/// The records that a client reads.
+pub(crate) type RecordOf<'a, C> = <<C as Client>::Reader as Reader>::Record<'a>;
+
+/// See the [module](self).
+pub(crate) struct Source<'a, C: Client> {
+    client: &'a C,
+    topic: String,
+    reader: C::Reader,
+    spans: Vec<Span>,
+    /// The partitions that are not read to the end yet.
+    unfinished: BTreeMap<i32, Cursor>,
+    /// The records that were deleted before they could be read.
+    pub(crate) gaps: Gaps,
+    /// Whether the reader has stopped reading a partition, because it lacks the next offset.
+    is_out_of_range: bool,
+}
+
+/// The read position in one partition.
+struct Cursor {
+    span_index: usize,
+    next_offset: i64,
+}
+
+/// The result of reading.
+pub enum ReadOutcome<R> {
+    /// A record, with the index of its partition in the spans.
+    Record(usize, R),
+    /// No record yet.
+    Nothing,
+    /// All partitions are read to the end.
+    End,
+}
+
+impl<'a, C: Client> Source<'a, C> {
+    pub(crate) fn open(client: &'a C, topic: &str, spans: Vec<Span>) -> Result<Self, C::Error> {
+        let spans_left = spans
+            .iter()
+            .enumerate()
+            .filter(|(_, span)| span.from < span.to);
+        let unfinished: BTreeMap<_, _> = spans_left
+            .map(|(span_index, span)| {
+                let cursor = Cursor {
+                    span_index,
+                    next_offset: span.from,
+                };
+                (span.partition, cursor)
+            })
+            .collect();
+        let mut source = Self {
+            client,
+            topic: topic.to_owned(),
+            reader: client.reader(topic)?,
+            spans,
+            unfinished,
+            gaps: Gaps::default(),
+            is_out_of_range: false,
+        };
+        source.assign()?;
+        Ok(source)
+    }
+
+    /// Lets the reader read from the cursors on.
+    fn assign(&mut self) -> Result<(), C::Error> {
+        let cursors = self.unfinished.iter();
+        let offsets = cursors.map(|(partition, cursor)| (*partition, cursor.next_offset));
+        self.reader.assign(&offsets.collect())
+    }
+
+    /// Continues after an offset was out of range. The error does not say in which partition.
+    async fn skip_deleted(&mut self) -> Result<(), C::Error> {
+        let log_starts =
+            offsets(self.client, &self.topic, &self.spans, Position::Beginning).await?;
+        let log_ends = offsets(self.client, &self.topic, &self.spans, Position::End).await?;
+        for (partition, cursor) in &mut self.unfinished {
+            let log_start = log_starts[cursor.span_index];
+            if cursor.next_offset < log_start {
+                self.gaps.note(*partition, log_start);
+                cursor.next_offset = log_start;
+            }
+            // Waiting for the offset would end with other records, or never.
+            if cursor.next_offset > log_ends[cursor.span_index] {
+                return Err(Refusal {
+                    what: format!("{}-{partition}", self.topic),
+                    why: format!(
+                        "it no longer has offset {}: it was truncated or created again",
+                        cursor.next_offset
+                    ),
+                }
+                .into());
+            }
+        }
+        let spans = &self.spans;
+        self.unfinished
+            .retain(|_, cursor| cursor.next_offset < spans[cursor.span_index].to);
+        self.assign()
+    }
+
+    /// The number of offsets that have been passed.
+    pub(crate) fn passed(&self) -> u64 {
+        let passed = self.spans.iter().map(|span| {
+            let position = self
+                .unfinished
+                .get(&span.partition)
+                .map_or(span.to, |cursor| cursor.next_offset);
+            u64::try_from(position - span.from).unwrap_or(0)
+        });
+        passed.sum()
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<ReadOutcome<RecordOf<'_, C>>, C::Error> {
+        if self.unfinished.is_empty() {
+            return Ok(ReadOutcome::End);
+        }
+        if std::mem::take(&mut self.is_out_of_range) {
+            self.skip_deleted().await?;
+            return Ok(ReadOutcome::Nothing);
+        }
+        let record = match self.reader.poll().await? {
+            Polled::Record(record) => record,
+            Polled::EndOf(partition) => {
+                // The last offsets of a partition may have no records, so the end is reached here.
+                self.unfinished.remove(&partition);
+                return Ok(ReadOutcome::Nothing);
+            }
+            Polled::OutOfRange => {
+                self.is_out_of_range = true;
+                return Ok(ReadOutcome::Nothing);
+            }
+            Polled::Nothing => return Ok(ReadOutcome::Nothing),
+        };
+        let Some(cursor) = self.unfinished.get_mut(&record.partition()) else {
+            return Ok(ReadOutcome::Nothing);
+        };
+        // After a new assignment, the reader may still return records of the old one.
+        if record.offset() < cursor.next_offset {
+            return Ok(ReadOutcome::Nothing);
+        }
+        let index = cursor.span_index;
+        let to = self.spans[index].to;
+        cursor.next_offset = record.offset() + 1;
+        if cursor.next_offset >= to {
+            self.unfinished.remove(&record.partition());
+        }
+        match record.offset() < to {
+            true => Ok(ReadOutcome::Record(index, record)),
+            false => Ok(ReadOutcome::Nothing),
+        }
+    }
+}

@@ -74,10 +74,10 @@ impl<'a, C: Client> Copies<'a, C> {
         mut window: Window<'a, C>,
         target: &mut C,
     ) -> Result<Self, C::Error> {
-        let source = window.client;
-        let topic = window.topic;
+        let source = window.topic.client;
+        let topic = window.topic.name;
         let target_settings = target::prepare(target, replay, &window).await?;
-        let topic_id = source.topic_id(topic).await?;
+        let topic_id = &window.topic.id;
         let scope_of = |span: &Span| window.selection.scope(topic_id.clone(), span.partition);
         let scopes = Vec::from_iter(window.spans.iter().map(scope_of));
         resume::wait_for_relay(target, &target_settings).await;
@@ -101,6 +101,8 @@ impl<'a, C: Client> Copies<'a, C> {
         let gaps = Gaps::after_copies(source, topic, window.selection, &window.spans, &last_copies);
         let gaps = gaps.await?;
         window.gaps.merge(gaps);
+        // The search may have taken long, and a copy of the wrong record cannot be taken back.
+        window.topic.check_is_same().await?;
         for span in &mut window.spans {
             if let Some(last) = last_copies.get(&span.partition) {
                 span.from = span.from.max(last.offset + 1);

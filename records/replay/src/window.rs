@@ -1,6 +1,6 @@
 //! The offsets that a replay reads, and the selected records in them.
 
-use crate::client::{Client, existing_partitions};
+use crate::client::{Client, Refusal, existing_partitions};
 use crate::gaps::Gaps;
 use crate::lineage::Lineage;
 use crate::selection::Selection;
@@ -9,8 +9,7 @@ use crate::topic_settings::TopicSettings;
 
 /// The part of a topic that has all selected records. Records that arrive later are not part of it.
 pub struct Window<'a, C> {
-    pub(crate) client: &'a C,
-    pub(crate) topic: &'a str,
+    pub(crate) topic: SourceTopic<'a, C>,
     pub(crate) selection: &'a Selection,
     pub(crate) settings: TopicSettings,
     /// Including those that are not selected.
@@ -30,14 +29,19 @@ impl<'a, C: Client> Window<'a, C> {
     ) -> Result<Self, C::Error> {
         let existing = existing_partitions(client, topic).await?;
         let partitions = selection.partitions(topic, &existing)?;
+        // Before the offsets, so that a later check of the id covers them.
+        let id = client.topic_id(topic).await?;
         let settings = client.settings(topic).await?;
         let spans = selection
             .spans(client, topic, &settings, &partitions)
             .await?;
         let gaps = Gaps::at_start(client, topic, &settings, selection, &spans).await?;
         Ok(Self {
-            client,
-            topic,
+            topic: SourceTopic {
+                client,
+                name: topic,
+                id,
+            },
             selection,
             settings,
             partition_count: existing.len(),
@@ -51,9 +55,10 @@ impl<'a, C: Client> Window<'a, C> {
     /// # Errors
     /// The client has no reader.
     pub fn scan(self) -> Result<Scan<'a, C>, C::Error> {
-        let mut source = Source::open(self.client, self.topic, self.spans)?;
+        let mut source = Source::open(self.topic.client, self.topic.name, self.spans)?;
         source.gaps = self.gaps;
         Ok(Scan {
+            topic: self.topic,
             source,
             selection: self.selection,
             skips_copies: false,
@@ -66,14 +71,35 @@ impl<'a, C: Client> Window<'a, C> {
     /// The client has no reader.
     pub fn scan_for(self, to: &str) -> Result<Scan<'a, C>, C::Error> {
         Ok(Scan {
-            skips_copies: to == self.topic,
+            skips_copies: to == self.topic.name,
             ..self.scan()?
         })
     }
 }
 
+/// The topic in which a window was found.
+pub(crate) struct SourceTopic<'a, C> {
+    pub(crate) client: &'a C,
+    pub(crate) name: &'a str,
+    pub(crate) id: Option<String>,
+}
+
+impl<C: Client> SourceTopic<'_, C> {
+    /// Fails if the name now means another topic. A client would read on at the same offsets.
+    pub(crate) async fn check_is_same(&self) -> Result<(), C::Error> {
+        const WHY: &str = "it was deleted and created again during the replay, so records may be missing, \
+                           or come from the new topic";
+        let id = self.client.topic_id(self.name).await?;
+        match self.id.as_ref().zip(id) {
+            Some((earlier, id)) if *earlier != id => Err(Refusal::of_topic(self.name, WHY).into()),
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Reads the selected records of a [`Window`].
 pub struct Scan<'a, C: Client> {
+    topic: SourceTopic<'a, C>,
     source: Source<'a, C>,
     selection: &'a Selection,
     /// Whether to skip copies made by earlier replays.
@@ -87,11 +113,15 @@ impl<C: Client> Scan<'_, C> {
     /// The error is permanent. Unreachable brokers are waited for instead.
     pub async fn next(&mut self) -> Result<ReadOutcome<RecordOf<'_, C>>, C::Error> {
         let outcome = self.source.next().await?;
-        if let ReadOutcome::Record(_, record) = &outcome {
-            let is_copy = self.skips_copies && Lineage::of(record).is_some();
-            if is_copy || !self.selection.matches(record) {
-                return Ok(ReadOutcome::Nothing);
+        match &outcome {
+            ReadOutcome::Record(_, record) => {
+                let is_copy = self.skips_copies && Lineage::of(record).is_some();
+                if is_copy || !self.selection.matches(record) {
+                    return Ok(ReadOutcome::Nothing);
+                }
             }
+            ReadOutcome::Nothing => {}
+            ReadOutcome::End => self.topic.check_is_same().await?,
         }
         Ok(outcome)
     }
@@ -104,5 +134,59 @@ impl<C: Client> Scan<'_, C> {
     /// The selected records that the source had deleted, or that it deleted before they were read.
     pub fn into_gaps(self) -> Gaps {
         self.source.gaps
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sample::{SampleClient, SampleTopic};
+
+    #[derive(Debug, PartialEq)]
+    struct Scanned {
+        offsets: Vec<i64>,
+        has_gaps: bool,
+    }
+
+    /// The offsets from 10 to 19, of which four have a record.
+    fn topic() -> SampleTopic {
+        SampleTopic {
+            start: 10,
+            offsets: vec![13, 14, 15, 16],
+            end: 20,
+            ..SampleTopic::default()
+        }
+    }
+
+    /// Finds the window, lets `change` happen, and reads the window.
+    fn scan(selection: &Selection, change: fn(&mut SampleTopic)) -> Result<Scanned, Refusal> {
+        let client = SampleClient::default();
+        client.topic.replace(topic());
+        pollster::block_on(async {
+            let window = Window::find(&client, "orders", selection).await?;
+            change(&mut client.topic.borrow_mut());
+            let mut scan = window.scan()?;
+            let mut offsets = Vec::new();
+            loop {
+                match scan.next().await? {
+                    ReadOutcome::Record(_, record) => offsets.push(record.offset),
+                    ReadOutcome::Nothing => {}
+                    ReadOutcome::End => break,
+                }
+            }
+            Ok(Scanned {
+                offsets,
+                has_gaps: scan.into_gaps() != Gaps::default(),
+            })
+        })
+    }
+
+    #[test]
+    fn a_topic_that_is_created_again_meanwhile_is_refused() {
+        let selection = Selection::default();
+        let scanned = scan(&selection, |_| {}).expect("nothing has changed");
+        assert_eq!(scanned.offsets, [13, 14, 15, 16]);
+        let refusal = scan(&selection, |topic| topic.id += 1).expect_err("it has other records");
+        assert!(refusal.why.contains("created again"), "{refusal:?}");
     }
 }

@@ -28,29 +28,38 @@ impl Gaps {
         let mut gaps = Self::default();
         let mut doubtful = Self::default();
         let log_starts = offsets(client, topic, spans, Position::Beginning).await?;
+        let age = selection.age(client.now_ms());
+        let is_within_retention = age.is_some_and(|age| settings.keeps_all_for(age));
+        let has_times = selection.from.is_some() || selection.until.is_some();
+        let may_have_gaps =
+            has_times && !is_within_retention && log_starts.iter().any(|start| *start > 0);
+        // Compaction or an erasure may have removed the records at the start. The lookup may need the archive, so it is
+        // made only if the result depends on it.
+        let oldest_records = match may_have_gaps {
+            true => offsets(client, topic, spans, Position::Time(0)).await?,
+            false => log_starts.clone(),
+        };
         let first_too_late = match selection.until {
             Some(until) => offsets(client, topic, spans, Position::Time(until)).await?,
             None => vec![i64::MAX; spans.len()],
         };
-        for ((span, log_start), first_too_late) in spans.iter().zip(log_starts).zip(first_too_late)
-        {
+        for (index, span) in spans.iter().enumerate() {
             let partition = span.partition;
+            let log_start = log_starts[index];
+            let oldest_record = oldest_records[index].max(log_start);
             let first_offset = selection.first_offset(partition);
             // Otherwise an earlier record remains that is not selected.
-            let begins_with_log = log_start > 0 && span.from <= log_start;
+            let begins_with_log = log_start > 0 && span.from <= oldest_record;
             if !begins_with_log || first_offset.is_some_and(|offset| offset >= log_start) {
                 continue;
             }
-            let ends_before_log =
-                first_too_late <= log_start || !selection.may_reach(partition, log_start);
-            match selection.age(client.now_ms()) {
+            let ends_before_log = first_too_late[index] <= oldest_record
+                || !selection.may_reach(partition, log_start);
+            if is_within_retention {
                 // A quiet partition has no record just before the window either, so this is the usual case.
-                Some(age) if settings.keeps_all_for(age) => doubtful.note(partition, log_start),
-                Some(_) => gaps.note(partition, log_start),
-                None if first_offset.is_some() || ends_before_log => {
-                    gaps.note(partition, log_start)
-                }
-                None => {}
+                doubtful.note(partition, log_start);
+            } else if age.is_some() || first_offset.is_some() || ends_before_log {
+                gaps.note(partition, log_start);
             }
         }
         if let Some(places) = doubtful.places(topic) {

@@ -189,4 +189,21 @@ mod tests {
         let refusal = scan(&selection, |topic| topic.id += 1).expect_err("it has other records");
         assert!(refusal.why.contains("created again"), "{refusal:?}");
     }
+
+    #[test]
+    fn a_window_before_the_oldest_record_has_gaps_although_that_record_is_not_at_the_start() {
+        let has_gaps = |from, until| {
+            let selection = Selection {
+                from,
+                until,
+                ..Selection::default()
+            };
+            scan(&selection, |_| {}).expect("it is read").has_gaps
+        };
+        assert!(has_gaps(Some(5), None));
+        assert!(has_gaps(None, Some(5)));
+        assert!(!has_gaps(Some(14), None), "an older record remains");
+        assert!(!has_gaps(None, Some(14)));
+        assert!(!has_gaps(None, None));
+    }
 }

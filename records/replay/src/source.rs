@@ -38,6 +38,8 @@ pub(crate) struct Source<'a, C: Client> {
     spans: Vec<Span>,
     /// The partitions that are not read to the end yet.
     unfinished: BTreeMap<i32, Cursor>,
+    /// The partitions in which the reader has reported an end within the span, which is not confirmed yet.
+    ended_early: BTreeMap<i32, Cursor>,
     /// The records that were deleted before they could be read.
     pub(crate) gaps: Gaps,
     /// Whether the reader has stopped reading a partition, because it lacks the next offset.
@@ -48,6 +50,8 @@ pub(crate) struct Source<'a, C: Client> {
 struct Cursor {
     span_index: usize,
     next_offset: i64,
+    /// The value of `next_offset` at which the reader has last reported the end.
+    reported_end: Option<i64>,
 }
 
 /// The result of reading.
@@ -71,6 +75,7 @@ impl<'a, C: Client> Source<'a, C> {
                 let cursor = Cursor {
                     span_index,
                     next_offset: span.from,
+                    reported_end: None,
                 };
                 (span.partition, cursor)
             })
@@ -81,6 +86,7 @@ impl<'a, C: Client> Source<'a, C> {
             reader: client.reader(topic)?,
             spans,
             unfinished,
+            ended_early: BTreeMap::new(),
             gaps: Gaps::default(),
             is_out_of_range: false,
         };
@@ -108,19 +114,28 @@ impl<'a, C: Client> Source<'a, C> {
             }
             // Waiting for the offset would end with other records, or never.
             if cursor.next_offset > log_ends[cursor.span_index] {
-                return Err(Refusal {
-                    what: format!("{}-{partition}", self.topic),
-                    why: format!(
-                        "it no longer has offset {}: it was truncated or created again",
-                        cursor.next_offset
-                    ),
-                }
-                .into());
+                return Err(truncation(&self.topic, *partition, cursor.next_offset).into());
             }
         }
         let spans = &self.spans;
         self.unfinished
             .retain(|_, cursor| cursor.next_offset < spans[cursor.span_index].to);
+        self.assign()
+    }
+
+    /// Reads the partitions that have ended early once more.
+    ///
+    /// The last offsets of a span may have no records, so only the reader's report shows its end. But a new leader of Apache
+    /// Kafka also reports the end at an old high watermark. It answers a request for offsets only after it has caught up.
+    async fn confirm_ends(&mut self) -> Result<(), C::Error> {
+        let log_ends = offsets(self.client, &self.topic, &self.spans, Position::End).await?;
+        for (partition, cursor) in &self.ended_early {
+            let to = self.spans[cursor.span_index].to;
+            if log_ends[cursor.span_index] < to {
+                return Err(truncation(&self.topic, *partition, to - 1).into());
+            }
+        }
+        self.unfinished.append(&mut self.ended_early);
         self.assign()
     }
 
@@ -130,6 +145,7 @@ impl<'a, C: Client> Source<'a, C> {
             let position = self
                 .unfinished
                 .get(&span.partition)
+                .or_else(|| self.ended_early.get(&span.partition))
                 .map_or(span.to, |cursor| cursor.next_offset);
             u64::try_from(position - span.from).unwrap_or(0)
         });
@@ -138,7 +154,10 @@ impl<'a, C: Client> Source<'a, C> {
 
     pub(crate) async fn next(&mut self) -> Result<ReadOutcome<RecordOf<'_, C>>, C::Error> {
         if self.unfinished.is_empty() {
-            return Ok(ReadOutcome::End);
+            if self.ended_early.is_empty() {
+                return Ok(ReadOutcome::End);
+            }
+            self.confirm_ends().await?;
         }
         if std::mem::take(&mut self.is_out_of_range) {
             self.skip_deleted().await?;
@@ -147,8 +166,12 @@ impl<'a, C: Client> Source<'a, C> {
         let record = match self.reader.poll().await? {
             Polled::Record(record) => record,
             Polled::EndOf(partition) => {
-                // The last offsets of a partition may have no records, so the end is reached here.
-                self.unfinished.remove(&partition);
+                if let Some(mut cursor) = self.unfinished.remove(&partition)
+                    && cursor.reported_end != Some(cursor.next_offset)
+                {
+                    cursor.reported_end = Some(cursor.next_offset);
+                    self.ended_early.insert(partition, cursor);
+                }
                 return Ok(ReadOutcome::Nothing);
             }
             Polled::OutOfRange => {
@@ -174,5 +197,12 @@ impl<'a, C: Client> Source<'a, C> {
             true => Ok(ReadOutcome::Record(index, record)),
             false => Ok(ReadOutcome::Nothing),
         }
+    }
+}
+
+fn truncation(topic: &str, partition: i32, offset: i64) -> Refusal {
+    Refusal {
+        what: format!("{topic}-{partition}"),
+        why: format!("it no longer has offset {offset}: it was truncated or created again"),
     }
 }

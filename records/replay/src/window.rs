@@ -206,4 +206,21 @@ mod tests {
         assert!(!has_gaps(None, Some(14)));
         assert!(!has_gaps(None, None));
     }
+
+    #[test]
+    fn an_end_within_the_window_is_believed_only_the_second_time() {
+        let selection = Selection::default();
+        let scanned = scan(&selection, |topic| topic.false_end = Some(15)).expect("it is read");
+        assert_eq!(scanned.offsets, [13, 14, 15, 16]);
+    }
+
+    #[test]
+    fn a_partition_that_loses_the_end_of_the_window_is_refused() {
+        let truncate = |topic: &mut SampleTopic| {
+            topic.offsets.truncate(2);
+            topic.end = 15;
+        };
+        let refusal = scan(&Selection::default(), truncate).expect_err("records are missing");
+        assert!(refusal.why.contains("truncated"), "{refusal:?}");
+    }
 }

@@ -16,6 +16,7 @@ use klamm_broker::server::{self, BinaryHooks, ServeError};
 use klamm_cli::EXIT_CODES;
 use klamm_settings::logging;
 use klamm_settings::{BrokerConfig, SettingsError, Sources, process_environment, settings_page};
+use klamm_supervisor::replays::{ReplayProgram, run_process};
 use klamm_table::FirehoseImport;
 use rustix::process::Signal;
 
@@ -187,7 +188,10 @@ const OUTSIDE: BinaryHooks = BinaryHooks {
     open_bucket: bucket::open,
     get: https::get,
     connect_catalog: catalog_client::connect,
-    replay: klamm_cli::replay_arguments,
+    replay: ReplayProgram {
+        arguments: klamm_cli::replay_arguments,
+        run: run_process,
+    },
     issue_token: crate::tokens::issue,
     release_memory: crate::allocator::release_unused_memory,
 };

@@ -48,7 +48,7 @@ use klamm_recovery::{lost_cluster, old_disks};
 use klamm_settings::logging::LogControl;
 use klamm_settings::{ADMIN_LISTENER, BrokerConfig, InitialUsersError};
 use klamm_storage::{JournalError, LogDirError};
-pub use klamm_supervisor::replays::ReplayProgram;
+use klamm_supervisor::replays::ReplayProgram;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, LocalSet};
@@ -273,7 +273,7 @@ pub struct BinaryHooks {
     pub get: WebClient,
     /// Creates the client for the catalogues of tables.
     pub connect_catalog: CatalogConnector,
-    /// Returns the command that runs a replay.
+    /// Runs replays.
     pub replay: ReplayProgram,
     /// Gets the tokens with which mirrors log in.
     pub issue_token: TokenIssuer,

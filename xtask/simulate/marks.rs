@@ -41,7 +41,7 @@ const NOT_SIMULATED: &[(&str, &[&str])] = &[
             "broker/data-plane/src/peer/encryption.rs",
         ],
     ),
-    ("other processes", &["broker/supervisor/"]),
+    ("other processes", &["broker/supervisor/src/push"]),
 ];
 
 struct Mark {

@@ -22,6 +22,7 @@ use klamm_model::Offset;
 use klamm_operations::{Response, Round, Snapshot};
 use klamm_settings::{BrokerConfig, logging};
 use klamm_storage::Disk;
+use klamm_supervisor::replays::ReplayProgram;
 use serde_json::Value;
 use tokio::runtime::Handle;
 
@@ -54,6 +55,7 @@ impl SimulatedBroker {
         config: BrokerConfig,
         disk: Arc<dyn Disk>,
         open_bucket: BucketOpener,
+        replay: ReplayProgram,
         (clients, peers): (Listener, Listener),
         started: impl FnOnce(Self),
     ) -> Result<(), ServeError> {
@@ -68,7 +70,7 @@ impl SimulatedBroker {
         };
         let (data_plane, questions) = DataPlaneHandle::new();
         let admin = start_admin_port(&config, clock, &shared, data_plane.clone());
-        let threads = threads(&config, disk, open_bucket);
+        let threads = threads(&config, disk, open_bucket, replay);
         let (bound, peers) = ports(&config, clients, peers);
         let starting = start::start(clock, config, threads, shared, vec![bound], Some(peers));
         let starting = starting.await?;
@@ -192,14 +194,19 @@ fn start_admin_port(
 }
 
 /// None of these threads is ever started: the simulated machine runs their work.
-fn threads(config: &BrokerConfig, disk: Arc<dyn Disk>, open_bucket: BucketOpener) -> Threads {
+fn threads(
+    config: &BrokerConfig,
+    disk: Arc<dyn Disk>,
+    open_bucket: BucketOpener,
+    replay: ReplayProgram,
+) -> Threads {
     let outside = BinaryHooks {
         open_bucket,
         get: |_| Box::pin(std::future::pending()),
         connect_catalog: |_, _| unreachable!("a simulation has no catalogues"),
         issue_token: |_| Box::pin(std::future::pending()),
         release_memory: || {},
-        replay: |_, _| Err("a simulation starts no processes".to_owned()),
+        replay,
     };
     let runtime = Handle::current();
     let pool = |name, threads_max| Background::on(runtime.clone(), name, threads_max);

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use klamm_admin_api::replay::{self as api, Replay, ReplayProgress};
 use klamm_admin_api::to_json;
 use klamm_control_plane::controller::{self, Controller};
@@ -30,14 +30,19 @@ use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use self::process::{Launch, Process, ProcessResult};
+pub use self::process::{Channels, Launch, ProcessResult, run_process};
 pub use self::topics::ReplayTopics;
 use crate::jobs;
 
-/// Returns the command line arguments that run a replay, or why the request is invalid. Receives
-/// the request and the address of the brokers. This library does not depend on the client that
-/// copies; the program that links it passes this function in.
-pub type ReplayProgram = fn(&str, &str) -> Result<Vec<String>, String>;
+/// The client that copies the records. This library does not depend on it: the program that links both passes it in.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplayProgram {
+    /// Returns the command line arguments that run a replay, or why the request is invalid. Receives
+    /// the request and the address of the brokers.
+    pub arguments: fn(&str, &str) -> Result<Vec<String>, String>,
+    /// [`run_process`], except in a simulation.
+    pub run: fn(Launch) -> BoxFuture<'static, ProcessResult>,
+}
 
 /// How often to start and stop replays, and to send heartbeats to running ones.
 pub const INTERVAL: Duration = Duration::from_secs(1);
@@ -152,11 +157,11 @@ fn should_run(replay: &ReplayImage) -> bool {
 fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> RunningReplay {
     let (heartbeats, heartbeat) = watch::channel(());
     let (reported, progress) = watch::channel(None);
-    let process = Process {
+    let channels = Channels {
         heartbeat,
         reported,
     };
-    let running = run(replays.clone(), name.to_owned(), replay.clone(), process);
+    let running = run(replays.clone(), name.to_owned(), replay.clone(), channels);
     RunningReplay {
         request: replay.request.clone(),
         heartbeats,
@@ -165,25 +170,31 @@ fn start(replays: &Rc<Replays>, name: &str, replay: &ReplayImage) -> RunningRepl
     }
 }
 
-/// Returns how to start the process of a replay, or why its request is invalid.
-fn prepare_launch(replays: &Replays, replay: &ReplayImage) -> Result<Launch, String> {
-    Ok(Launch {
-        arguments: arguments(replays, &replay.request)?,
+/// Runs one process of a replay.
+async fn run_once(replays: &Replays, replay: &ReplayImage, channels: &Channels) -> ProcessResult {
+    let arguments = match arguments(replays, &replay.request) {
+        Ok(arguments) => arguments,
+        Err(reason) => return ProcessResult::Refused(reason),
+    };
+    let process = (replays.program.run)(Launch {
+        arguments,
         properties: jobs::properties(&replays.shard, &replay.user),
-    })
+        channels: channels.clone(),
+    });
+    tasks::run_on(&replays.runtime, process).await
 }
 
 /// Returns the arguments with which this program runs a replay.
 fn arguments(replays: &Replays, request: &str) -> Result<Vec<String>, String> {
-    (replays.program)(request, &jobs::bootstrap(&replays.shard)?)
+    (replays.program.arguments)(request, &jobs::bootstrap(&replays.shard)?)
 }
 
 /// Runs a replay's process until the replay is done or has failed, and saves the result in the
 /// metadata.
 ///
 /// The process is restarted after an interruption, and up to [`REFUSALS_MAX`] times after a refusal.
-async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, process: Process) {
-    let (state, reason) = run_to_end(&replays, &name, &replay, &process).await;
+async fn run(replays: Rc<Replays>, name: String, replay: ReplayImage, channels: Channels) {
+    let (state, reason) = run_to_end(&replays, &name, &replay, &channels).await;
     tracing::info!(
         replay = name,
         reason,
@@ -206,20 +217,19 @@ async fn run_to_end(
     replays: &Replays,
     name: &str,
     replay: &ReplayImage,
-    process: &Process,
+    channels: &Channels,
 ) -> (ReplayState, String) {
     let mut refusals = 0;
     let mut furthest_position = 0;
     loop {
-        let launch = prepare_launch(replays, replay);
-        let outcome = tasks::run_on(&replays.runtime, process.run(launch)).await;
-        if process.position() > furthest_position {
-            furthest_position = process.position();
+        let outcome = run_once(replays, replay, channels).await;
+        if channels.position() > furthest_position {
+            furthest_position = channels.position();
             refusals = 0;
         }
         match outcome {
             ProcessResult::Done => {
-                let last = process.reported.borrow().clone().unwrap_or_default();
+                let last = channels.reported.borrow().clone().unwrap_or_default();
                 let state = match last.is_incomplete {
                     true => ReplayState::Failed,
                     false => ReplayState::Done,

@@ -22,6 +22,7 @@ use super::links::TimedFault;
 use super::network::{CLIENT_PORT, PEER_PORT};
 use super::observer::Observer;
 use super::rules::{Sabotage, broker_id, place_at};
+use super::swarm::replays;
 use super::uncounted_disk::UncountedDisk;
 use super::world::World;
 use super::{broker_log, mounts};
@@ -153,7 +154,14 @@ impl World {
         };
         let config = self.rules.config(place, self.is_drill.get());
         let disk = Arc::new(UncountedDisk(self.disk_of(place)));
-        let main = SimulatedBroker::run(config, disk, mounts::open, listeners.into(), started);
+        let main = SimulatedBroker::run(
+            config,
+            disk,
+            mounts::open,
+            replays::PROGRAM,
+            listeners.into(),
+            started,
+        );
         let tasks = Rc::new(LocalSet::new());
         let own = tasks.clone();
         let main: Main = Box::pin(async move { own.run_until(main).await });

@@ -5,7 +5,7 @@
 //! | check | where |
 //! |---|---|
 //! | Records vanish only with a permission, and never return. | [`model`], [`workload`] |
-//! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`], [`long_commands`] |
+//! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`], [`long_commands`], [`replays`] |
 //! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
 //! | Work ends. | [`watch`], [`lone_faults`], [`ending`] |
@@ -24,6 +24,7 @@ mod lone_faults;
 pub(super) mod long_commands;
 pub(super) mod model;
 pub(super) mod plan;
+pub(super) mod replays;
 mod schemas;
 mod topics;
 mod transactions;
@@ -69,6 +70,7 @@ struct Swarm {
     duty_commands: RefCell<topics::Commands>,
     running_steps: Cell<usize>,
     schemas: schemas::AcknowledgedIds,
+    replays: replays::Replays,
     probes: watch::Probes,
     was_interrupted: Cell<bool>,
 }
@@ -161,6 +163,7 @@ impl Swarm {
             duty_commands: RefCell::default(),
             running_steps: Cell::new(0),
             schemas: RefCell::default(),
+            replays: replays::Replays::default(),
             probes: watch::Probes::new(),
             was_interrupted: Cell::new(false),
             world,
@@ -170,6 +173,7 @@ impl Swarm {
 
     async fn follow_plan(self: Rc<Self>) -> RunResult {
         let world = &self.world;
+        self.provide_replay_program();
         self.start_watching();
         self.start_workload();
         if self.plan.has(Feature::Registry) {

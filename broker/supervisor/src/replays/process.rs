@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use futures_util::future::BoxFuture;
 use klamm_admin_api::replay::ReplayProgress;
 use serde_json::json;
 use tokio::io::{AsyncWriteExt as _, BufReader, Lines};
@@ -14,23 +15,28 @@ use crate::jobs::Job;
 /// Exit codes of the command line for refused and for invalid requests.
 const REFUSAL_EXIT_CODES: [i32; 2] = [1, 2];
 
-/// One replay's child process, and its last reported progress.
-pub(super) struct Process {
+/// What a broker shares with all processes of one replay.
+#[derive(Clone)]
+pub struct Channels {
     /// Heartbeats. The process ends when they stop.
-    pub(super) heartbeat: watch::Receiver<()>,
-    /// The last progress that the process reported.
-    pub(super) reported: watch::Sender<Option<ReplayProgress>>,
+    pub heartbeat: watch::Receiver<()>,
+    /// The last progress that a process has reported.
+    pub reported: watch::Sender<Option<ReplayProgress>>,
 }
 
-/// How to start the process.
-pub(super) struct Launch {
-    pub(super) arguments: Vec<String>,
+/// How to start a process.
+pub struct Launch {
+    /// The result of [`ReplayProgram::arguments`](super::ReplayProgram::arguments).
+    pub arguments: Vec<String>,
     /// The client properties with which the process connects to the brokers.
-    pub(super) properties: BTreeMap<String, String>,
+    pub properties: BTreeMap<String, String>,
+    /// How the broker and the process talk to each other.
+    pub channels: Channels,
 }
 
 /// The result of a process.
-pub(super) enum ProcessResult {
+pub enum ProcessResult {
+    /// The process has read all records. Its last report says whether some are missing.
     Done,
     /// The process reported that the replay is impossible.
     Refused(String),
@@ -38,7 +44,7 @@ pub(super) enum ProcessResult {
     Interrupted(String),
 }
 
-impl Process {
+impl Channels {
     /// Number of offsets that the replay had passed at the last report.
     pub(super) fn position(&self) -> u64 {
         let progress = self.reported.borrow();
@@ -47,31 +53,17 @@ impl Process {
             .and_then(|last| last.position)
             .unwrap_or(0)
     }
-
-    /// Runs the process once, or returns why the request is invalid. Dropping the future ends it.
-    pub(super) fn run(
-        &self,
-        launch: Result<Launch, String>,
-    ) -> impl Future<Output = ProcessResult> + Send + use<> {
-        let heartbeat = self.heartbeat.clone();
-        let reported = self.reported.clone();
-        async move {
-            match launch {
-                Ok(launch) => {
-                    let result = run(&launch, heartbeat, &reported).await;
-                    result.unwrap_or_else(|error| ProcessResult::Interrupted(error.to_string()))
-                }
-                Err(reason) => ProcessResult::Refused(reason),
-            }
-        }
-    }
 }
 
-async fn run(
-    launch: &Launch,
-    heartbeat: watch::Receiver<()>,
-    reported: &watch::Sender<Option<ReplayProgress>>,
-) -> io::Result<ProcessResult> {
+/// Runs a child process of this program. Dropping the future ends it.
+pub fn run_process(launch: Launch) -> BoxFuture<'static, ProcessResult> {
+    Box::pin(async {
+        let result = run(launch).await;
+        result.unwrap_or_else(|error| ProcessResult::Interrupted(error.to_string()))
+    })
+}
+
+async fn run(launch: Launch) -> io::Result<ProcessResult> {
     let Job {
         mut child,
         mut input,
@@ -81,8 +73,7 @@ async fn run(
     input
         .write_all(format!("{}\n", json!(launch.properties)).as_bytes())
         .await?;
-    let (reason, ()) =
-        tokio::try_join!(last_line(errors), relay(input, output, heartbeat, reported))?;
+    let (reason, ()) = tokio::try_join!(last_line(errors), relay(input, output, launch.channels))?;
     let reason = reason.trim_start_matches("klamm: ").to_owned();
     let status = child.wait().await?;
     Ok(match status.code() {
@@ -97,9 +88,12 @@ async fn run(
 async fn relay(
     mut input: ChildStdin,
     mut lines: Lines<BufReader<ChildStdout>>,
-    mut heartbeat: watch::Receiver<()>,
-    reported: &watch::Sender<Option<ReplayProgress>>,
+    channels: Channels,
 ) -> io::Result<()> {
+    let Channels {
+        mut heartbeat,
+        reported,
+    } = channels;
     loop {
         tokio::select! {
             biased;

@@ -43,7 +43,7 @@ pub(in super::super) async fn run(mut client: Client, nth: u32, partition: Parti
     }
 }
 
-async fn initialize(client: &mut Client) -> Producer {
+pub(in super::super) async fn initialize(client: &mut Client) -> Producer {
     let request = InitProducerIdRequest::default().with_transactional_id(None);
     loop {
         match client.call_any(4, &request).await {

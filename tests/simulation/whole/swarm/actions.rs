@@ -81,6 +81,14 @@ const EFFECT: Argument = OneOf(
 const INTERRUPTION: Argument = OneOf("by", &["kill", "kill", "kill-all", "lost-response"]);
 const KEY: Argument = OneOf("key", &["0", "1", "2", "3"]);
 const SYNC: Argument = OneOf("fsync", &["500", "1000", "2000", "2000", "5000"]);
+const BROKERS_REPLAY: Argument = OneOf("name", &["u", "v", "w"]);
+const TARGET: Argument = OneOf("to", &["p", "q"]);
+/// The times of a replay are milliseconds before its step.
+const FROM: Argument = OneOf("from", &["none", "none", "4000", "10000", "30000"]);
+const UNTIL: Argument = OneOf("until", &["none", "none", "none", "0", "3000"]);
+const FROM_OFFSET: Argument = OneOf("from-offset", &["none", "none", "none", "0", "30"]);
+const KEYS: Argument = OneOf("keys", &["all", "all", "all", "few"]);
+const RATE: Argument = OneOf("rate", &["30", "100", "1000"]);
 
 macro_rules! actions {
     ($($name:expr, $kind:ident $weight:literal, [$($argument:expr),*], $route:literal => $method:ident;)*) => {
@@ -111,6 +119,9 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "check-logs", Command 1, [], "POST /cluster/log-check" => give_order;
     "finalize", Command 1, [], "POST /cluster/version" => give_order;
     "reserve-stop", Command 1, [], "POST /cluster/stop-reservation" => give_order;
+    "replay", Command 3, [Name, OneOf("name", &["x", "y", "z"]), TARGET, FROM, UNTIL, FROM_OFFSET, KEYS, RATE, OneOf("kills", &["0", "1", "3"])], "" => replay;
+    "create-replay", Command 2, [Name, BROKERS_REPLAY, TARGET, FROM, UNTIL, FROM_OFFSET, KEYS, RATE], "POST /replays" => create_replay;
+    "change-replay", Command 2, [BROKERS_REPLAY, OneOf("change", &["pause", "resume", "resume", "cancel"])], "POST /replays/{*NAME}" => change_replay;
 
     "archive", OfArchive 3, [Name, Archiving], "" => configure;
     "verify", OfArchive 2, [Name], "POST /archive/verification" => verify;
@@ -162,7 +173,6 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ),
     ("/mirror", "the swarm has only one cluster"),
     ("/push", "its workers are processes"),
-    ("/replays", "its workers are processes"),
     ("/log/level", "a simulated broker has no logger of its own"),
     (
         "/cluster/brokers/{ID}",

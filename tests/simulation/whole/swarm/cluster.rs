@@ -78,6 +78,8 @@ impl World {
         match response.status {
             200 => Ok(body),
             404 | 409 | 421 => Err(Outcome::Refused),
+            // Its topics may be missing.
+            400 if line == "POST /replays" => Err(Outcome::Refused),
             503 => Err(Outcome::Unknown),
             status => panic!("the admin port fails: {line}: {status} {body}"),
         }

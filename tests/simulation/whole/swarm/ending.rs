@@ -41,6 +41,7 @@ impl Swarm {
         self.await_work().await;
         self.probes.are_stopped.set(true);
         self.finish_drains().await;
+        self.finish_replays().await;
         for name in NAMES {
             self.check_records(name).await;
         }

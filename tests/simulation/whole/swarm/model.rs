@@ -4,11 +4,12 @@
 //! applies them. So a request with an unknown result is no problem, however late it takes effect.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use klamm_data_plane::peer::Group;
 use klamm_metadata::{MetadataImage, ResourceKind};
-use klamm_model::record_batch::Marker;
-use klamm_model::{ProducerId, RecordBatch, Timestamp, TopicId};
+use klamm_model::record_batch::{Marker, Record};
+use klamm_model::{PartitionIndex, ProducerId, RecordBatch, Timestamp, TopicId};
 
 use super::NAMES;
 
@@ -121,14 +122,19 @@ pub(super) fn contents(batch: &RecordBatch) -> impl Iterator<Item = (i64, Conten
     let records = batch.records(1 << 20).expect("sound records");
     records.map(|record| {
         let record = record.expect("a sound record");
+        (record.offset.get(), Content::of(&record))
+    })
+}
+
+impl Content {
+    pub(super) fn of(record: &Record) -> Self {
         let number = |value: &[u8]| u64::from_be_bytes(*value.first_chunk().expect("a number"));
-        let content = Content {
-            key: record.key.expect("all records have keys")[0],
+        Self {
+            key: record.key.as_ref().expect("all records have keys")[0],
             number: record.value.as_deref().map(number),
             timestamp: record.timestamp,
-        };
-        (record.offset.get(), content)
-    })
+        }
+    }
 }
 
 impl Limits {
@@ -345,15 +351,11 @@ impl Model {
     pub(super) fn check_read(
         &self,
         group: Group,
-        range: std::ops::Range<i64>,
+        range: Range<i64>,
         read: &BTreeMap<i64, Content>,
         now: Timestamp,
     ) {
-        for (offset, record) in self
-            .log(group)
-            .into_iter()
-            .flat_map(|log| log.records.range(range.clone()))
-        {
+        for (offset, record) in self.records(group, range) {
             match read.get(offset) {
                 None if record.state == State::Aborted => {}
                 Some(_) if record.state == State::Aborted => panic!(
@@ -408,9 +410,63 @@ impl Model {
         self.log(group).map_or(0, |log| log.end)
     }
 
+    /// For each partition that has had this topic name, the offset before which all transactions have ended.
+    pub(super) fn stable_ends(&self, name: &str) -> BTreeMap<Group, i64> {
+        let mut ends = BTreeMap::new();
+        for (id, topic) in self.topics.iter().filter(|(_, topic)| topic.name == name) {
+            for (partition, log) in &topic.logs {
+                let group = Group {
+                    topic_id: *id,
+                    partition: PartitionIndex(*partition),
+                };
+                let first_open = log.open_transactions.values().flatten().min();
+                ends.insert(group, first_open.copied().unwrap_or(log.end));
+            }
+        }
+        ends
+    }
+
+    /// The committed records at these offsets, including lost ones.
+    pub(super) fn committed(
+        &self,
+        group: Group,
+        offsets: Range<i64>,
+    ) -> impl Iterator<Item = (i64, Content)> {
+        let records = self.records(group, offsets);
+        let committed = records.filter(|(_, record)| record.state == State::Committed);
+        committed.map(|(offset, record)| (*offset, record.content))
+    }
+
+    /// Whether a record at these offsets has had a timestamp before `time_ms`.
+    pub(super) fn has_older_record(&self, group: Group, offsets: Range<i64>, time_ms: i64) -> bool {
+        let mut records = self.records(group, offsets);
+        records.any(|(_, record)| record.content.timestamp.0 < time_ms)
+    }
+
+    pub(super) fn is_deleted(&self, id: TopicId) -> bool {
+        self.topics[&id].is_deleted
+    }
+
     // ---- Permissions ----
 
-    fn may_lose(&self, group: Group, offset: i64, now: Timestamp) -> bool {
+    /// Whether compaction or an erasure may have removed a record, which no client can notice.
+    pub(super) fn may_leave_hole(&self, group: Group, offset: i64, now: Timestamp) -> bool {
+        let topic = &self.topics[&group.topic_id];
+        let log = &topic.logs[&group.partition.0];
+        let record = &log.records[&offset];
+        let erases_it = |deletion: &Deletion| {
+            deletion.target == Target::Key(record.content.key)
+                && deletion.covers(&topic.name, record.visible_at)
+        };
+        let compaction = Limits {
+            compacts: topic.policies.iter().any(|policy| policy.limits.compacts),
+            retention_ms: None,
+            retention_bytes: None,
+        };
+        self.deletions.iter().any(erases_it) || self.exceeds(&compaction, log, offset, now)
+    }
+
+    pub(super) fn may_lose(&self, group: Group, offset: i64, now: Timestamp) -> bool {
         let topic = &self.topics[&group.topic_id];
         let log = &topic.logs[&group.partition.0];
         let record = &log.records[&offset];
@@ -480,6 +536,15 @@ impl Model {
             "{}-{} at {offset}, {content:?}",
             topic.name, group.partition.0
         )
+    }
+
+    fn records(
+        &self,
+        group: Group,
+        offsets: Range<i64>,
+    ) -> impl Iterator<Item = (&i64, &VisibleRecord)> {
+        let log = self.log(group).into_iter();
+        log.flat_map(move |log| log.records.range(offsets.clone()))
     }
 
     fn log(&self, group: Group) -> Option<&Log> {

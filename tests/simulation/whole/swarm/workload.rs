@@ -12,6 +12,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest};
 use klamm_coordinator::OFFSETS_TOPIC;
@@ -40,7 +41,7 @@ pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(in super::super) struct Leader {
     pub(in super::super) group: Group,
     pub(in super::super) place: usize,
-    epoch: i32,
+    pub(super) epoch: i32,
 }
 
 /// Asks any broker for the leaders of a topic's partitions.
@@ -50,7 +51,10 @@ pub(in super::super) async fn locate(client: &mut Client, name: &str) -> Vec<Lea
     let Some(response) = client.call_any(12, &request).await else {
         return Vec::new();
     };
-    let topic = &response.topics[0];
+    leaders_of(&response.topics[0])
+}
+
+pub(super) fn leaders_of(topic: &MetadataResponseTopic) -> Vec<Leader> {
     let led = topic
         .partitions
         .iter()

@@ -1,0 +1,285 @@
+//! Judges the copies of all replays.
+//!
+//! - A process that ends has copied each selected record, unless it has said that the record may be missing.
+//! - Each copy equals a committed record that was selected.
+//! - No record is copied twice, unless a process was killed while it waited for the acknowledgement of that copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_data_plane::peer::Group;
+use klamm_metadata::ReplayState;
+use klamm_model::{PartitionIndex, Timestamp};
+use klamm_replay::{Client as _, Gaps, Lineage, Polled, Position, Reader as _, Record as _, Span};
+use tokio::time::timeout;
+
+use super::super::super::clients::reading::Isolation;
+use super::super::Swarm;
+use super::super::ending::PATIENCE;
+use super::super::model::{Content, Model};
+use super::client::{Failure, ReplayClient};
+use super::process::{History, PROCESS_HEADER};
+use super::request::Request;
+
+/// Parts of the refusals which say that the source has lost records.
+const LOSSES: [&str; 3] = ["truncated", "has lost the record", "during the replay"];
+
+/// What a process knows when it has read its window.
+pub(super) struct Ending {
+    pub(super) begun: Timestamp,
+    /// The ends of the committed records when the process began.
+    pub(super) stable_ends: BTreeMap<Group, i64>,
+    pub(super) spans: Vec<Span>,
+    pub(super) gaps: Gaps,
+    /// The settings of the source, as the process was told.
+    pub(super) settings: BTreeMap<String, String>,
+}
+
+impl Ending {
+    /// Whether the topic's settings keep all records since this time. Other deletions then cause at most a warning.
+    fn retains_since(&self, from_ms: i64) -> bool {
+        let limit = |name: &str| self.settings.get(name)?.parse::<i64>().ok();
+        let age_ms = self.begun.0 - from_ms;
+        limit("retention.bytes") == Some(-1) && limit("retention.ms") >= Some(age_ms)
+    }
+}
+
+/// What the result of a process promises.
+pub(super) struct Claim {
+    /// The partitions and offsets of the records that have copies.
+    copied: Vec<(i32, i64)>,
+    has_gaps: bool,
+}
+
+/// A record of a target.
+struct Copy {
+    lineage: Lineage,
+    content: Content,
+    process: usize,
+}
+
+impl Swarm {
+    pub(super) fn claim_of(&self, history: &History, ending: &Ending) -> Claim {
+        let model = self.world.model.borrow();
+        let now = self.world.wall();
+        let mut copied = Vec::new();
+        for span in &ending.spans {
+            let group = group_of(history, span.partition);
+            let stable_end = ending.stable_ends.get(&group).copied().unwrap_or(0);
+            for (offset, content) in model.committed(group, 0..stable_end) {
+                let is_reported = ending
+                    .gaps
+                    .0
+                    .get(&span.partition)
+                    .is_some_and(|start| offset < *start);
+                let is_excused = is_reported
+                    || model.may_leave_hole(group, offset, now)
+                    || offset < span.from
+                        && model.may_lose(group, offset, now)
+                        && may_begin_after(&model, history, ending, *span, offset);
+                if history.request.selects(span.partition, offset, content) && !is_excused {
+                    copied.push((span.partition, offset));
+                }
+            }
+        }
+        Claim {
+            copied,
+            has_gaps: !ending.gaps.0.is_empty(),
+        }
+    }
+
+    /// Nothing in the swarm truncates a log, so only a deletion of the topic explains such a refusal.
+    pub(super) fn check_refusal(&self, history: &History, reason: &str) {
+        if let Some(id) = history.topic_id.get()
+            && LOSSES.iter().any(|part| reason.contains(part))
+        {
+            let is_deleted = self.world.model.borrow().is_deleted(id);
+            assert!(
+                is_deleted,
+                "a replay reports a loss that has not happened: {reason}"
+            );
+            tracing::debug!("a replay notices that its source is gone");
+        }
+    }
+
+    pub(super) async fn check_replays(&self) {
+        let processes = self.replays.processes.borrow().clone();
+        for target in BTreeSet::from_iter(processes.iter().map(|history| &history.request.to)) {
+            let reading = async {
+                loop {
+                    if let Ok(copies) = self.read_copies(target).await {
+                        return copies;
+                    }
+                }
+            };
+            let copies = timeout(PATIENCE, reading).await;
+            let copies = copies.expect("the copies of a replay can be read");
+            for copy in &copies {
+                self.check_original(copy, &processes[copy.process]);
+            }
+            check_order(&copies, |copy| {
+                let unacknowledged = processes[copy.process].unacknowledged.borrow();
+                unacknowledged.contains(&(copy.lineage.partition, copy.lineage.offset))
+            });
+            for history in processes
+                .iter()
+                .filter(|history| history.request.to == *target)
+            {
+                check_claim(history, &copies);
+            }
+        }
+        let image = self.world.operator.image();
+        for (name, replay) in image
+            .replays()
+            .filter(|(_, replay)| replay.state == ReplayState::Done)
+        {
+            let request = Request::parse(&replay.request);
+            let own = processes
+                .iter()
+                .filter(|history| history.request == request);
+            let mut claims = own.filter_map(|history| history.claim.get());
+            assert!(
+                claims.any(|claim| !claim.has_gaps),
+                "a replay is done, although no process has completed it: {name}"
+            );
+            tracing::debug!("the brokers have completed a replay");
+        }
+    }
+
+    /// The records of a topic, partition after partition.
+    async fn read_copies(&self, topic: &str) -> Result<Vec<Copy>, Failure> {
+        let client = ReplayClient::new(&self.world, "judge", Isolation::Uncommitted);
+        let mut copies = Vec::new();
+        // A broker that is still catching up may not know the topic.
+        let image = self.world.operator.image();
+        let partition_count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
+        for partition in 0..partition_count as i32 {
+            let start = client
+                .offsets(topic, &[partition], Position::Beginning)
+                .await?;
+            assert_eq!(start, [0], "a target keeps its copies");
+            let mut reader = client.reader(topic)?;
+            reader.assign(&BTreeMap::from([(partition, 0)]))?;
+            loop {
+                let fetched = match reader.poll().await? {
+                    Polled::Record(fetched) => fetched,
+                    Polled::EndOf(_) => break,
+                    Polled::OutOfRange | Polled::Nothing => continue,
+                };
+                let header = fetched
+                    .headers()
+                    .find(|header| header.name == PROCESS_HEADER);
+                let number = header.and_then(|header| str::from_utf8(header.value?).ok());
+                copies.push(Copy {
+                    lineage: Lineage::of(&fetched).expect("only replays write here"),
+                    content: Content::of(&fetched.record),
+                    process: number.and_then(|text| text.parse().ok()).expect("a number"),
+                });
+            }
+        }
+        Ok(copies)
+    }
+
+    fn check_original(&self, copy: &Copy, history: &History) {
+        let Lineage {
+            partition, offset, ..
+        } = copy.lineage;
+        assert!(
+            history.request.selects(partition, offset, copy.content),
+            "a replay copies a record that is not selected: {:?}",
+            copy.lineage
+        );
+        let model = self.world.model.borrow();
+        let group = group_of(history, partition);
+        // A client that follows a name cannot notice at once that it means another topic. It must not report a success then.
+        if history.claim.get().is_some() || !model.is_deleted(group.topic_id) {
+            let read = BTreeMap::from([(offset, copy.content)]);
+            model.check_read(group, offset..offset + 1, &read, self.world.wall());
+        }
+    }
+}
+
+fn group_of(history: &History, partition: i32) -> Group {
+    Group {
+        topic_id: history.topic_id.get().expect("it has found its window"),
+        partition: PartitionIndex(partition),
+    }
+}
+
+/// Whether a process may begin after a deleted record without reporting a gap.
+fn may_begin_after(
+    model: &Model,
+    history: &History,
+    ending: &Ending,
+    span: Span,
+    offset: i64,
+) -> bool {
+    let request = &history.request;
+    // Timestamps are only roughly in order. If a later record is too old, nobody can know that a deleted one was not.
+    let is_out_of_order = request.from.is_some_and(|from| {
+        let group = group_of(history, span.partition);
+        model.has_had_wrong_clock || model.has_older_record(group, offset..span.from, from)
+    });
+    let is_within_retention = request.from.is_some_and(|from| ending.retains_since(from));
+    !request.has_start(span.partition) || is_within_retention || is_out_of_order
+}
+
+fn check_claim(history: &History, copies: &[Copy]) {
+    let Some(claim) = history.claim.get() else {
+        return;
+    };
+    let Request { name, topic, .. } = &history.request;
+    let counts = |copy: &&Copy| {
+        copy.process <= history.number
+            && copy.lineage.replay == *name
+            && copy.lineage.topic == *topic
+    };
+    let originals = copies.iter().filter(counts);
+    let originals =
+        BTreeSet::from_iter(originals.map(|copy| (copy.lineage.partition, copy.lineage.offset)));
+    if let Some((partition, offset)) = claim
+        .copied
+        .iter()
+        .find(|record| !originals.contains(record))
+    {
+        panic!(
+            "a replay skips a record in silence: replay {} lacks {topic}-{partition} at {offset}",
+            history.number
+        );
+    }
+    if !claim.copied.is_empty() {
+        tracing::debug!("a replay has copied all selected records");
+    }
+}
+
+/// Checks that each copy follows the previous one of its replay, and counts on from there.
+fn check_order(copies: &[Copy], is_unacknowledged: impl Fn(&Copy) -> bool) {
+    let mut last_copies = BTreeMap::new();
+    for copy in copies {
+        let lineage = &copy.lineage;
+        let place = (&lineage.replay, &lineage.topic, lineage.partition);
+        let Some(last) = last_copies.insert(place, copy) else {
+            continue;
+        };
+        if last.process != copy.process {
+            tracing::debug!("a replay continues after the copies of another process");
+            // Such a copy can become visible after the next process has searched for it.
+            let is_repeated = lineage.offset <= last.lineage.offset;
+            if is_repeated && (is_unacknowledged(last) || is_unacknowledged(copy)) {
+                tracing::debug!("a copy that was in flight is written twice");
+            }
+            if is_unacknowledged(last) || is_unacknowledged(copy) {
+                continue;
+            }
+        }
+        assert!(
+            last.lineage.offset < lineage.offset,
+            "a replay copies a record twice: replay {}, {lineage:?}",
+            copy.process
+        );
+        assert_eq!(
+            lineage.count,
+            last.lineage.count.map(|count| count + 1),
+            "a replay miscounts its copies: {lineage:?}"
+        );
+    }
+}

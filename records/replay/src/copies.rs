@@ -132,8 +132,8 @@ impl<'a, C: Client> Copies<'a, C> {
     /// # Errors
     /// The error is permanent. Unreachable brokers are waited for instead.
     pub async fn next(&mut self) -> Result<NextCopy<RecordOf<'_, C>>, C::Error> {
-        let (span_index, record) = match self.scan.next().await? {
-            ReadOutcome::Record(span_index, record) => (span_index, record),
+        let (origin, record) = match self.scan.next().await? {
+            ReadOutcome::Record(origin, record) => (origin, record),
             ReadOutcome::Nothing => return Ok(NextCopy::Nothing),
             ReadOutcome::End => return Ok(NextCopy::End),
         };
@@ -145,7 +145,8 @@ impl<'a, C: Client> Copies<'a, C> {
             partition: record.partition(),
             offset: record.offset(),
             count: *count,
-            scope: Some(self.scopes[span_index].clone()),
+            scope: Some(self.scopes[origin.span_index].clone()),
+            gap: origin.gap,
         };
         Ok(NextCopy::Copy(record, lineage))
     }

@@ -71,7 +71,7 @@ impl Gaps {
         Ok(gaps)
     }
 
-    /// Finds the partitions whose next records were deleted while the replay was interrupted.
+    /// Finds the gaps that earlier processes have left, and the partitions whose next records were deleted since.
     pub(crate) async fn after_copies<C: Client>(
         client: &C,
         topic: &str,
@@ -86,11 +86,19 @@ impl Gaps {
                 continue;
             };
             let next = last.offset + 1;
-            // With a later start, the records before it are not selected.
-            let has_later_start =
-                span.from > log_start || selection.first_offset(span.partition) >= Some(log_start);
-            if next < log_start && !has_later_start && selection.may_reach(span.partition, next) {
-                gaps.note(span.partition, log_start);
+            let is_overtaken = next < log_start && selection.may_reach(span.partition, next);
+            let Some(gap) = is_overtaken.then_some(log_start).or(last.gap) else {
+                continue;
+            };
+            // With a later start than the last process had, the records before it are not selected.
+            let has_later_time = last
+                .scope
+                .as_ref()
+                .is_none_or(|scope| scope.from < selection.from);
+            let has_later_start = has_later_time && span.from > log_start
+                || selection.first_offset(span.partition) >= Some(gap);
+            if !has_later_start {
+                gaps.note(span.partition, gap);
             }
         }
         Ok(gaps)

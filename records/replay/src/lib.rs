@@ -32,6 +32,6 @@ pub use self::copies::{Copies, EarlierCopies, NextCopy, Replay};
 pub use self::gaps::Gaps;
 pub use self::lineage::Lineage;
 pub use self::selection::{HeaderFilter, PartitionOffset, Selection};
-pub use self::source::{ReadOutcome, Span};
+pub use self::source::{Origin, ReadOutcome, Span};
 pub use self::topic_settings::TopicSettings;
 pub use self::window::{Scan, Window};

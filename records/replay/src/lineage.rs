@@ -11,6 +11,8 @@ const SOURCE: &str = "klamm.source";
 const COUNT: &str = "klamm.count";
 /// The header that says which records the replay has selected.
 const SCOPE: &str = "klamm.scope";
+/// The header that says that selected records before an offset may be missing. Most copies lack it.
+const GAP: &str = "klamm.gap";
 
 /// The replay that made a copy, and the original record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +30,9 @@ pub struct Lineage {
     pub count: Option<u64>,
     /// `None` if the copy was made by a version that does not record it.
     pub(crate) scope: Option<Scope>,
+    /// The offset before which the source had deleted records that the replay may have selected. Only from the copies can the
+    /// next process learn of a gap that lies behind them.
+    pub(crate) gap: Option<i64>,
 }
 
 impl Lineage {
@@ -42,7 +47,7 @@ impl Lineage {
         let mut source = last(SOURCE)?.rsplitn(3, ':');
         let offset = source.next()?.parse().ok()?;
         let partition = source.next()?.parse().ok()?;
-        // A copy of a copy has the headers of both replays. A count or a scope belongs to the last replay only if it
+        // A copy of a copy has the headers of both replays. A count, a scope or a gap belongs to the last replay only if it
         // follows the last source header. Other clients may have appended further headers.
         let own = |name: &str| {
             let ours = record
@@ -53,6 +58,7 @@ impl Lineage {
         Some(Self {
             count: own(COUNT).and_then(|text| text.parse().ok()),
             scope: own(SCOPE).and_then(Scope::parse),
+            gap: own(GAP).and_then(|text| text.parse().ok()),
             replay: last(REPLAY)?.to_owned(),
             topic: source.next()?.to_owned(),
             partition,
@@ -65,10 +71,12 @@ impl Lineage {
         let source = format!("{}:{}:{}", self.topic, self.partition, self.offset);
         let count = self.count.map(|count| (COUNT, count.to_string()));
         let scope = self.scope.as_ref().map(|scope| (SCOPE, scope.to_string()));
+        let gap = self.gap.map(|offset| (GAP, offset.to_string()));
         [(REPLAY, self.replay.clone()), (SOURCE, source)]
             .into_iter()
             .chain(count)
             .chain(scope)
+            .chain(gap)
     }
 }
 
@@ -86,6 +94,7 @@ mod tests {
             offset,
             count: (offset == 9).then_some(4),
             scope: (offset == 9).then(Scope::default),
+            gap: (offset == 9).then_some(5),
         };
         let mut record = SampleRecord::default();
         assert_eq!(Lineage::of(&record), None);

@@ -126,9 +126,9 @@ pub(crate) async fn check_originals<C: Client>(
     let mut originals = Source::open(source, topic, spans.clone())?;
     loop {
         match originals.next().await? {
-            ReadOutcome::Record(index, original) => {
+            ReadOutcome::Record(origin, original) => {
                 if Content::of(&original) != copies[&original.partition()].content {
-                    return Err(refusal(&spans[index]).into());
+                    return Err(refusal(&spans[origin.span_index]).into());
                 }
             }
             ReadOutcome::Nothing => {}

@@ -56,12 +56,21 @@ struct Cursor {
 
 /// The result of reading.
 pub enum ReadOutcome<R> {
-    /// A record, with the index of its partition in the spans.
-    Record(usize, R),
+    /// The next record of a partition.
+    Record(Origin, R),
     /// No record yet.
     Nothing,
     /// All partitions are read to the end.
     End,
+}
+
+/// What is known about the partition of a record.
+#[derive(Clone, Copy, Debug)]
+pub struct Origin {
+    /// Its index in the spans.
+    pub span_index: usize,
+    /// Its entry in the gaps that are known so far.
+    pub(crate) gap: Option<i64>,
 }
 
 impl<'a, C: Client> Source<'a, C> {
@@ -187,14 +196,17 @@ impl<'a, C: Client> Source<'a, C> {
         if record.offset() < cursor.next_offset {
             return Ok(ReadOutcome::Nothing);
         }
-        let index = cursor.span_index;
-        let to = self.spans[index].to;
+        let origin = Origin {
+            span_index: cursor.span_index,
+            gap: self.gaps.0.get(&record.partition()).copied(),
+        };
+        let to = self.spans[origin.span_index].to;
         cursor.next_offset = record.offset() + 1;
         if cursor.next_offset >= to {
             self.unfinished.remove(&record.partition());
         }
         match record.offset() < to {
-            true => Ok(ReadOutcome::Record(index, record)),
+            true => Ok(ReadOutcome::Record(origin, record)),
             false => Ok(ReadOutcome::Nothing),
         }
     }

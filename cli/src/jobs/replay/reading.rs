@@ -43,7 +43,7 @@ pub(super) fn for_each_record(
     block_on(async {
         while !interrupt.is_requested() {
             match scan.next().await? {
-                ReadOutcome::Record(index, record) => handle(index, &record)?,
+                ReadOutcome::Record(origin, record) => handle(origin.span_index, &record)?,
                 ReadOutcome::Nothing => {}
                 ReadOutcome::End => break,
             }

@@ -532,6 +532,9 @@ fn records_that_are_deleted_while_a_replay_is_interrupted_are_reported() {
     assert_eq!(world.broker.client().delete_records("orders", 2), (0, 2));
     replay(&world, "run", "").refused(4, &["orders-0 before offset 2"]);
     assert_eq!(copy_count(&world), 2);
+    // The last process may have been killed before its report.
+    replay(&world, "run", "").refused(4, &["orders-0 before offset 2"]);
+    replay(&world, "run", "--from-offset 0:2").refused(0, &[]);
 }
 
 #[test]

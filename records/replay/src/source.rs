@@ -137,11 +137,12 @@ impl<'a, C: Client> Source<'a, C> {
     /// The last offsets of a span may have no records, so only the reader's report shows its end. But a new leader of Apache
     /// Kafka also reports the end at an old high watermark. It answers a request for offsets only after it has caught up.
     async fn confirm_ends(&mut self) -> Result<(), C::Error> {
-        let log_ends = offsets(self.client, &self.topic, &self.spans, Position::End).await?;
-        for (partition, cursor) in &self.ended_early {
-            let to = self.spans[cursor.span_index].to;
-            if log_ends[cursor.span_index] < to {
-                return Err(truncation(&self.topic, *partition, to - 1).into());
+        let cursors = self.ended_early.values();
+        let spans = Vec::from_iter(cursors.map(|cursor| self.spans[cursor.span_index]));
+        let log_ends = offsets(self.client, &self.topic, &spans, Position::End).await?;
+        for (span, log_end) in spans.iter().zip(log_ends) {
+            if log_end < span.to {
+                return Err(truncation(&self.topic, span.partition, span.to - 1).into());
             }
         }
         self.unfinished.append(&mut self.ended_early);

@@ -51,7 +51,9 @@ impl Client for ReplayClient {
     }
 
     async fn topic_id(&self, topic: &str) -> Result<Option<String>, CliError> {
+        // librdkafka asks the controller that it knows, even if that has died during the replay.
         topics::id(&self.cluster, topic)
+            .or_else(|_| topics::id(&Cluster::connect(&self.connection)?, topic))
     }
 
     async fn settings(&self, topic: &str) -> Result<TopicSettings, CliError> {

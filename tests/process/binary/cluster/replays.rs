@@ -1,10 +1,11 @@
-//! A replay continues when the controller that runs it dies.
+//! A replay continues when the controller dies.
 
 use serde_json::{Value, json};
 
 use super::Cluster;
 use super::encryption::SECRET;
 use crate::http::ask;
+use crate::process::{binary, command};
 use crate::requests::batch;
 use crate::support::eventually;
 
@@ -20,9 +21,8 @@ fn known(cluster: &Cluster, at: usize) -> Value {
     replays[0].take()
 }
 
-#[test]
-fn another_controller_continues_a_replay_without_duplicates() {
-    let mut cluster = Cluster::start_with(&[SECRET]);
+/// Creates the topic `orders`, and returns its values.
+fn fill(cluster: &Cluster) -> Vec<String> {
     cluster.create_topic("orders", 1);
     let values: Vec<_> = (0..COUNT).map(|number| number.to_string()).collect();
     for values in values.chunks(100) {
@@ -30,12 +30,42 @@ fn another_controller_continues_a_replay_without_duplicates() {
         let mut client = cluster.client(cluster.leader("orders", 0));
         client.produce("orders", &batch(&values)).expect("it leads");
     }
+    values
+}
+
+fn controller(cluster: &Cluster) -> Option<usize> {
+    let status = ask(cluster.admin_port(0), "GET", "/cluster", "")?;
+    let status: Value = serde_json::from_str(&status.body).expect("JSON");
+    Some(cluster.slot_of_broker(status["controller"].as_i64()? as i32))
+}
+
+#[test]
+fn a_replay_in_a_terminal_succeeds_although_the_controller_dies() {
+    let mut cluster = Cluster::start();
+    let values = fill(&cluster);
+    cluster.create_topic("again", 1);
+    let addresses = (0..3).map(|at| format!("127.0.0.1:{}", cluster.broker(at).port()));
+    let mut replay = command(binary());
+    replay.args("replay run orders --to again --name x --rate 300 --timeout 5s".split(' '));
+    replay.env("KLAMM_BOOTSTRAP", Vec::from_iter(addresses).join(","));
+    let mut replay = replay.spawn().expect("it starts");
+    eventually("some records are copied", || {
+        cluster.values("again", 0).pop()
+    });
+    let at = eventually("there is a controller", || controller(&cluster));
+    cluster.kill(at);
+    assert!(replay.wait().expect("it ends").success());
+    assert_eq!(cluster.values("again", 0), values);
+}
+
+#[test]
+fn another_controller_continues_a_replay_without_duplicates() {
+    let mut cluster = Cluster::start_with(&[SECRET]);
+    let values = fill(&cluster);
     let request =
         json!({"topic": "orders", "to": "again", "name": "x", "create_target": true, "rate": 200});
     let begun = eventually("the controller begins", || {
-        let status = ask(cluster.admin_port(0), "GET", "/cluster", "")?;
-        let status: Value = serde_json::from_str(&status.body).expect("JSON");
-        let at = cluster.slot_of_broker(status["controller"].as_i64()? as i32);
+        let at = controller(&cluster)?;
         let other = cluster.admin_port((at + 1) % 3);
         let answer = ask(other, "POST", "/replays", &request.to_string())?;
         (answer.status == 200).then_some(at)

@@ -109,6 +109,11 @@ impl Run {
             *bytes += record.size();
             Ok(())
         })?;
+        if interrupt.is_requested() {
+            return Err(CliError::Interrupted(
+                "not all records were counted".to_owned(),
+            ));
+        }
         let rows = spans.iter().zip(counts).map(|(span, (records, bytes))| {
             json!({
                 "partition": span.partition,

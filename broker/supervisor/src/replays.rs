@@ -24,7 +24,7 @@ use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks::{self, AbortOnDrop};
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{Controller as Decider, Refusal, ReplayImage, ReplayState};
-use klamm_model::{Instant, Principal};
+use klamm_model::{Instant, Principal, TopicId};
 use klamm_protocol::ErrorCode;
 use serde_json::Value;
 use tokio::runtime::Handle;
@@ -221,8 +221,17 @@ async fn run_to_end(
 ) -> (ReplayState, String) {
     let mut refusals = 0;
     let mut furthest_position = 0;
+    let source = source_id(replays, replay);
     loop {
         let outcome = run_once(replays, replay, channels).await;
+        // Only its copies tell a process which topic the previous one has read. Without any, it would read a new topic
+        // with the same name, and succeed.
+        if source.is_some_and(|id| replays.shard.image().topic_by_id(id).is_none()) {
+            return (
+                ReplayState::Failed,
+                "its topic was deleted during the replay".to_owned(),
+            );
+        }
         if channels.position() > furthest_position {
             furthest_position = channels.position();
             refusals = 0;
@@ -255,6 +264,12 @@ async fn run_to_end(
         }
         tokio::time::sleep(RETRY_AFTER).await;
     }
+}
+
+/// The id of the topic from which a replay copies, if that exists.
+fn source_id(replays: &Replays, replay: &ReplayImage) -> Option<TopicId> {
+    let topics = topics_of(replays, &replay.request).ok()?;
+    Some(replays.shard.image().topic(&topics.source)?.id)
 }
 
 /// Lists all replays, with the progress of those that run here.

@@ -227,7 +227,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("simulate", Full, Check("cargo simulate --for 10m"))
         .what("whole clusters with new seeds, optimised")
         .takes(610, 1200).after(&["simulate-build"]).reads(SIMULATION_FILES).watches(CORE).alone(),
-    step("interruptions", Full, Check("cargo simulate --scenario interrupted --first-seed 0 --for 3m"))
+    step("interruptions", Full, Check("cargo simulate --scenario interrupted --first-seed 0 --for 4m"))
         .what("recover, a drill, undelete, erase and table rebuild, interrupted at each of their effects")
         .takes(200, 380).after(&["simulate-build"]).reads(SIMULATION_FILES).watches(&["broker/archive", "broker/recovery", "tiering"]).alone(),
 

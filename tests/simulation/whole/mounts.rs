@@ -90,6 +90,16 @@ pub(super) fn copy() -> Location {
     MOUNTS.with_borrow(|mounts| mounts.archive.clone())
 }
 
+/// The cluster's archive, as a program on another machine sees it.
+pub(super) fn outside() -> impl ObjectStore {
+    MountPoint(usize::MAX)
+}
+
+/// Replaces an object of the cluster's archive.
+pub(super) fn overwrite(key: &ObjectKey, body: Bytes) {
+    MOUNTS.with_borrow_mut(|mounts| put(&mut mounts.archive, key, body));
+}
+
 /// Puts another location at a broker's mount point, or the archive if it is `None`.
 pub(super) fn mount(place: usize, location: Option<Location>) {
     MOUNTS.with_borrow_mut(|mounts| match location {
@@ -137,7 +147,7 @@ impl MountPoint {
     ) -> Completion<'a, T> {
         Box::pin(async move {
             let response = self.run(work).await?;
-            match interruption::note_write(host::caller().expect("only brokers write")) {
+            match host::caller().and_then(interruption::note_write) {
                 None => Ok(response),
                 Some(Interruption::LostResponse) => Err(simulated_fault()),
                 Some(Interruption::Kill | Interruption::KillAll) => std::future::pending().await,

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | Records vanish only with a permission, and never return. | [`model`], [`workload`] |
 //! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`], [`long_commands`], [`replays`] |
-//! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`] |
+//! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`], [`ownership`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
 //! | Work ends. | [`watch`], [`lone_faults`], [`ending`] |
 //! | Health agrees with clients. | [`watch`], [`ending`] |
@@ -23,6 +23,7 @@ mod flood;
 mod lone_faults;
 pub(super) mod long_commands;
 pub(super) mod model;
+mod ownership;
 pub(super) mod plan;
 pub(super) mod replays;
 mod schemas;

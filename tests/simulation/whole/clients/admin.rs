@@ -134,12 +134,22 @@ fn creation((name, partitions): (&str, i32)) -> CreateTopicsRequest {
 pub(in super::super) async fn create(client: &mut Client, topic: (&str, i32)) {
     let mut request = creation(topic);
     if client.world.rules.is_archived && topic.0 == DATA {
-        let archived = CreatableTopicConfig::default().with_name(text("remote.storage.enable"));
-        request.topics[0]
-            .configs
-            .push(archived.with_value(Some(text("true"))));
+        request.topics[0].configs.push(archiving());
     }
     create_with(client, &request).await;
+}
+
+/// Like [`create`], for an archived topic with one partition.
+pub(in super::super) async fn create_archived(client: &mut Client, name: &str) {
+    let mut request = creation((name, 1));
+    request.topics[0].configs.push(archiving());
+    create_with(client, &request).await;
+}
+
+fn archiving() -> CreatableTopicConfig {
+    CreatableTopicConfig::default()
+        .with_name(text("remote.storage.enable"))
+        .with_value(Some(text("true")))
 }
 
 async fn create_with(client: &mut Client, request: &CreateTopicsRequest) {

@@ -86,6 +86,7 @@ const TARGET: Argument = OneOf("to", &["p", "q"]);
 /// The times of a replay are milliseconds before its step.
 const FROM: Argument = OneOf("from", &["none", "none", "4000", "10000", "30000"]);
 const UNTIL: Argument = OneOf("until", &["none", "none", "none", "0", "3000"]);
+const LATE_BY: Argument = OneOf("late-by", &["none", "1000"]);
 const FROM_OFFSET: Argument = OneOf("from-offset", &["none", "none", "none", "0", "30"]);
 const KEYS: Argument = OneOf("keys", &["all", "all", "all", "few"]);
 const RATE: Argument = OneOf("rate", &["30", "100", "1000"]);
@@ -119,8 +120,8 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "check-logs", Command 1, [], "POST /cluster/log-check" => give_order;
     "finalize", Command 1, [], "POST /cluster/version" => give_order;
     "reserve-stop", Command 1, [], "POST /cluster/stop-reservation" => give_order;
-    "replay", Command 3, [Name, OneOf("name", &["x", "y", "z"]), TARGET, FROM, UNTIL, FROM_OFFSET, KEYS, RATE, OneOf("kills", &["0", "1", "3"])], "" => replay;
-    "create-replay", Command 2, [Name, BROKERS_REPLAY, TARGET, FROM, UNTIL, FROM_OFFSET, KEYS, RATE], "POST /replays" => create_replay;
+    "replay", Command 3, [Name, OneOf("name", &["x", "y", "z"]), TARGET, FROM, UNTIL, LATE_BY, FROM_OFFSET, KEYS, RATE, OneOf("kills", &["0", "1", "3"])], "" => replay;
+    "create-replay", Command 2, [Name, BROKERS_REPLAY, TARGET, FROM, UNTIL, LATE_BY, FROM_OFFSET, KEYS, RATE], "POST /replays" => create_replay;
     "change-replay", Command 2, [BROKERS_REPLAY, OneOf("change", &["pause", "resume", "resume", "cancel"])], "POST /replays/{*NAME}" => change_replay;
 
     "archive", OfArchive 3, [Name, Archiving], "" => configure;
@@ -133,7 +134,8 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "last-rebuild", LongCommand 1, [Name, EFFECT, INTERRUPTION], "POST /iceberg/rebuild" => rebuild_with_interruption;
     "undelete", LongCommand 2, [Name, EFFECT, INTERRUPTION], "POST /recovery" => undelete_with_interruption;
     "drill", LongCommand 2, [EFFECT, INTERRUPTION], "POST /recovery" => drill_with_interruption;
-    "recover", LongCommand 4, [EFFECT, INTERRUPTION, OneOf("then", &["repeat", "repeat", "start-over", "start-fresh"])], "POST /recovery" => recover_with_interruption;
+    "recover", LongCommand 4, [EFFECT, INTERRUPTION, OneOf("then", &["repeat", "repeat", "start-over", "start-fresh", "start-fresh-in-outage"]), OneOf("owner", &["gone", "runs"])], "POST /recovery" => recover_with_interruption;
+    "take-back", LongCommand 2, [EFFECT, INTERRUPTION], "POST /recovery" => take_back_with_interruption;
 
     "kill", LastingFault 4, [Broker, For], "" => kill;
     "halt", LastingFault 2, [Broker, For], "" => halt;

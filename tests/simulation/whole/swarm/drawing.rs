@@ -111,7 +111,7 @@ impl Draft {
             }
         }
         // These describe the machines, so a plan with all features has them no more often.
-        for feature in [Strict, DistantBrokers, LossyNetwork, HardDisks] {
+        for feature in [Strict, DistantBrokers, LossyNetwork, HardDisks, FastClock] {
             if self.random.one_in(4) {
                 self.plan.features.insert(feature);
             }

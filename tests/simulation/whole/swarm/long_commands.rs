@@ -1,4 +1,4 @@
-//! `erase`, `table rebuild`, `undelete`, `recover` and a drill, each [interrupted](super::super::interruption) and then continued as
+//! `erase`, `table rebuild`, `undelete`, `recover`, its undoing and a drill, each [interrupted](super::super::interruption) and then continued as
 //! the manual says.
 //!
 //! They run after the ending, when the archive has all records and the clients have stopped. So every record that the
@@ -22,19 +22,21 @@ use super::super::clients::Client;
 use super::super::copying::LOG_DIRS;
 use super::super::interruption::{self, Interruption};
 use super::super::mounts;
+use super::super::relay_store::Condition;
 use super::super::settle::RunResult;
 use super::actions::Kind;
 use super::archive::{INTERVAL_MAX_MS, erasure_of};
 use super::ending::PATIENCE;
+use super::ownership::check_is_unchanged;
 use super::plan::{Feature, Plan, Step};
 use super::workload::{WRITE_TIMEOUT, locate, produce};
 use super::{NAMES, Swarm};
 
-const PAUSE: Duration = Duration::from_secs(1);
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
 /// How often a command is given before its interruption.
-const ATTEMPTS_MAX: usize = 10;
+pub(super) const ATTEMPTS_MAX: usize = 10;
 /// Time until the archive's documents describe an idle cluster.
-const PUBLISHING: Duration = Duration::from_millis(3 * INTERVAL_MAX_MS);
+pub(super) const PUBLISHING: Duration = Duration::from_millis(3 * INTERVAL_MAX_MS);
 /// The refusal of an erasure after the retention was raised. The manual has a remedy, which deletes records.
 const ONLY_ON_DISKS: &str = "only on the disks";
 /// What `recover` says if the interrupted run had got past its commit point.
@@ -53,7 +55,7 @@ const SMALL_CLUSTER: &str = "
     at 0 create topic=a partitions=2 replicas=3 remote.storage.enable=true klamm.table.enable=true \
         klamm.table.value.format=raw klamm.table.flush.ms=1000 klamm.table.format=iceberg
     at 2000 delete-records topic=a partition=0 percent=30";
-const COMMANDS: [&str; 7] = [
+const COMMANDS: [&str; 9] = [
     "last-erase topic=a key=1",
     "last-rebuild topic=a",
     "undelete topic=a",
@@ -61,10 +63,12 @@ const COMMANDS: [&str; 7] = [
     "recover then=repeat",
     "recover then=start-over",
     "recover then=start-fresh",
+    "recover then=start-fresh-in-outage",
+    "take-back",
 ];
 const INTERRUPTIONS: [&str; 3] = ["kill", "kill-all", "lost-response"];
 
-/// Interrupts one command at its first effect, then in a new run at its second, and so on until it has no more. The first 21
+/// Interrupts one command at its first effect, then in a new run at its second, and so on until it has no more. The first 27
 /// seeds are the pairs of a command and an interruption. Later ones repeat these with other timings.
 pub(in super::super) fn interrupt_at_each_effect(seed: u64, trace: &Trace) -> RunResult {
     let number = seed as usize;
@@ -109,12 +113,14 @@ impl Swarm {
 
     pub(super) async fn erase_with_interruption(self: &Rc<Self>, step: &Step) {
         let name = step.text("topic");
-        if self.archived_topic(name).is_none() {
+        let Some(id) = self.archived_topic(name) else {
             return;
-        }
+        };
         self.interrupt(step, async || self.try_erase(step).await)
             .await;
-        let erased = self.repeat_command(async || self.try_erase(step).await, &[ONLY_ON_DISKS]);
+        let may_be_raised = self.world.model.borrow().has_had_other_limits(id);
+        let answers = may_be_raised.then_some(ONLY_ON_DISKS);
+        let erased = self.repeat_command(async || self.try_erase(step).await, answers.as_slice());
         if erased.await {
             // A new request relies on none of the erasure's results.
             let mut request = erasure_of(name, step.number("key"));
@@ -155,13 +161,15 @@ impl Swarm {
     pub(super) async fn recover_with_interruption(self: &Rc<Self>, step: &Step) {
         let archived = self.archived_topics();
         self.replace_all_brokers().await;
+        if step.is("owner", "runs") {
+            self.check_running_owner_keeps_archive().await;
+        }
         self.interrupt(step, async || self.order_recovery("?force=true").await)
             .await;
-        if step.is("then", "start-fresh") {
-            self.repeat_command(async || self.order_recovery("?fresh=true").await, &[])
-                .await;
-            // This cluster must leave the archive as it is, so the next one can still be recovered.
-            sleep(PUBLISHING).await;
+        match step.text("then") {
+            "start-fresh" => self.start_fresh(Condition::Good).await,
+            "start-fresh-in-outage" => self.start_fresh(Condition::Down).await,
+            _ => {}
         }
         if !step.is("then", "repeat") {
             self.replace_all_brokers().await;
@@ -188,7 +196,7 @@ impl Swarm {
             self.check_records(name).await;
         }
         sleep(PUBLISHING).await;
-        assert!(mounts::copy() == before, "a drill changes the archive");
+        check_is_unchanged(&before, &mounts::copy(), "a drill");
 
         world.is_drill.set(false);
         self.replace_all_brokers().await;
@@ -198,7 +206,7 @@ impl Swarm {
     }
 
     /// Runs a command until it ends, with the step's interruption if it gets that far.
-    async fn interrupt(
+    pub(super) async fn interrupt(
         self: &Rc<Self>,
         step: &Step,
         command: impl AsyncFn() -> Result<(), String>,
@@ -238,7 +246,7 @@ impl Swarm {
     }
 
     /// Repeats a command until it succeeds, or fails with one of `answers`. Returns whether it has succeeded.
-    async fn repeat_command(
+    pub(super) async fn repeat_command(
         &self,
         command: impl AsyncFn() -> Result<(), String>,
         answers: &[&str],
@@ -259,7 +267,7 @@ impl Swarm {
         }
     }
 
-    async fn order_recovery(&self, query: &str) -> Result<(), String> {
+    pub(super) async fn order_recovery(&self, query: &str) -> Result<(), String> {
         let world = &self.world;
         let line = format!("POST /recovery{query}");
         let report = world.run_job::<Value>(world.any_broker(), &line, &Value::Null);
@@ -304,6 +312,13 @@ impl Swarm {
             Some(id),
             "a topic is not restored: {name}"
         );
+        self.write_last_records(name).await;
+        tracing::debug!("a topic is restored from the archive");
+    }
+
+    /// Writes a record to each partition, and checks that it gets a new offset.
+    pub(super) async fn write_last_records(&self, name: &str) {
+        let world = &self.world;
         let mut client = Client::new(world, "last writer");
         for leader in locate(&mut client, name).await {
             let mut batch = BatchBuilder::new();
@@ -317,10 +332,9 @@ impl Swarm {
                 "a restored topic uses an offset again: {name} at {offset:?}, before {old_end}"
             );
         }
-        tracing::debug!("a topic is restored from the archive");
     }
 
-    fn archived_topics(&self) -> BTreeMap<&'static str, TopicId> {
+    pub(super) fn archived_topics(&self) -> BTreeMap<&'static str, TopicId> {
         let with_id = |name| Some((name, self.archived_topic(name)?));
         NAMES.into_iter().filter_map(with_id).collect()
     }

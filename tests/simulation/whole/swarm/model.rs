@@ -284,7 +284,13 @@ impl Model {
     }
 
     /// Checks an acknowledgement. Returns whether a replica has shown the record.
-    pub(super) fn check_acknowledged(&self, partition: i32, offset: i64, content: Content) -> bool {
+    pub(super) fn check_acknowledged(
+        &self,
+        partition: i32,
+        offset: i64,
+        content: Content,
+        sent_at: Timestamp,
+    ) -> bool {
         let has_it = |topic: &&Topic| {
             let record = topic
                 .logs
@@ -296,9 +302,7 @@ impl Model {
             return false;
         };
         assert!(
-            topic
-                .deletion_confirmed_at
-                .is_none_or(|at| at >= content.timestamp),
+            topic.deletion_confirmed_at.is_none_or(|at| at >= sent_at),
             "a write to a deleted topic is acknowledged: {}-{partition} at {offset}",
             topic.name
         );
@@ -441,6 +445,11 @@ impl Model {
     pub(super) fn has_older_record(&self, group: Group, offsets: Range<i64>, time_ms: i64) -> bool {
         let mut records = self.records(group, offsets);
         records.any(|(_, record)| record.content.timestamp.0 < time_ms)
+    }
+
+    /// Whether the topic's retention or its cleanup policy has ever changed.
+    pub(super) fn has_had_other_limits(&self, id: TopicId) -> bool {
+        self.topics[&id].policies.len() > 1
     }
 
     pub(super) fn is_deleted(&self, id: TopicId) -> bool {

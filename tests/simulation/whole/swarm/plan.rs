@@ -42,10 +42,12 @@ pub(super) enum Feature {
     DistantBrokers,
     LossyNetwork,
     HardDisks,
+    /// Some records have timestamps in the future, so the timestamps of a log are not in order.
+    FastClock,
 }
 
 impl Feature {
-    const NAMES: [(Self, &str); 12] = [
+    const NAMES: [(Self, &str); 13] = [
         (Self::Producers, "producers"),
         (Self::Transactions, "transactions"),
         (Self::Groups, "groups"),
@@ -58,6 +60,7 @@ impl Feature {
         (Self::DistantBrokers, "distant-brokers"),
         (Self::LossyNetwork, "lossy-network"),
         (Self::HardDisks, "hard-disks"),
+        (Self::FastClock, "fast-clock"),
     ];
 }
 

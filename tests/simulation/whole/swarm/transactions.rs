@@ -90,7 +90,8 @@ impl Transactor<'_> {
     async fn produce(&mut self, leader: Leader, producer: Producer, sequence: i32) -> Option<i32> {
         let batch = BatchBuilder::new().producer(producer.id, producer.epoch, sequence);
         let mut batch = batch.transactional();
-        let records = append_records(&self.client.world, &mut batch, &mut self.numbers);
+        let world = &self.client.world;
+        let records = append_records(world, &mut batch, &mut self.numbers, world.wall());
         let request = produce_request(self.topic, leader, batch.build().to_bytes())
             .with_transactional_id(Some(self.id()))
             .with_timeout_ms(WRITE_TIMEOUT.as_millis() as i32);

@@ -18,7 +18,7 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_data_plane::peer::Group;
 use klamm_model::record_batch::BatchBuilder;
-use klamm_model::{BrokerId, PartitionIndex, RecordBatch, TopicId};
+use klamm_model::{BrokerId, PartitionIndex, RecordBatch, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
 use tokio::time::sleep;
 
@@ -31,6 +31,7 @@ use super::plan::Feature;
 use super::{NAMES, Swarm, transactions};
 
 const KEYS: u64 = 12;
+const FAST_CLOCK_LEAD_MS: i64 = 8_000;
 pub(in super::super) const PRODUCE_VERSION: i16 = 9;
 /// The first version of Fetch that names topics by their ids.
 const FETCH_VERSION: i16 = 13;
@@ -156,10 +157,11 @@ pub(in super::super) async fn await_result(
 impl Swarm {
     pub(super) fn start_workload(self: &Rc<Self>) {
         let is_used = |name: &&str| self.plan.steps.iter().any(|step| step.is("topic", name));
+        let has_fast_clock = self.plan.has(Feature::FastClock);
         for (nth, name) in (0..).zip(NAMES.into_iter().filter(is_used)) {
             let world = &self.world;
             world.start_client(&format!("writer {name}"), async move |client| {
-                write(client, name, values_of(2 * nth)).await
+                write(client, name, values_of(2 * nth), has_fast_clock).await
             });
             if self.plan.has(Feature::Transactions) {
                 world.start_client(&format!("transactor {name}"), async move |client| {
@@ -186,6 +188,7 @@ pub(super) fn append_records(
     world: &World,
     batch: &mut BatchBuilder,
     numbers: &mut RangeFrom<u64>,
+    timestamp: Timestamp,
 ) -> Vec<Content> {
     let mut records = Vec::new();
     for number in numbers.take(1 + world.below(4) as usize) {
@@ -193,7 +196,7 @@ pub(super) fn append_records(
             key: world.below(KEYS) as u8,
             // The first record identifies the batch.
             number: (records.is_empty() || !world.one_in(4)).then_some(number),
-            timestamp: world.wall(),
+            timestamp,
         };
         let value = content
             .number
@@ -210,7 +213,7 @@ pub(super) fn append_records(
 }
 
 /// Writes without a producer id. No batch is repeated.
-async fn write(mut client: Client, name: &str, mut numbers: RangeFrom<u64>) {
+async fn write(mut client: Client, name: &str, mut numbers: RangeFrom<u64>, has_fast_clock: bool) {
     let world = client.world.clone();
     let pause_ms = 50 + world.below(300);
     let mut leaders = Vec::new();
@@ -222,7 +225,17 @@ async fn write(mut client: Client, name: &str, mut numbers: RangeFrom<u64>) {
         }
         let leader = world.any_of(&leaders);
         let mut batch = BatchBuilder::new();
-        let records = append_records(&world, &mut batch, &mut numbers);
+        let sent_at = world.wall();
+        let lead_ms = match has_fast_clock && world.one_in(10) {
+            true => FAST_CLOCK_LEAD_MS,
+            false => 0,
+        };
+        let records = append_records(
+            &world,
+            &mut batch,
+            &mut numbers,
+            sent_at.plus_millis(lead_ms),
+        );
         let host = &world.hosts[leader.place];
         let life = host.life.get();
         let Some(offset) = produce(
@@ -246,7 +259,7 @@ async fn write(mut client: Client, name: &str, mut numbers: RangeFrom<u64>) {
         let is_shown = world
             .model
             .borrow()
-            .check_acknowledged(partition, offset, records[0]);
+            .check_acknowledged(partition, offset, records[0], sent_at);
         // The observer cannot read a broken disk, or a replica that was closed right away.
         let is_observable = host.life.get() == life
             && !host.has_disk_fault.get()

@@ -30,6 +30,8 @@ pub(super) struct History {
     /// Its place among all processes.
     pub(super) number: usize,
     pub(super) request: Request,
+    /// The processes that one broker starts in a row share this channel.
+    pub(super) progress: watch::Sender<Option<ReplayProgress>>,
     /// The topic that it has found under the source's name.
     pub(super) topic_id: Cell<Option<TopicId>>,
     /// The partitions and offsets of the originals whose copies were sent, but not acknowledged.
@@ -51,6 +53,7 @@ impl Swarm {
         let history = Rc::new(History {
             number: self.replays.processes.borrow().len(),
             request: request.clone(),
+            progress: progress.clone(),
             topic_id: Cell::new(None),
             unacknowledged: RefCell::default(),
             claim: OnceCell::new(),
@@ -63,7 +66,7 @@ impl Swarm {
         let result = tokio::select! {
             biased;
             true = world.wait_for(Duration::from_secs(3_600), |world| world.epoch.get() != epoch) => Err(Failure::Interrupted),
-            result = self.copy_records(&history, &name, progress) => result,
+            result = self.copy_records(&history, &name) => result,
         };
         world.note(format!("{name}: {result:?}"));
         if let Err(Failure::Refused(reason)) = &result {
@@ -72,12 +75,7 @@ impl Swarm {
         result
     }
 
-    async fn copy_records(
-        &self,
-        history: &History,
-        name: &str,
-        progress: &watch::Sender<Option<ReplayProgress>>,
-    ) -> Result<ReplayProgress, Failure> {
+    async fn copy_records(&self, history: &History, name: &str) -> Result<ReplayProgress, Failure> {
         let world = &self.world;
         let request = &history.request;
         let begun = world.wall();
@@ -97,7 +95,7 @@ impl Swarm {
                 NextCopy::Nothing => {}
                 NextCopy::End => break,
             }
-            progress.send_replace(Some(ReplayProgress {
+            history.progress.send_replace(Some(ReplayProgress {
                 position: Some(copies.passed()),
                 ..ReplayProgress::default()
             }));

@@ -1,5 +1,7 @@
 //! What an operator asks a replay for.
 
+use std::time::Duration;
+
 use klamm_model::Timestamp;
 use klamm_replay::{PartitionOffset, Replay, Selection};
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,7 @@ pub(super) struct Request {
     pub(super) to: String,
     pub(super) from: Option<i64>,
     until: Option<i64>,
+    late_by: Option<Duration>,
     /// Only for partition 0.
     from_offset: Option<i64>,
     has_few_keys: bool,
@@ -47,6 +50,7 @@ impl Request {
             to: step.text("to").to_owned(),
             from: number("from").map(|ago_ms| now.0 - ago_ms),
             until: number("until").map(|ago_ms| now.0 - ago_ms),
+            late_by: number("late-by").map(|millis| Duration::from_millis(millis as u64)),
             from_offset: number("from-offset"),
             has_few_keys: step.is("keys", "few"),
             rate: step.number("rate"),
@@ -82,6 +86,7 @@ impl Request {
         Selection {
             from: self.from,
             until: self.until,
+            late_by: self.late_by,
             from_offsets: Vec::from_iter(self.from_offset.map(in_first_partition)),
             key: self
                 .has_few_keys
@@ -99,7 +104,13 @@ impl Request {
         self.from.is_some() || self.first_offset(partition).is_some()
     }
 
-    /// The model's own reading of the request.
+    /// Whether both requests begin at the same record.
+    pub(super) fn begins_like(&self, other: &Self) -> bool {
+        self.from == other.from && self.from_offset == other.from_offset
+    }
+
+    /// The model's own reading of the request. `late_by` excuses nothing, because the brokers accept timestamps that are a day
+    /// ahead, so a replay has to search that much further.
     pub(super) fn selects(&self, partition: i32, offset: i64, content: Content) -> bool {
         let time = content.timestamp.0;
         self.from.is_none_or(|from| from <= time)

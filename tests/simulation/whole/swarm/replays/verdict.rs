@@ -5,6 +5,7 @@
 //! - No record is copied twice, unless a process was killed while it waited for the acknowledgement of that copy.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use klamm_data_plane::peer::Group;
 use klamm_metadata::ReplayState;
@@ -45,9 +46,17 @@ impl Ending {
 
 /// What the result of a process promises.
 pub(super) struct Claim {
-    /// The partitions and offsets of the records that have copies.
-    copied: Vec<(i32, i64)>,
+    records: Vec<ClaimedRecord>,
     has_gaps: bool,
+}
+
+/// A selected record that the process has not reported as missing.
+struct ClaimedRecord {
+    partition: i32,
+    offset: i64,
+    /// Whether it was deleted before the process began, in a way that a new replay need not report. One that has copied
+    /// an earlier record must.
+    may_precede_replay: bool,
 }
 
 /// A record of a target.
@@ -57,11 +66,19 @@ struct Copy {
     process: usize,
 }
 
+impl Copy {
+    /// Whether its process has ended while it was in flight. It may have become visible after the next one's search.
+    fn is_unacknowledged(&self, processes: &[Rc<History>]) -> bool {
+        let unacknowledged = processes[self.process].unacknowledged.borrow();
+        unacknowledged.contains(&(self.lineage.partition, self.lineage.offset))
+    }
+}
+
 impl Swarm {
     pub(super) fn claim_of(&self, history: &History, ending: &Ending) -> Claim {
         let model = self.world.model.borrow();
         let now = self.world.wall();
-        let mut copied = Vec::new();
+        let mut records = Vec::new();
         for span in &ending.spans {
             let group = group_of(history, span.partition);
             let stable_end = ending.stable_ends.get(&group).copied().unwrap_or(0);
@@ -71,18 +88,20 @@ impl Swarm {
                     .0
                     .get(&span.partition)
                     .is_some_and(|start| offset < *start);
-                let is_excused = is_reported
-                    || model.may_leave_hole(group, offset, now)
-                    || offset < span.from
-                        && model.may_lose(group, offset, now)
-                        && may_begin_after(&model, history, ending, *span, offset);
+                let is_excused = is_reported || model.may_leave_hole(group, offset, now);
                 if history.request.selects(span.partition, offset, content) && !is_excused {
-                    copied.push((span.partition, offset));
+                    records.push(ClaimedRecord {
+                        partition: span.partition,
+                        offset,
+                        may_precede_replay: offset < span.from
+                            && model.may_lose(group, offset, now)
+                            && may_begin_after(&model, history, ending, *span, offset),
+                    });
                 }
             }
         }
         Claim {
-            copied,
+            records,
             has_gaps: !ending.gaps.0.is_empty(),
         }
     }
@@ -116,15 +135,12 @@ impl Swarm {
             for copy in &copies {
                 self.check_original(copy, &processes[copy.process]);
             }
-            check_order(&copies, |copy| {
-                let unacknowledged = processes[copy.process].unacknowledged.borrow();
-                unacknowledged.contains(&(copy.lineage.partition, copy.lineage.offset))
-            });
+            check_order(&copies, &processes);
             for history in processes
                 .iter()
                 .filter(|history| history.request.to == *target)
             {
-                check_claim(history, &copies);
+                check_claim(history, &copies, &processes);
             }
         }
         let image = self.world.operator.image();
@@ -133,12 +149,12 @@ impl Swarm {
             .filter(|(_, replay)| replay.state == ReplayState::Done)
         {
             let request = Request::parse(&replay.request);
-            let own = processes
-                .iter()
-                .filter(|history| history.request == request);
-            let mut claims = own.filter_map(|history| history.claim.get());
+            let completes_it = |history: &Rc<History>| {
+                let is_complete = history.claim.get().is_some_and(|claim| !claim.has_gaps);
+                history.request == request && is_complete && has_kept_its_topic(history, &processes)
+            };
             assert!(
-                claims.any(|claim| !claim.has_gaps),
+                processes.iter().any(completes_it),
                 "a replay is done, although no process has completed it: {name}"
             );
             tracing::debug!("the brokers have completed a replay");
@@ -223,36 +239,54 @@ fn may_begin_after(
     !request.has_start(span.partition) || is_within_retention || is_out_of_order
 }
 
-fn check_claim(history: &History, copies: &[Copy]) {
+/// Whether the earlier processes that the same broker has started have found the same topic.
+fn has_kept_its_topic(history: &History, processes: &[Rc<History>]) -> bool {
+    let earlier = processes[..history.number].iter();
+    let earlier = earlier.filter(|other| other.progress.same_channel(&history.progress));
+    let mut ids = earlier.filter_map(|other| other.topic_id.get());
+    ids.all(|id| Some(id) == history.topic_id.get())
+}
+
+fn check_claim(history: &History, copies: &[Copy], processes: &[Rc<History>]) {
     let Some(claim) = history.claim.get() else {
         return;
     };
-    let Request { name, topic, .. } = &history.request;
-    let counts = |copy: &&Copy| {
+    let request = &history.request;
+    let is_own = |copy: &&Copy| {
+        let lineage = &copy.lineage;
         copy.process <= history.number
-            && copy.lineage.replay == *name
-            && copy.lineage.topic == *topic
+            && lineage.replay == request.name
+            && lineage.topic == request.topic
     };
-    let originals = copies.iter().filter(counts);
-    let originals =
-        BTreeSet::from_iter(originals.map(|copy| (copy.lineage.partition, copy.lineage.offset)));
-    if let Some((partition, offset)) = claim
-        .copied
+    let copies = Vec::from_iter(copies.iter().filter(is_own));
+    let originals = copies
         .iter()
-        .find(|record| !originals.contains(record))
-    {
-        panic!(
-            "a replay skips a record in silence: replay {} lacks {topic}-{partition} at {offset}",
-            history.number
+        .map(|copy| (copy.lineage.partition, copy.lineage.offset));
+    let originals = BTreeSet::from_iter(originals);
+    for record in &claim.records {
+        let precedes_it = |copy: &&Copy| {
+            copy.lineage.partition == record.partition
+                && copy.lineage.offset < record.offset
+                && processes[copy.process].request.begins_like(request)
+                && !copy.is_unacknowledged(processes)
+        };
+        assert!(
+            originals.contains(&(record.partition, record.offset))
+                || record.may_precede_replay && !copies.iter().any(precedes_it),
+            "a replay skips a record in silence: replay {} lacks {}-{} at {}",
+            history.number,
+            request.topic,
+            record.partition,
+            record.offset
         );
     }
-    if !claim.copied.is_empty() {
+    if !claim.records.is_empty() {
         tracing::debug!("a replay has copied all selected records");
     }
 }
 
 /// Checks that each copy follows the previous one of its replay, and counts on from there.
-fn check_order(copies: &[Copy], is_unacknowledged: impl Fn(&Copy) -> bool) {
+fn check_order(copies: &[Copy], processes: &[Rc<History>]) {
     let mut last_copies = BTreeMap::new();
     for copy in copies {
         let lineage = &copy.lineage;
@@ -262,12 +296,10 @@ fn check_order(copies: &[Copy], is_unacknowledged: impl Fn(&Copy) -> bool) {
         };
         if last.process != copy.process {
             tracing::debug!("a replay continues after the copies of another process");
-            // Such a copy can become visible after the next process has searched for it.
-            let is_repeated = lineage.offset <= last.lineage.offset;
-            if is_repeated && (is_unacknowledged(last) || is_unacknowledged(copy)) {
-                tracing::debug!("a copy that was in flight is written twice");
-            }
-            if is_unacknowledged(last) || is_unacknowledged(copy) {
+            if last.is_unacknowledged(processes) || copy.is_unacknowledged(processes) {
+                if lineage.offset <= last.lineage.offset {
+                    tracing::debug!("a copy that was in flight is written twice");
+                }
                 continue;
             }
         }

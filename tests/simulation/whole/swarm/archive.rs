@@ -25,6 +25,8 @@ use super::{NAMES, Swarm};
 /// The longest time that a record waits for the archive.
 pub(super) const INTERVAL_MAX_MS: u64 = 3_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The refusal of an erasure after the retention was raised. The manual has a remedy, which deletes records.
+pub(super) const ONLY_ON_DISKS: &str = "only on the disks";
 /// What a verification says during a rebuild, and after an interrupted one.
 const UNFINISHED_REBUILD: &str = "a rebuild has not ended";
 
@@ -152,6 +154,7 @@ impl Swarm {
         let id_of_topic = || Some(world.operator.image().topic(name)?.id);
         let id = id_of_topic();
         let begun = world.wall();
+        let started = Instant::now();
         let deletion = world
             .model
             .borrow_mut()
@@ -160,6 +163,16 @@ impl Swarm {
         world.note(format!("operator: {step}: {result:?}"));
         // After a failure, a broker may still be working on its step.
         self.end_deletion(deletion, result.is_ok().then_some(ErrorCode::None));
+        // With faults, a leader may be unable to confirm the retention.
+        if let Err(reason) = &result
+            && reason.contains(ONLY_ON_DISKS)
+            && self.troubles.is_calm_since(started)
+            && !self.was_interrupted.get()
+            && let Some(id) = id.filter(|_| id_of_topic() == id)
+        {
+            let may_be_raised = world.model.borrow().has_had_other_limits(id);
+            assert!(may_be_raised, "expired records block an erasure: {reason}");
+        }
         if let Some(id) = id.filter(|_| result.is_ok() && id_of_topic() == id) {
             world.model.borrow_mut().confirm_erasure(id, key, begun);
             tracing::debug!("an operator is told that records are erased");

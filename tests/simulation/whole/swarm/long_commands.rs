@@ -25,7 +25,7 @@ use super::super::mounts;
 use super::super::relay_store::Condition;
 use super::super::settle::RunResult;
 use super::actions::Kind;
-use super::archive::{INTERVAL_MAX_MS, erasure_of};
+use super::archive::{INTERVAL_MAX_MS, ONLY_ON_DISKS, erasure_of};
 use super::ending::PATIENCE;
 use super::ownership::check_is_unchanged;
 use super::plan::{Feature, Plan, Step};
@@ -37,8 +37,6 @@ pub(super) const PAUSE: Duration = Duration::from_secs(1);
 pub(super) const ATTEMPTS_MAX: usize = 10;
 /// Time until the archive's documents describe an idle cluster.
 pub(super) const PUBLISHING: Duration = Duration::from_millis(3 * INTERVAL_MAX_MS);
-/// The refusal of an erasure after the retention was raised. The manual has a remedy, which deletes records.
-const ONLY_ON_DISKS: &str = "only on the disks";
 /// What `recover` says if the interrupted run had got past its commit point.
 const IS_RECOVERED: &str = "runs with its archive";
 /// The same in a drill, where a controller that leads no archived partition has not opened the archive.
@@ -113,14 +111,12 @@ impl Swarm {
 
     pub(super) async fn erase_with_interruption(self: &Rc<Self>, step: &Step) {
         let name = step.text("topic");
-        let Some(id) = self.archived_topic(name) else {
+        if self.archived_topic(name).is_none() {
             return;
-        };
+        }
         self.interrupt(step, async || self.try_erase(step).await)
             .await;
-        let may_be_raised = self.world.model.borrow().has_had_other_limits(id);
-        let answers = may_be_raised.then_some(ONLY_ON_DISKS);
-        let erased = self.repeat_command(async || self.try_erase(step).await, answers.as_slice());
+        let erased = self.repeat_command(async || self.try_erase(step).await, &[ONLY_ON_DISKS]);
         if erased.await {
             // A new request relies on none of the erasure's results.
             let mut request = erasure_of(name, step.number("key"));

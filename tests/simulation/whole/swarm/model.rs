@@ -452,6 +452,13 @@ impl Model {
         self.topics[&id].policies.len() > 1
     }
 
+    /// Whether any topic with this name has been deleted.
+    pub(super) fn has_deleted(&self, name: &str) -> bool {
+        self.topics
+            .values()
+            .any(|topic| topic.name == name && topic.is_deleted)
+    }
+
     pub(super) fn is_deleted(&self, id: TopicId) -> bool {
         self.topics[&id].is_deleted
     }

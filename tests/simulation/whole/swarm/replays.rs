@@ -86,24 +86,27 @@ impl Swarm {
 
     /// `klamm replay create`.
     pub(super) async fn create_replay(&self, step: &Step) {
-        let world = &self.world;
-        let request = Request::of_step(step, world.wall()).to_json();
-        world
-            .ask_admin(world.any_broker(), step.action.route, request)
-            .await;
+        let request = Request::of_step(step, self.world.wall()).to_json();
+        self.ask_controller(step.action.route, &request).await;
     }
 
     /// `klamm replay pause`, `resume` or `cancel`.
     pub(super) async fn change_replay(&self, step: &Step) {
-        let world = &self.world;
         let line = format!(
             "POST /replays/{}/{}",
             step.text("name"),
             step.text("change")
         );
-        world
-            .ask_admin(world.any_broker(), &line, Value::Null)
-            .await;
+        self.ask_controller(&line, &Value::Null).await;
+    }
+
+    /// Asks one broker after the other, because a simulated admin port does not forward these requests.
+    async fn ask_controller(&self, line: &str, body: &Value) {
+        for place in self.world.in_use() {
+            if self.world.query_admin(place, line, body).await.is_ok() {
+                return;
+            }
+        }
     }
 
     /// Checks that all replays end after the faults, and judges their copies.

@@ -79,7 +79,7 @@ impl Swarm {
         let world = &self.world;
         let request = &history.request;
         let begun = world.wall();
-        let stable_ends = world.model.borrow().stable_ends(&request.topic);
+        let stable_ends = self.stable_ends(&request.topic);
         let source = ReplayClient::new(world, name, Isolation::Committed);
         let mut target = ReplayClient::new(world, name, Isolation::Uncommitted);
         let selection = request.selection();

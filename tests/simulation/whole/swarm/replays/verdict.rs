@@ -75,6 +75,22 @@ impl Copy {
 }
 
 impl Swarm {
+    /// The ends of the records that a replay has to find from now on.
+    pub(super) fn stable_ends(&self, topic: &str) -> BTreeMap<Group, i64> {
+        let mut ends = self.world.model.borrow().stable_ends(topic);
+        // A follower can show a record before its leader does. No producer has an acknowledgement for it then.
+        for (group, end) in &mut ends {
+            let replicas = self.world.replicas().map(|(_, replica)| replica);
+            let leaders = replicas
+                .filter(|replica| replica.group() == *group && replica.driver().is_leader());
+            let shown = leaders
+                .map(|leader| leader.driver().last_stable_offset().get())
+                .max();
+            *end = shown.unwrap_or(0).min(*end);
+        }
+        ends
+    }
+
     pub(super) fn claim_of(&self, history: &History, ending: &Ending) -> Claim {
         let model = self.world.model.borrow();
         let now = self.world.wall();
@@ -106,12 +122,15 @@ impl Swarm {
         }
     }
 
-    /// Nothing in the swarm truncates a log, so only a deletion of the topic explains such a refusal.
+    /// Nothing in the swarm truncates a log, so only a deletion explains such a refusal. It may be that of an earlier topic
+    /// with the same name, which a lagging broker still describes.
     pub(super) fn check_refusal(&self, history: &History, reason: &str) {
-        if let Some(id) = history.topic_id.get()
-            && LOSSES.iter().any(|part| reason.contains(part))
-        {
-            let is_deleted = self.world.model.borrow().is_deleted(id);
+        if LOSSES.iter().any(|part| reason.contains(part)) {
+            let is_deleted = self
+                .world
+                .model
+                .borrow()
+                .has_deleted(&history.request.topic);
             assert!(
                 is_deleted,
                 "a replay reports a loss that has not happened: {reason}"

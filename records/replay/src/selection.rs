@@ -147,8 +147,10 @@ impl Selection {
         let end = self
             .end_of_search(settings)
             .map_or(Position::End, Position::Time);
-        let starts = client.offsets(topic, partitions, start).await?;
+        // The ends come first. If no record is as late as `from`, a client needs a second request for the start. A record that
+        // arrives between those two is before the start, and would be skipped for good if a later one were copied.
         let ends = client.offsets(topic, partitions, end).await?;
+        let starts = client.offsets(topic, partitions, start).await?;
         let found = partitions.iter().zip(starts.into_iter().zip(ends));
         let spans = found.map(|(&partition, (from, to))| {
             let begin = self.first_offset(partition).unwrap_or(from);

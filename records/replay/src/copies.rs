@@ -18,6 +18,8 @@ pub struct Replay {
     pub name: String,
     /// The topic that receives the copies.
     pub to: String,
+    /// Whether that topic is known to be the source. A topic with the same name in another cluster is not.
+    pub is_within_topic: bool,
     /// Whether to create that topic if it does not exist.
     pub creates_target: bool,
     /// Whether the copies get the current time instead of their original's.
@@ -78,6 +80,11 @@ impl<'a, C: Client> Copies<'a, C> {
         let topic = window.topic.name;
         let target_settings = target::prepare(target, replay, &window).await?;
         let topic_id = &window.topic.id;
+        // Two addresses may lead to the same cluster.
+        let is_within_topic = replay.is_within_topic
+            || replay.to == topic
+                && topic_id.is_some()
+                && target.topic_id(topic).await? == *topic_id;
         let scope_of = |span: &Span| window.selection.scope(topic_id.clone(), span.partition);
         let scopes = Vec::from_iter(window.spans.iter().map(scope_of));
         resume::wait_for_relay(target, &target_settings).await;
@@ -123,7 +130,10 @@ impl<'a, C: Client> Copies<'a, C> {
             counts,
             target_settings,
             remaining: window.spans.clone(),
-            scan: window.scan_for(&replay.to)?,
+            scan: match is_within_topic {
+                true => window.scan_originals()?,
+                false => window.scan()?,
+            },
         })
     }
 

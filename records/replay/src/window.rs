@@ -65,13 +65,13 @@ impl<'a, C: Client> Window<'a, C> {
         })
     }
 
-    /// Like [`scan`](Self::scan), for a replay to the topic `to`. Within one topic, copies are not copied again.
+    /// Like [`scan`](Self::scan), for a replay into the same topic, which must not copy its copies again.
     ///
     /// # Errors
     /// The client has no reader.
-    pub fn scan_for(self, to: &str) -> Result<Scan<'a, C>, C::Error> {
+    pub fn scan_originals(self) -> Result<Scan<'a, C>, C::Error> {
         Ok(Scan {
-            skips_copies: to == self.topic.name,
+            skips_copies: true,
             ..self.scan()?
         })
     }

@@ -57,6 +57,8 @@ impl Options {
         Replay {
             name: self.name.clone(),
             to: self.to.clone(),
+            // After the check, only a replay into another cluster can lack that flag.
+            is_within_topic: self.to == self.topic && self.allow_same_topic,
             creates_target: self.create_target,
             has_new_timestamps: self.timestamps_now,
         }

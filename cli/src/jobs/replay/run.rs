@@ -102,7 +102,10 @@ impl Run {
         let spans = window.spans.clone();
         let mut counts = vec![(0_u64, 0_u64); spans.len()];
         let progress = Progress::with_bar(&spans, &spans);
-        let scan = window.scan_for(&self.options.to)?;
+        let scan = match self.options.to_replay().is_within_topic {
+            true => window.scan_originals()?,
+            false => window.scan()?,
+        };
         let gaps = for_each_record(scan, progress, interrupt, |index, record| {
             let (records, bytes) = &mut counts[index];
             *records += 1;

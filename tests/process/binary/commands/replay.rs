@@ -418,6 +418,24 @@ fn copy_count(world: &World) -> usize {
 }
 
 #[test]
+fn copies_are_skipped_only_within_one_topic() {
+    let world = World::start();
+    world.out(&["topic", "create", "orders"]);
+    produce_at(&world, &[now().millis()]);
+    replay(&world, "run", "").refused(0, &[]);
+    let copy_to = |target: &World| {
+        let words = "replay run again --to again --create-target --name y --target-bootstrap";
+        let words = format!("{words} {}", target.bootstrap());
+        world.out(&Vec::from_iter(words.split(' ')));
+    };
+    copy_to(&world);
+    assert_eq!(copy_count(&world), 1);
+    let other = World::start();
+    copy_to(&other);
+    assert_eq!(copy_count(&other), 1);
+}
+
+#[test]
 fn a_fast_clock_does_not_end_a_limited_search() {
     let world = World::start();
     world.out(&["topic", "create", "orders"]);

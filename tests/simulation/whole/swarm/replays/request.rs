@@ -73,6 +73,7 @@ impl Request {
         Replay {
             name: self.name.clone(),
             to: self.to.clone(),
+            is_within_topic: false,
             creates_target: true,
             has_new_timestamps: false,
         }

@@ -41,8 +41,7 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm replay status incident-7 --follow\n  \
     klamm replay export orders --from 2026-12-18T18:00:00Z --file hour.jsonl\n\n\
     Each copy has the headers klamm.replay (the name), klamm.source (topic:partition:offset),\n\
-    klamm.count (the copies in its partition so far) and klamm.scope (what the replay has selected).\n\
-    If records were deleted before they could be copied, later copies also have klamm.gap.";
+    klamm.count (the copies in its partition so far) and klamm.scope (what the replay has selected).";
 
 #[derive(Debug, Subcommand)]
 enum Action {

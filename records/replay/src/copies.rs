@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::{Client, Record as _};
-use crate::gaps::Gaps;
+use crate::client::{Client, Position, Record as _};
+use crate::gaps::{Continuation, Gaps};
 use crate::lineage::Lineage;
 use crate::scope::Scope;
-use crate::source::{ReadOutcome, RecordOf, Span};
+use crate::source::{ReadOutcome, RecordOf, Span, offsets};
 use crate::topic_settings::TopicSettings;
 use crate::window::{Scan, Window};
 use crate::{resume, target};
@@ -105,9 +105,18 @@ impl<'a, C: Client> Copies<'a, C> {
                 replay.name
             ));
         }
-        let gaps = Gaps::after_copies(source, topic, window.selection, &window.spans, &last_copies);
-        let gaps = gaps.await?;
-        window.gaps.merge(gaps);
+        let log_starts = offsets(source, topic, &window.spans, Position::Beginning).await?;
+        for ((span, scope), log_start) in window.spans.iter().zip(&scopes).zip(log_starts) {
+            if let Some(last) = last_copies.get(&span.partition) {
+                let continuation = Continuation {
+                    span: *span,
+                    scope,
+                    last,
+                    log_start,
+                };
+                window.gaps.continue_after(window.selection, &continuation);
+            }
+        }
         // The search may have taken long, and a copy of the wrong record cannot be taken back.
         window.topic.check_is_same().await?;
         for span in &mut window.spans {
@@ -156,7 +165,7 @@ impl<'a, C: Client> Copies<'a, C> {
             offset: record.offset(),
             count: *count,
             scope: Some(self.scopes[origin.span_index].clone()),
-            gap: origin.gap,
+            gap: Some(origin.gap.unwrap_or(0)),
         };
         Ok(NextCopy::Copy(record, lineage))
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::client::{Client, Position};
 use crate::lineage::Lineage;
+use crate::scope::Scope;
 use crate::selection::Selection;
 use crate::source::{Span, offsets};
 use crate::topic_settings::TopicSettings;
@@ -14,6 +15,14 @@ const NAMED_MAX: usize = 10;
 /// For each partition that may lack selected records, the offset before which they are deleted.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Gaps(pub BTreeMap<i32, i64>);
+
+/// A partition in which a replay continues after its last copy.
+pub(crate) struct Continuation<'a> {
+    pub(crate) span: Span,
+    pub(crate) scope: &'a Scope,
+    pub(crate) last: &'a Lineage,
+    pub(crate) log_start: i64,
+}
 
 impl Gaps {
     /// Finds the partitions in which the selection begins before the oldest remaining record. A selection without a start
@@ -71,49 +80,44 @@ impl Gaps {
         Ok(gaps)
     }
 
-    /// Finds the gaps that earlier processes have left, and the partitions whose next records were deleted since.
-    pub(crate) async fn after_copies<C: Client>(
-        client: &C,
-        topic: &str,
+    /// Corrects the gap of a partition with what its last copy says.
+    pub(crate) fn continue_after(
+        &mut self,
         selection: &Selection,
-        spans: &[Span],
-        last_copies: &BTreeMap<i32, Lineage>,
-    ) -> Result<Self, C::Error> {
-        let mut gaps = Self::default();
-        let log_starts = offsets(client, topic, spans, Position::Beginning).await?;
-        for (span, log_start) in spans.iter().zip(log_starts) {
-            let Some(last) = last_copies.get(&span.partition) else {
-                continue;
-            };
-            let next = last.offset + 1;
-            let is_overtaken = next < log_start && selection.may_reach(span.partition, next);
-            let Some(gap) = is_overtaken.then_some(log_start).or(last.gap) else {
-                continue;
-            };
-            // With a later start than the last process had, the records before it are not selected.
-            let has_later_time = last
-                .scope
-                .as_ref()
-                .is_none_or(|scope| scope.from < selection.from);
-            let has_later_start = has_later_time && span.from > log_start
-                || selection.first_offset(span.partition) >= Some(gap);
-            if !has_later_start {
-                gaps.note(span.partition, gap);
+        continuation: &Continuation<'_>,
+    ) {
+        let Continuation {
+            span,
+            scope,
+            last,
+            log_start,
+        } = *continuation;
+        let next = last.offset + 1;
+        let is_overtaken = next < log_start && selection.may_reach(span.partition, next);
+        let earlier_gap = last.gap.filter(|offset| *offset > 0);
+        let Some(gap) = is_overtaken.then_some(log_start).or(earlier_gap) else {
+            // The deleted records were still there when the same selection was copied.
+            if last.gap.is_some() && last.scope.as_ref() == Some(scope) {
+                self.0.remove(&span.partition);
             }
+            return;
+        };
+        // With a later start than the last process had, the records before it are not selected.
+        let has_later_time = last
+            .scope
+            .as_ref()
+            .is_none_or(|earlier| earlier.from < scope.from);
+        let has_later_start =
+            has_later_time && span.from > log_start || scope.from_offset >= Some(gap);
+        if !has_later_start {
+            self.note(span.partition, gap);
         }
-        Ok(gaps)
     }
 
     /// Notes that records of a partition were deleted before the replay could read them.
     pub(crate) fn note(&mut self, partition: i32, log_start: i64) {
         let known = self.0.entry(partition).or_default();
         *known = log_start.max(*known);
-    }
-
-    pub(crate) fn merge(&mut self, other: Self) {
-        for (partition, log_start) in other.0 {
-            self.note(partition, log_start);
-        }
     }
 
     /// A sentence about the gaps; `None` if there are none.

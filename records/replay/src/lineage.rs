@@ -9,10 +9,8 @@ const REPLAY: &str = "klamm.replay";
 const SOURCE: &str = "klamm.source";
 /// The header that counts the replay's copies in the partition, up to this one.
 const COUNT: &str = "klamm.count";
-/// The header that says which records the replay has selected.
+/// The header that says which records the replay has selected. After a comma, it has the [gap](Lineage::gap).
 const SCOPE: &str = "klamm.scope";
-/// The header that says that selected records before an offset may be missing. Most copies lack it.
-const GAP: &str = "klamm.gap";
 
 /// The replay that made a copy, and the original record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,8 +28,8 @@ pub struct Lineage {
     pub count: Option<u64>,
     /// `None` if the copy was made by a version that does not record it.
     pub(crate) scope: Option<Scope>,
-    /// The offset before which the source had deleted records that the replay may have selected. Only from the copies can the
-    /// next process learn of a gap that lies behind them.
+    /// The offset before which the source had deleted records that the replay may have selected, or 0. Only from the copies
+    /// can the next process learn of a gap that lies behind them. `None` if the copy was made by a version that does not record it.
     pub(crate) gap: Option<i64>,
 }
 
@@ -47,7 +45,7 @@ impl Lineage {
         let mut source = last(SOURCE)?.rsplitn(3, ':');
         let offset = source.next()?.parse().ok()?;
         let partition = source.next()?.parse().ok()?;
-        // A copy of a copy has the headers of both replays. A count, a scope or a gap belongs to the last replay only if it
+        // A copy of a copy has the headers of both replays. A count or a scope belongs to the last replay only if it
         // follows the last source header. Other clients may have appended further headers.
         let own = |name: &str| {
             let ours = record
@@ -58,7 +56,7 @@ impl Lineage {
         Some(Self {
             count: own(COUNT).and_then(|text| text.parse().ok()),
             scope: own(SCOPE).and_then(Scope::parse),
-            gap: own(GAP).and_then(|text| text.parse().ok()),
+            gap: own(SCOPE).and_then(|text| text.split(',').nth(Scope::FIELD_COUNT)?.parse().ok()),
             replay: last(REPLAY)?.to_owned(),
             topic: source.next()?.to_owned(),
             partition,
@@ -70,13 +68,18 @@ impl Lineage {
     pub fn headers(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
         let source = format!("{}:{}:{}", self.topic, self.partition, self.offset);
         let count = self.count.map(|count| (COUNT, count.to_string()));
-        let scope = self.scope.as_ref().map(|scope| (SCOPE, scope.to_string()));
-        let gap = self.gap.map(|offset| (GAP, offset.to_string()));
+        let gap = self
+            .gap
+            .map(|offset| format!(",{offset}"))
+            .unwrap_or_default();
+        let scope = self
+            .scope
+            .as_ref()
+            .map(|scope| (SCOPE, format!("{scope}{gap}")));
         [(REPLAY, self.replay.clone()), (SOURCE, source)]
             .into_iter()
             .chain(count)
             .chain(scope)
-            .chain(gap)
     }
 }
 

@@ -22,6 +22,9 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
+    /// The number of fields in the text.
+    pub(crate) const FIELD_COUNT: usize = 5;
+
     /// Why `later` may select records that this scope has not; `None` if it cannot.
     pub(crate) fn addition_by(&self, later: &Self) -> Option<&'static str> {
         let ids = self.topic_id.as_ref().zip(later.topic_id.as_ref());

@@ -750,8 +750,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "replay-remembers-gaps",
         loses: "a replay that continues forgets the gap that it has passed",
         file: "records/replay/src/gaps.rs",
-        guard: "is_overtaken.then_some(log_start).or(last.gap)",
-        without: "is_overtaken.then_some(log_start)",
+        guard: "is_overtaken.then_some(log_start).or(earlier_gap)",
+        without: "is_overtaken.then_some(log_start).or(earlier_gap.filter(|_| false))",
         noticed_by: Simulation::Swarm,
     },
 ];

@@ -553,6 +553,12 @@ fn records_that_are_deleted_while_a_replay_is_interrupted_are_reported() {
     // The last process may have been killed before its report.
     replay(&world, "run", "").refused(4, &["orders-0 before offset 2"]);
     replay(&world, "run", "--from-offset 0:2").refused(0, &[]);
+
+    // Records that have their copies may go.
+    produce_at(&world, &[time]);
+    replay(&world, "run", "--from-offset 0:2").refused(0, &[]);
+    assert_eq!(world.broker.client().delete_records("orders", 4), (0, 4));
+    replay(&world, "run", "--from-offset 0:2").refused(0, &[]);
 }
 
 #[test]

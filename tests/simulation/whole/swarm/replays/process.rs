@@ -34,6 +34,8 @@ pub(super) struct History {
     pub(super) progress: watch::Sender<Option<ReplayProgress>>,
     /// The topic that it has found under the source's name.
     pub(super) topic_id: Cell<Option<TopicId>>,
+    /// Whether it was told that retention keeps all selected times. Other deletions then cause at most a warning.
+    pub(super) is_within_retention: Cell<bool>,
     /// The partitions and offsets of the originals whose copies were sent, but not acknowledged.
     pub(super) unacknowledged: RefCell<BTreeSet<(i32, i64)>>,
     /// Only for a process that has read its whole window.
@@ -55,6 +57,7 @@ impl Swarm {
             request: request.clone(),
             progress: progress.clone(),
             topic_id: Cell::new(None),
+            is_within_retention: Cell::new(false),
             unacknowledged: RefCell::default(),
             claim: OnceCell::new(),
         });
@@ -86,6 +89,10 @@ impl Swarm {
         let replay = request.replay();
         let window = Window::find(&source, &request.topic, &selection).await?;
         history.topic_id.set(source.first_topic_id.get().copied());
+        let settings = source.first_settings.get().expect("it has asked");
+        history
+            .is_within_retention
+            .set(request.is_within_retention(settings, begun));
         let spans = window.spans.clone();
         let mut copies = Copies::resume(&replay, window, &mut target).await?;
         let mut writer = Writer::start(self, history, Client::new(world, name)).await;
@@ -108,8 +115,6 @@ impl Swarm {
             stable_ends,
             spans,
             gaps,
-            settings: source.first_settings.get().cloned().unwrap_or_default(),
-            begun,
         };
         history
             .claim

@@ -1,5 +1,6 @@
 //! What an operator asks a replay for.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_model::Timestamp;
@@ -103,6 +104,17 @@ impl Request {
     /// Whether the request says where to begin. Otherwise it begins with the oldest remaining record.
     pub(super) fn has_start(&self, partition: i32) -> bool {
         self.from.is_some() || self.first_offset(partition).is_some()
+    }
+
+    /// Whether a topic with these settings keeps all selected times.
+    pub(super) fn is_within_retention(
+        &self,
+        settings: &BTreeMap<String, String>,
+        now: Timestamp,
+    ) -> bool {
+        let limit = |name: &str| settings.get(name)?.parse::<i64>().ok();
+        let is_kept = |from_ms| limit("retention.ms") >= Some(now.0 - from_ms);
+        limit("retention.bytes") == Some(-1) && self.from.is_some_and(is_kept)
     }
 
     /// Whether both requests begin at the same record.

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use klamm_data_plane::peer::Group;
 use klamm_metadata::ReplayState;
-use klamm_model::{PartitionIndex, Timestamp};
+use klamm_model::PartitionIndex;
 use klamm_replay::{Client as _, Gaps, Lineage, Polled, Position, Reader as _, Record as _, Span};
 use tokio::time::timeout;
 
@@ -26,22 +26,10 @@ const LOSSES: [&str; 3] = ["truncated", "has lost the record", "during the repla
 
 /// What a process knows when it has read its window.
 pub(super) struct Ending {
-    pub(super) begun: Timestamp,
     /// The ends of the committed records when the process began.
     pub(super) stable_ends: BTreeMap<Group, i64>,
     pub(super) spans: Vec<Span>,
     pub(super) gaps: Gaps,
-    /// The settings of the source, as the process was told.
-    pub(super) settings: BTreeMap<String, String>,
-}
-
-impl Ending {
-    /// Whether the topic's settings keep all records since this time. Other deletions then cause at most a warning.
-    fn retains_since(&self, from_ms: i64) -> bool {
-        let limit = |name: &str| self.settings.get(name)?.parse::<i64>().ok();
-        let age_ms = self.begun.0 - from_ms;
-        limit("retention.bytes") == Some(-1) && limit("retention.ms") >= Some(age_ms)
-    }
 }
 
 /// What the result of a process promises.
@@ -94,6 +82,13 @@ impl Swarm {
     pub(super) fn claim_of(&self, history: &History, ending: &Ending) -> Claim {
         let model = self.world.model.borrow();
         let now = self.world.wall();
+        let processes = self.replays.processes.borrow();
+        // A process continues what an earlier one has begun with a warning.
+        let is_within_retention = processes[..=history.number].iter().any(|other| {
+            other.request.name == history.request.name
+                && other.request.begins_like(&history.request)
+                && other.is_within_retention.get()
+        });
         let mut records = Vec::new();
         for span in &ending.spans {
             let group = group_of(history, span.partition);
@@ -111,7 +106,8 @@ impl Swarm {
                         offset,
                         may_precede_replay: offset < span.from
                             && model.may_lose(group, offset, now)
-                            && may_begin_after(&model, history, ending, *span, offset),
+                            && (is_within_retention
+                                || may_begin_after(&model, history, *span, offset)),
                     });
                 }
             }
@@ -241,21 +237,14 @@ fn group_of(history: &History, partition: i32) -> Group {
 }
 
 /// Whether a process may begin after a deleted record without reporting a gap.
-fn may_begin_after(
-    model: &Model,
-    history: &History,
-    ending: &Ending,
-    span: Span,
-    offset: i64,
-) -> bool {
+fn may_begin_after(model: &Model, history: &History, span: Span, offset: i64) -> bool {
     let request = &history.request;
     // Timestamps are only roughly in order. If a later record is too old, nobody can know that a deleted one was not.
     let is_out_of_order = request.from.is_some_and(|from| {
         let group = group_of(history, span.partition);
         model.has_had_wrong_clock || model.has_older_record(group, offset..span.from, from)
     });
-    let is_within_retention = request.from.is_some_and(|from| ending.retains_since(from));
-    !request.has_start(span.partition) || is_within_retention || is_out_of_order
+    !request.has_start(span.partition) || is_out_of_order
 }
 
 /// Whether the earlier processes that the same broker has started have found the same topic.

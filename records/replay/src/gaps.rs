@@ -16,6 +16,13 @@ const NAMED_MAX: usize = 10;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Gaps(pub BTreeMap<i32, i64>);
 
+/// The result of [`Gaps::at_start`].
+pub(crate) struct GapsAtStart {
+    pub(crate) gaps: Gaps,
+    /// About deleted records that were probably not selected.
+    pub(crate) warning: Option<String>,
+}
+
 /// A partition in which a replay continues after its last copy.
 pub(crate) struct Continuation<'a> {
     pub(crate) span: Span,
@@ -33,7 +40,7 @@ impl Gaps {
         settings: &TopicSettings,
         selection: &Selection,
         spans: &[Span],
-    ) -> Result<Self, C::Error> {
+    ) -> Result<GapsAtStart, C::Error> {
         let mut gaps = Self::default();
         let mut doubtful = Self::default();
         let log_starts = offsets(client, topic, spans, Position::Beginning).await?;
@@ -71,13 +78,13 @@ impl Gaps {
                 gaps.note(partition, log_start);
             }
         }
-        if let Some(places) = doubtful.places(topic) {
-            client.note(&format!(
+        let warning = doubtful.places(topic).map(|places| {
+            format!(
                 "the records in {places} are gone. Today's retention keeps the selected times, but if it was shorter, or \
                  records were deleted by hand, some of them were selected"
-            ));
-        }
-        Ok(gaps)
+            )
+        });
+        Ok(GapsAtStart { gaps, warning })
     }
 
     /// Corrects the gap of a partition with what its last copy says.

@@ -1,7 +1,7 @@
 //! The offsets that a replay reads, and the selected records in them.
 
 use crate::client::{Client, Refusal, existing_partitions};
-use crate::gaps::Gaps;
+use crate::gaps::{Gaps, GapsAtStart};
 use crate::lineage::Lineage;
 use crate::selection::Selection;
 use crate::source::{ReadOutcome, RecordOf, Source, Span};
@@ -17,6 +17,8 @@ pub struct Window<'a, C> {
     pub(crate) gaps: Gaps,
     /// One for each selected partition.
     pub spans: Vec<Span>,
+    /// Names deleted records that were probably not selected.
+    pub warning: Option<String>,
 }
 
 impl<'a, C: Client> Window<'a, C> {
@@ -35,7 +37,8 @@ impl<'a, C: Client> Window<'a, C> {
         let spans = selection
             .spans(client, topic, &settings, &partitions)
             .await?;
-        let gaps = Gaps::at_start(client, topic, &settings, selection, &spans).await?;
+        let GapsAtStart { gaps, warning } =
+            Gaps::at_start(client, topic, &settings, selection, &spans).await?;
         Ok(Self {
             topic: SourceTopic {
                 client,
@@ -47,6 +50,7 @@ impl<'a, C: Client> Window<'a, C> {
             partition_count: existing.len(),
             gaps,
             spans,
+            warning,
         })
     }
 

@@ -8,13 +8,13 @@ use pollster::block_on;
 
 use super::client::ReplayClient;
 use super::progress::Progress;
-use super::reading::{check_gaps, for_each_record, open_transaction_warning};
+use super::reading::{check_gaps, for_each_record, warn_about};
 use super::selection::SelectionOptions;
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::files;
 use crate::interrupt::Interrupt;
-use crate::output::{Output, Printer, note};
+use crate::output::{Output, Printer};
 use crate::record;
 
 /// See the [module](self).
@@ -39,8 +39,7 @@ impl Export {
         self.selection.check_offsets(&client.cluster, &self.topic)?;
         let selection = self.selection.to_selection();
         let window = block_on(Window::find(&client, &self.topic, &selection))?;
-        open_transaction_warning(&self.connection, &self.topic, &window.spans)
-            .inspect(|text| note(text));
+        warn_about(&self.connection, &self.topic, &window);
         let interrupt = Interrupt::catch()?;
         let mut printer = match &self.file {
             Some(path) => Printer::to(files::create(path)?),

@@ -1,6 +1,6 @@
 //! The steps that copying, counting and exporting have in common.
 
-use klamm_replay::{Gaps, ReadOutcome, Scan, Span};
+use klamm_replay::{Gaps, ReadOutcome, Scan, Span, Window};
 use pollster::block_on;
 
 use super::client::{Consumed, ReplayClient};
@@ -9,9 +9,24 @@ use crate::connection::Connection;
 use crate::error::{CliError, PARTLY};
 use crate::interrupt::Interrupt;
 use crate::isolation;
+use crate::output::note;
+
+/// Prints the reasons why a window may lack selected records, and returns them as one text.
+pub(super) fn warn_about(
+    connection: &Connection,
+    topic: &str,
+    window: &Window<'_, ReplayClient>,
+) -> Option<String> {
+    let open_transaction = open_transaction_warning(connection, topic, &window.spans);
+    let warnings = Vec::from_iter(open_transaction.into_iter().chain(window.warning.clone()));
+    for warning in &warnings {
+        note(warning);
+    }
+    (!warnings.is_empty()).then(|| warnings.join("; "))
+}
 
 /// Returns a warning if one of the ranges ends early, at an open transaction.
-pub(super) fn open_transaction_warning(
+fn open_transaction_warning(
     connection: &Connection,
     topic: &str,
     spans: &[Span],

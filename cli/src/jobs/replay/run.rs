@@ -11,13 +11,13 @@ use super::client::ReplayClient;
 use super::heartbeat;
 use super::options::Options;
 use super::progress::{self, Progress};
-use super::reading::{check_gaps, for_each_record, open_transaction_warning};
+use super::reading::{check_gaps, for_each_record, warn_about};
 use super::target::Target;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::isolation::Isolation;
-use crate::output::{Column, Printer, note};
+use crate::output::{Column, Printer};
 
 /// See the [module](self).
 #[derive(Debug, Args)]
@@ -66,8 +66,7 @@ impl Run {
         let selection = options.selection.to_selection();
         let window = block_on(Window::find(&client, &options.topic, &selection))?;
         let whole = window.spans.clone();
-        let warning =
-            open_transaction_warning(&source, &options.topic, &whole).inspect(|text| note(text));
+        let warning = warn_about(&source, &options.topic, &window);
         let interrupt = Interrupt::catch()?;
         if self.dry_run {
             return self.count(window, &interrupt);

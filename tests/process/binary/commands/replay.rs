@@ -519,6 +519,11 @@ fn a_window_that_has_partly_expired_is_copied_but_does_not_succeed() {
     // Retention keeps a week, so a quiet partition had no record in the time before its first.
     world.out(&["config", "unset", "topic", "orders", "retention.ms"]);
     export(&format!("--from {}", start + 90 * MINUTE)).refused(0, &["before offset 2 are gone"]);
+    world.out(&["replay", "cancel", "x"]);
+    replay(&world, "create", &format!("--from {}", start + 90 * MINUTE)).refused(0, &[]);
+    world.run(&["replay", "status", "x", "--follow"]);
+    let reason = known(&world)["reason"].to_string();
+    assert!(reason.contains("before offset 2 are gone"), "{reason}");
 }
 
 #[test]

@@ -82,11 +82,11 @@ pub trait Reader {
     ///
     /// # Errors
     /// The error is permanent. Unreachable brokers are waited for instead.
-    async fn poll(&mut self) -> Result<Polled<Self::Record<'_>>, Self::Error>;
+    async fn poll(&mut self) -> Result<ReaderEvent<Self::Record<'_>>, Self::Error>;
 }
 
 /// The result of [`Reader::poll`].
-pub enum Polled<R> {
+pub enum ReaderEvent<R> {
     /// The next record of a partition.
     Record(R),
     /// The leader of this partition has no further record.

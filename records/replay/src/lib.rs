@@ -27,7 +27,7 @@ mod topic_settings;
 #[cfg(test)]
 mod sample;
 
-pub use self::client::{Client, Header, Polled, Position, Reader, Record, Refusal};
+pub use self::client::{Client, Header, Position, Reader, ReaderEvent, Record, Refusal};
 pub use self::copies::{Copies, EarlierCopies, NextCopy, Replay};
 pub use self::gaps::Gaps;
 pub use self::lineage::Lineage;

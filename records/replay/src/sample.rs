@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::client::{Client, Header, Polled, Position, Reader, Record, Refusal};
+use crate::client::{Client, Header, Position, Reader, ReaderEvent, Record, Refusal};
 use crate::topic_settings::TopicSettings;
 
 /// The state of the topic, which a test may change at any time.
@@ -92,17 +92,17 @@ impl Reader for SampleClient {
         Ok(())
     }
 
-    async fn poll(&mut self) -> Result<Polled<SampleRecord>, Refusal> {
+    async fn poll(&mut self) -> Result<ReaderEvent<SampleRecord>, Refusal> {
         let mut topic = self.topic.borrow_mut();
         let is_false_end = topic
             .false_end
             .take_if(|end| *end == self.position)
             .is_some();
         let Some(offset) = topic.first_from(self.position).filter(|_| !is_false_end) else {
-            return Ok(Polled::EndOf(0));
+            return Ok(ReaderEvent::EndOf(0));
         };
         self.position = offset + 1;
-        Ok(Polled::Record(SampleRecord {
+        Ok(ReaderEvent::Record(SampleRecord {
             offset,
             headers: Vec::new(),
         }))

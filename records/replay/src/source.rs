@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::{Client, Polled, Position, Reader, Record as _, Refusal};
+use crate::client::{Client, Position, Reader, ReaderEvent, Record as _, Refusal};
 use crate::gaps::Gaps;
 
 /// A range of offsets of a partition.
@@ -174,8 +174,8 @@ impl<'a, C: Client> Source<'a, C> {
             return Ok(ReadOutcome::Nothing);
         }
         let record = match self.reader.poll().await? {
-            Polled::Record(record) => record,
-            Polled::EndOf(partition) => {
+            ReaderEvent::Record(record) => record,
+            ReaderEvent::EndOf(partition) => {
                 if let Some(mut cursor) = self.unfinished.remove(&partition)
                     && cursor.reported_end != Some(cursor.next_offset)
                 {
@@ -184,11 +184,11 @@ impl<'a, C: Client> Source<'a, C> {
                 }
                 return Ok(ReadOutcome::Nothing);
             }
-            Polled::OutOfRange => {
+            ReaderEvent::OutOfRange => {
                 self.is_out_of_range = true;
                 return Ok(ReadOutcome::Nothing);
             }
-            Polled::Nothing => return Ok(ReadOutcome::Nothing),
+            ReaderEvent::Nothing => return Ok(ReadOutcome::Nothing),
         };
         let Some(cursor) = self.unfinished.get_mut(&record.partition()) else {
             return Ok(ReadOutcome::Nothing);

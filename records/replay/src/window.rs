@@ -147,7 +147,7 @@ mod tests {
     use crate::sample::{SampleClient, SampleTopic};
 
     #[derive(Debug, PartialEq)]
-    struct Scanned {
+    struct ScanResult {
         offsets: Vec<i64>,
         has_gaps: bool,
     }
@@ -163,7 +163,7 @@ mod tests {
     }
 
     /// Finds the window, lets `change` happen, and reads the window.
-    fn scan(selection: &Selection, change: fn(&mut SampleTopic)) -> Result<Scanned, Refusal> {
+    fn scan(selection: &Selection, change: fn(&mut SampleTopic)) -> Result<ScanResult, Refusal> {
         let client = SampleClient::default();
         client.topic.replace(topic());
         pollster::block_on(async {
@@ -178,7 +178,7 @@ mod tests {
                     ReadOutcome::End => break,
                 }
             }
-            Ok(Scanned {
+            Ok(ScanResult {
                 offsets,
                 has_gaps: scan.into_gaps() != Gaps::default(),
             })

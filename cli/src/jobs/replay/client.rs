@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klamm_replay::{Client, Header, Polled, Position, Reader, Record, Refusal, TopicSettings};
+use klamm_replay::{Client, Header, Position, Reader, ReaderEvent, Record, Refusal, TopicSettings};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
@@ -150,7 +150,7 @@ impl Consumer {
 
 impl Reader for Consumer {
     type Error = CliError;
-    type Record<'a> = Consumed<'a>;
+    type Record<'a> = ConsumedRecord<'a>;
 
     fn assign(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<(), CliError> {
         let mut begin_at = TopicPartitionList::new();
@@ -163,30 +163,30 @@ impl Reader for Consumer {
         assigned.map_err(|error| self.failed(&error))
     }
 
-    async fn poll(&mut self) -> Result<Polled<Consumed<'_>>, CliError> {
+    async fn poll(&mut self) -> Result<ReaderEvent<ConsumedRecord<'_>>, CliError> {
         match self.consumer.poll(INTERRUPT_CHECK_INTERVAL) {
-            Some(Ok(message)) => Ok(Polled::Record(Consumed(message))),
-            Some(Err(KafkaError::PartitionEOF(partition))) => Ok(Polled::EndOf(partition)),
+            Some(Ok(message)) => Ok(ReaderEvent::Record(ConsumedRecord(message))),
+            Some(Err(KafkaError::PartitionEOF(partition))) => Ok(ReaderEvent::EndOf(partition)),
             Some(Err(KafkaError::MessageConsumption(RDKafkaErrorCode::AutoOffsetReset))) => {
-                Ok(Polled::OutOfRange)
+                Ok(ReaderEvent::OutOfRange)
             }
             Some(Err(error)) if is_permanent(&error) => Err(self.failed(&error)),
-            Some(Err(_)) | None => Ok(Polled::Nothing),
+            Some(Err(_)) | None => Ok(ReaderEvent::Nothing),
         }
     }
 }
 
 /// A record in librdkafka's buffers.
-pub(super) struct Consumed<'a>(pub(super) BorrowedMessage<'a>);
+pub(super) struct ConsumedRecord<'a>(pub(super) BorrowedMessage<'a>);
 
-impl Consumed<'_> {
+impl ConsumedRecord<'_> {
     /// Size of the key and the value in bytes.
     pub(super) fn size(&self) -> u64 {
         (self.0.key_len() + self.0.payload_len()) as u64
     }
 }
 
-impl Record for Consumed<'_> {
+impl Record for ConsumedRecord<'_> {
     fn partition(&self) -> i32 {
         self.0.partition()
     }

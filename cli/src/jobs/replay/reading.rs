@@ -3,7 +3,7 @@
 use klamm_replay::{Gaps, ReadOutcome, Scan, Span, Window};
 use pollster::block_on;
 
-use super::client::{Consumed, ReplayClient};
+use super::client::{ConsumedRecord, ReplayClient};
 use super::progress::Progress;
 use crate::connection::Connection;
 use crate::error::{CliError, PARTLY};
@@ -53,7 +53,7 @@ pub(super) fn for_each_record(
     mut scan: Scan<'_, ReplayClient>,
     mut progress: Progress<'_>,
     interrupt: &Interrupt,
-    mut handle: impl FnMut(usize, &Consumed<'_>) -> Result<(), CliError>,
+    mut handle: impl FnMut(usize, &ConsumedRecord<'_>) -> Result<(), CliError>,
 ) -> Result<Gaps, CliError> {
     block_on(async {
         while !interrupt.is_requested() {

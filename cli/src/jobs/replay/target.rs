@@ -15,7 +15,7 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
 
-use super::client::Consumed;
+use super::client::ConsumedRecord;
 use super::options::Options;
 use crate::cluster::{self, Cluster};
 use crate::error::CliError;
@@ -82,7 +82,7 @@ impl Target {
     pub(super) fn send(
         &self,
         options: &Options,
-        original: &Consumed<'_>,
+        original: &ConsumedRecord<'_>,
         lineage: &Lineage,
         interrupt: &Interrupt,
     ) -> Result<(), CliError> {
@@ -152,7 +152,7 @@ impl Target {
     }
 }
 
-fn headers_of_copy(original: &Consumed<'_>, lineage: &Lineage) -> OwnedHeaders {
+fn headers_of_copy(original: &ConsumedRecord<'_>, lineage: &Lineage) -> OwnedHeaders {
     let mut headers = OwnedHeaders::new();
     for header in original.headers() {
         headers = headers.insert(Header {

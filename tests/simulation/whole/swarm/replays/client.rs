@@ -18,7 +18,7 @@ use kafka_protocol::protocol::Request;
 use klamm_model::record_batch::Record;
 use klamm_model::{RecordBatch, TopicId};
 use klamm_protocol::ErrorCode;
-use klamm_replay::{Header, Polled, Position, Refusal, TopicSettings};
+use klamm_replay::{Header, Position, ReaderEvent, Refusal, TopicSettings};
 use tokio::time::{Instant, sleep};
 
 use super::super::super::clients::reading::{AbortedTransactions, Isolation};
@@ -280,7 +280,7 @@ pub(super) struct Reader {
     leaders: Vec<Leader>,
     /// The next offset to fetch in each partition that is being read.
     positions: BTreeMap<i32, i64>,
-    events: VecDeque<Polled<Fetched>>,
+    events: VecDeque<ReaderEvent<FetchedRecord>>,
 }
 
 impl Reader {
@@ -315,11 +315,11 @@ impl Reader {
         ));
         if code == ErrorCode::OffsetOutOfRange {
             self.positions.remove(&partition);
-            self.events.push_back(Polled::OutOfRange);
+            self.events.push_back(ReaderEvent::OutOfRange);
         }
         code.is_none().then_some(())?;
         if end == position {
-            self.events.push_back(Polled::EndOf(partition));
+            self.events.push_back(ReaderEvent::EndOf(partition));
         }
         let mut aborted = AbortedTransactions::new(found.aborted_transactions.unwrap_or_default());
         let mut bytes = found.records.unwrap_or_default();
@@ -333,7 +333,7 @@ impl Reader {
                 let record = record.expect("a sound record");
                 if record.offset.get() >= position {
                     self.events
-                        .push_back(Polled::Record(Fetched { partition, record }));
+                        .push_back(ReaderEvent::Record(FetchedRecord { partition, record }));
                 }
             }
         }
@@ -355,7 +355,7 @@ impl Reader {
 
 impl klamm_replay::Reader for Reader {
     type Error = Failure;
-    type Record<'a> = Fetched;
+    type Record<'a> = FetchedRecord;
 
     fn assign(&mut self, offsets: &BTreeMap<i32, i64>) -> Result<(), Failure> {
         self.positions.clone_from(offsets);
@@ -363,7 +363,7 @@ impl klamm_replay::Reader for Reader {
         Ok(())
     }
 
-    async fn poll(&mut self) -> Result<Polled<Fetched>, Failure> {
+    async fn poll(&mut self) -> Result<ReaderEvent<FetchedRecord>, Failure> {
         if self.events.is_empty() {
             let mut has_failed = false;
             for (partition, position) in self.positions.clone() {
@@ -376,17 +376,17 @@ impl klamm_replay::Reader for Reader {
                 sleep(PAUSE).await;
             }
         }
-        Ok(self.events.pop_front().unwrap_or(Polled::Nothing))
+        Ok(self.events.pop_front().unwrap_or(ReaderEvent::Nothing))
     }
 }
 
 /// A record with its partition.
-pub(super) struct Fetched {
+pub(super) struct FetchedRecord {
     partition: i32,
     pub(super) record: Record,
 }
 
-impl klamm_replay::Record for Fetched {
+impl klamm_replay::Record for FetchedRecord {
     fn partition(&self) -> i32 {
         self.partition
     }

@@ -17,9 +17,9 @@ use super::super::super::clients::reading::Isolation;
 use super::super::super::clients::{Client, producer};
 use super::super::Swarm;
 use super::super::workload::{WRITE_TIMEOUT, locate, produce};
-use super::client::{Failure, Fetched, ReplayClient, find_leader};
+use super::client::{Failure, FetchedRecord, ReplayClient, find_leader};
 use super::request::Request;
-use super::verdict::{Claim, Ending};
+use super::verdict::{Claim, FinalState};
 
 /// A header that only the simulation adds to a copy: the number of its process.
 pub(super) const PROCESS_HEADER: &str = "process";
@@ -111,14 +111,12 @@ impl Swarm {
         let copied = copies.earlier.count + writer.delivered;
         let gaps = copies.into_gaps();
         let missing = gaps.describe(&request.topic);
-        let ending = Ending {
+        let state = FinalState {
             stable_ends,
             spans,
             gaps,
         };
-        history
-            .claim
-            .get_or_init(|| self.claim_of(history, &ending));
+        history.claim.get_or_init(|| self.claim_of(history, &state));
         Ok(ReplayProgress {
             copied: Some(copied),
             is_incomplete: missing.is_some(),
@@ -135,7 +133,7 @@ struct Writer<'a> {
     producer: Producer,
     sequences: BTreeMap<i32, i32>,
     /// The next batch. All of its records have the same partition.
-    pending: Vec<(Fetched, Lineage)>,
+    pending: Vec<(FetchedRecord, Lineage)>,
     delivered: u64,
 }
 
@@ -152,7 +150,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    async fn add(&mut self, original: Fetched, lineage: Lineage) {
+    async fn add(&mut self, original: FetchedRecord, lineage: Lineage) {
         sleep(Duration::from_secs(1) / self.history.request.rate).await;
         let first = self.pending.first();
         let is_of_other_partition =

@@ -10,7 +10,9 @@ use std::rc::Rc;
 use klamm_data_plane::peer::Group;
 use klamm_metadata::ReplayState;
 use klamm_model::PartitionIndex;
-use klamm_replay::{Client as _, Gaps, Lineage, Polled, Position, Reader as _, Record as _, Span};
+use klamm_replay::{
+    Client as _, Gaps, Lineage, Position, Reader as _, ReaderEvent, Record as _, Span,
+};
 use tokio::time::timeout;
 
 use super::super::super::clients::reading::Isolation;
@@ -25,7 +27,7 @@ use super::request::Request;
 const LOSSES: [&str; 3] = ["truncated", "has lost the record", "during the replay"];
 
 /// What a process knows when it has read its window.
-pub(super) struct Ending {
+pub(super) struct FinalState {
     /// The ends of the committed records when the process began.
     pub(super) stable_ends: BTreeMap<Group, i64>,
     pub(super) spans: Vec<Span>,
@@ -79,7 +81,7 @@ impl Swarm {
         ends
     }
 
-    pub(super) fn claim_of(&self, history: &History, ending: &Ending) -> Claim {
+    pub(super) fn claim_of(&self, history: &History, state: &FinalState) -> Claim {
         let model = self.world.model.borrow();
         let now = self.world.wall();
         let processes = self.replays.processes.borrow();
@@ -90,9 +92,9 @@ impl Swarm {
                 && other.is_within_retention.get()
         });
         let mut records = Vec::new();
-        for span in &ending.spans {
+        for span in &state.spans {
             let group = group_of(history, span.partition);
-            let stable_end = ending.stable_ends.get(&group).copied().unwrap_or(0);
+            let stable_end = state.stable_ends.get(&group).copied().unwrap_or(0);
             for (offset, content) in model.committed(group, 0..stable_end) {
                 let is_reported = ending
                     .gaps
@@ -114,7 +116,7 @@ impl Swarm {
         }
         Claim {
             records,
-            has_gaps: !ending.gaps.0.is_empty(),
+            has_gaps: !state.gaps.0.is_empty(),
         }
     }
 
@@ -192,9 +194,9 @@ impl Swarm {
             reader.assign(&BTreeMap::from([(partition, 0)]))?;
             loop {
                 let fetched = match reader.poll().await? {
-                    Polled::Record(fetched) => fetched,
-                    Polled::EndOf(_) => break,
-                    Polled::OutOfRange | Polled::Nothing => continue,
+                    ReaderEvent::Record(fetched) => fetched,
+                    ReaderEvent::EndOf(_) => break,
+                    ReaderEvent::OutOfRange | ReaderEvent::Nothing => continue,
                 };
                 let header = fetched
                     .headers()

@@ -153,6 +153,8 @@ impl Selection {
         let starts = client.offsets(topic, partitions, start).await?;
         let found = partitions.iter().zip(starts.into_iter().zip(ends));
         let spans = found.map(|(&partition, (from, to))| {
+            // A start beyond the end has passed new records, and would be mistaken for one that has passed old ones.
+            let from = from.min(to);
             let begin = self.first_offset(partition).unwrap_or(from);
             let end = offset_in(&self.until_offsets, partition).unwrap_or(to);
             Span {

@@ -32,6 +32,8 @@ pub(super) struct History {
     pub(super) request: Request,
     /// The processes that one broker starts in a row share this channel.
     pub(super) progress: watch::Sender<Option<ReplayProgress>>,
+    /// The topic that had the source's name when it began. A lagging broker may describe an earlier one.
+    pub(super) current_topic_id: Option<TopicId>,
     /// The topic that it has found under the source's name.
     pub(super) topic_id: Cell<Option<TopicId>>,
     /// Whether it was told that retention keeps all selected times. Other deletions then cause at most a warning.
@@ -56,6 +58,11 @@ impl Swarm {
             number: self.replays.processes.borrow().len(),
             request: request.clone(),
             progress: progress.clone(),
+            current_topic_id: world
+                .operator
+                .image()
+                .topic(&request.topic)
+                .map(|topic| topic.id),
             topic_id: Cell::new(None),
             is_within_retention: Cell::new(false),
             unacknowledged: RefCell::default(),

@@ -96,7 +96,7 @@ impl Swarm {
             let group = group_of(history, span.partition);
             let stable_end = state.stable_ends.get(&group).copied().unwrap_or(0);
             for (offset, content) in model.committed(group, 0..stable_end) {
-                let is_reported = ending
+                let is_reported = state
                     .gaps
                     .0
                     .get(&span.partition)
@@ -249,12 +249,12 @@ fn may_begin_after(model: &Model, history: &History, span: Span, offset: i64) ->
     !request.has_start(span.partition) || is_out_of_order
 }
 
-/// Whether the earlier processes that the same broker has started have found the same topic.
+/// Whether the earlier processes that the same broker has started were meant to read the same topic.
 fn has_kept_its_topic(history: &History, processes: &[Rc<History>]) -> bool {
     let earlier = processes[..history.number].iter();
     let earlier = earlier.filter(|other| other.progress.same_channel(&history.progress));
-    let mut ids = earlier.filter_map(|other| other.topic_id.get());
-    ids.all(|id| Some(id) == history.topic_id.get())
+    let mut ids = earlier.filter_map(|other| other.current_topic_id);
+    ids.all(|id| Some(id) == history.current_topic_id)
 }
 
 fn check_claim(history: &History, copies: &[Copy], processes: &[Rc<History>]) {

@@ -51,6 +51,10 @@ pub const INTERVAL: Duration = Duration::from_secs(1);
 /// earlier controller survive without heartbeats.
 const TAKEOVER_DELAY: Duration = Duration::from_secs(8);
 
+/// After a longer pause of its process, a broker cannot know whether it is still the controller. A shorter one is over before
+/// another controller starts a replay.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
 /// Maximum number of replays that run at the same time; the others wait.
 const RUNNING_MAX: usize = 4;
 
@@ -71,6 +75,8 @@ pub struct Replays {
     running: RefCell<BTreeMap<String, RunningReplay>>,
     /// When this broker became the controller.
     controller_since: Cell<Option<Instant>>,
+    /// The time of the last call of [`reconcile`].
+    reconciled_at: Cell<Option<Instant>>,
 }
 
 /// A replay that runs here. Dropping this ends it.
@@ -113,18 +119,21 @@ impl Replays {
             runtime,
             running: RefCell::default(),
             controller_since: Cell::default(),
+            reconciled_at: Cell::default(),
         }
     }
 }
 
 /// Starts missing replays, and ends those that should not run. Only the controller runs replays.
 pub fn reconcile(replays: &Rc<Replays>) {
-    if !replays.shard.is_controller() {
+    let now = replays.shard.clock.now();
+    let previous = replays.reconciled_at.replace(Some(now));
+    let was_paused = previous.is_some_and(|previous| now.since(previous) > PAUSE_MAX);
+    if was_paused || !replays.shard.is_controller() {
         replays.controller_since.take();
         drop(replays.running.take());
         return;
     }
-    let now = replays.shard.clock.now();
     let since = replays.controller_since.get().unwrap_or(now);
     replays.controller_since.set(Some(since));
     // The previous controller's processes may still be copying. A single broker has no such predecessor.

@@ -56,6 +56,8 @@ pub struct Copies<'a, C: Client> {
     scopes: Vec<Scope>,
     /// The number of copies in each partition that has any. `None` if its last copy has no count in its headers.
     counts: BTreeMap<i32, Option<u64>>,
+    /// The partitions that may have a gap of which this process is not sure.
+    doubtful: Gaps,
     /// The part of the window that earlier processes have not copied.
     pub remaining: Vec<Span>,
     /// What earlier processes have copied.
@@ -138,6 +140,7 @@ impl<'a, C: Client> Copies<'a, C> {
             },
             counts,
             target_settings,
+            doubtful: std::mem::take(&mut window.doubtful),
             remaining: window.spans.clone(),
             scan: match is_within_topic {
                 true => window.scan_originals()?,
@@ -158,6 +161,8 @@ impl<'a, C: Client> Copies<'a, C> {
         };
         let count = self.counts.entry(record.partition()).or_insert(Some(0));
         *count = count.map(|count| count + 1);
+        // A copy must not deny a gap about which this process has warned. The next one may be sure of it.
+        let is_doubtful = self.doubtful.0.contains_key(&record.partition());
         let lineage = Lineage {
             replay: self.replay.name.clone(),
             topic: self.topic.to_owned(),
@@ -165,7 +170,7 @@ impl<'a, C: Client> Copies<'a, C> {
             offset: record.offset(),
             count: *count,
             scope: Some(self.scopes[origin.span_index].clone()),
-            gap: Some(origin.gap.unwrap_or(0)),
+            gap: origin.gap.or((!is_doubtful).then_some(0)),
         };
         Ok(NextCopy::Copy(record, lineage))
     }

@@ -19,8 +19,8 @@ pub struct Gaps(pub BTreeMap<i32, i64>);
 /// The result of [`Gaps::at_start`].
 pub(crate) struct GapsAtStart {
     pub(crate) gaps: Gaps,
-    /// About deleted records that were probably not selected.
-    pub(crate) warning: Option<String>,
+    /// Deleted records that were probably not selected.
+    pub(crate) doubtful: Gaps,
 }
 
 /// A partition in which a replay continues after its last copy.
@@ -78,13 +78,7 @@ impl Gaps {
                 gaps.note(partition, log_start);
             }
         }
-        let warning = doubtful.places(topic).map(|places| {
-            format!(
-                "the records in {places} are gone. Today's retention keeps the selected times, but if it was shorter, or \
-                 records were deleted by hand, some of them were selected"
-            )
-        });
-        Ok(GapsAtStart { gaps, warning })
+        Ok(GapsAtStart { gaps, doubtful })
     }
 
     /// Corrects the gap of a partition with what its last copy says.
@@ -102,21 +96,23 @@ impl Gaps {
         let next = last.offset + 1;
         let is_overtaken = next < log_start && selection.may_reach(span.partition, next);
         let earlier_gap = last.gap.filter(|offset| *offset > 0);
-        let Some(gap) = is_overtaken.then_some(log_start).or(earlier_gap) else {
-            // The deleted records were still there when the same selection was copied.
-            if last.gap.is_some() && last.scope.as_ref() == Some(scope) {
-                self.0.remove(&span.partition);
-            }
-            return;
+        let gap = is_overtaken.then_some(log_start).or(earlier_gap);
+        let is_complete = match gap {
+            None => last.gap.is_some() && last.scope.as_ref() == Some(scope),
+            Some(gap) => !is_overtaken && scope.from_offset >= Some(gap),
         };
+        // Selected records that are deleted now were still there when they were copied.
+        if is_complete {
+            self.0.remove(&span.partition);
+        }
         // With a later start than the last process had, the records before it are not selected.
         let has_later_time = last
             .scope
             .as_ref()
-            .is_none_or(|earlier| earlier.from < scope.from);
-        let has_later_start =
-            has_later_time && span.from > log_start || scope.from_offset >= Some(gap);
-        if !has_later_start {
+            .is_some_and(|earlier| earlier.from < scope.from);
+        let begins_after =
+            |gap: &i64| has_later_time && span.from > log_start || scope.from_offset >= Some(*gap);
+        if let Some(gap) = gap.filter(|gap| !begins_after(gap)) {
             self.note(span.partition, gap);
         }
     }
@@ -132,6 +128,15 @@ impl Gaps {
         let places = self.places(topic)?;
         Some(format!(
             "records may be missing, because the selection begins before the oldest remaining ones: they are expired or deleted in {places}"
+        ))
+    }
+
+    /// Like [`describe`](Self::describe), for gaps that are [doubtful](GapsAtStart::doubtful).
+    pub(crate) fn describe_doubt(&self, topic: &str) -> Option<String> {
+        let places = self.places(topic)?;
+        Some(format!(
+            "the records in {places} are gone. Today's retention keeps the selected times, but if it was shorter, or \
+             records were deleted by hand, some of them were selected"
         ))
     }
 

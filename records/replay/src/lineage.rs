@@ -29,7 +29,7 @@ pub struct Lineage {
     /// `None` if the copy was made by a version that does not record it.
     pub(crate) scope: Option<Scope>,
     /// The offset before which the source had deleted records that the replay may have selected, or 0. Only from the copies
-    /// can the next process learn of a gap that lies behind them. `None` if the copy was made by a version that does not record it.
+    /// can the next process learn of a gap that lies behind them. `None` if that is unknown, as in copies by earlier versions.
     pub(crate) gap: Option<i64>,
 }
 

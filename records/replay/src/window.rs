@@ -15,10 +15,9 @@ pub struct Window<'a, C> {
     /// Including those that are not selected.
     pub(crate) partition_count: usize,
     pub(crate) gaps: Gaps,
+    pub(crate) doubtful: Gaps,
     /// One for each selected partition.
     pub spans: Vec<Span>,
-    /// Names deleted records that were probably not selected.
-    pub warning: Option<String>,
 }
 
 impl<'a, C: Client> Window<'a, C> {
@@ -37,7 +36,7 @@ impl<'a, C: Client> Window<'a, C> {
         let spans = selection
             .spans(client, topic, &settings, &partitions)
             .await?;
-        let GapsAtStart { gaps, warning } =
+        let GapsAtStart { gaps, doubtful } =
             Gaps::at_start(client, topic, &settings, selection, &spans).await?;
         Ok(Self {
             topic: SourceTopic {
@@ -50,8 +49,13 @@ impl<'a, C: Client> Window<'a, C> {
             partition_count: existing.len(),
             gaps,
             spans,
-            warning,
+            doubtful,
         })
+    }
+
+    /// Names deleted records that were probably not selected.
+    pub fn warning(&self) -> Option<String> {
+        self.doubtful.describe_doubt(self.topic.name)
     }
 
     /// Begins to read the window.

@@ -18,7 +18,7 @@ pub(super) fn warn_about(
     window: &Window<'_, ReplayClient>,
 ) -> Option<String> {
     let open_transaction = open_transaction_warning(connection, topic, &window.spans);
-    let warnings = Vec::from_iter(open_transaction.into_iter().chain(window.warning.clone()));
+    let warnings = Vec::from_iter(open_transaction.into_iter().chain(window.warning()));
     for warning in &warnings {
         note(warning);
     }

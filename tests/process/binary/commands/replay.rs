@@ -560,10 +560,27 @@ fn records_that_are_deleted_while_a_replay_is_interrupted_are_reported() {
     replay(&world, "run", "--from-offset 0:2").refused(0, &[]);
 
     // Records that have their copies may go.
-    produce_at(&world, &[time]);
-    replay(&world, "run", "--from-offset 0:2").refused(0, &[]);
-    assert_eq!(world.broker.client().delete_records("orders", 4), (0, 4));
-    replay(&world, "run", "--from-offset 0:2").refused(0, &[]);
+    for end in [3, 4] {
+        assert_eq!(
+            world.broker.client().delete_records("orders", end),
+            (0, end)
+        );
+        produce_at(&world, &[time]);
+        replay(&world, "run", "--from-offset 0:2").refused(0, &[]);
+    }
+}
+
+#[test]
+fn a_replay_that_has_begun_with_a_warning_reports_the_gap_later() {
+    let world = World::start();
+    world.out(&["topic", "create", "orders"]);
+    let time = now().millis();
+    produce_at(&world, &[time, time]);
+    assert_eq!(world.broker.client().delete_records("orders", 1), (0, 1));
+    let window = format!("--from {time}");
+    replay(&world, "run", &window).refused(0, &["before offset 1 are gone"]);
+    world.out(&["config", "set", "topic", "orders", "retention.ms=-1"]);
+    replay(&world, "run", &window).refused(4, &["orders-0 before offset 1"]);
 }
 
 #[test]

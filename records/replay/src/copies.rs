@@ -18,7 +18,7 @@ pub struct Replay {
     pub name: String,
     /// The topic that receives the copies.
     pub to: String,
-    /// Whether that topic is known to be the source. A topic with the same name in another cluster is not.
+    /// Whether that topic is the source. A topic with the same name in another cluster is not.
     pub is_within_topic: bool,
     /// Whether to create that topic if it does not exist.
     pub creates_target: bool,
@@ -82,11 +82,6 @@ impl<'a, C: Client> Copies<'a, C> {
         let topic = window.topic.name;
         let target_settings = target::prepare(target, replay, &window).await?;
         let topic_id = &window.topic.id;
-        // Two addresses may lead to the same cluster.
-        let is_within_topic = replay.is_within_topic
-            || replay.to == topic
-                && topic_id.is_some()
-                && target.topic_id(topic).await? == *topic_id;
         let scope_of = |span: &Span| window.selection.scope(topic_id.clone(), span.partition);
         let scopes = Vec::from_iter(window.spans.iter().map(scope_of));
         resume::wait_for_relay(target, &target_settings).await;
@@ -142,7 +137,7 @@ impl<'a, C: Client> Copies<'a, C> {
             target_settings,
             doubtful: std::mem::take(&mut window.doubtful),
             remaining: window.spans.clone(),
-            scan: match is_within_topic {
+            scan: match replay.is_within_topic {
                 true => window.scan_originals()?,
                 false => window.scan()?,
             },

@@ -34,6 +34,18 @@ impl ReplayClient {
             connection,
         })
     }
+
+    /// Two addresses may lead to one cluster. Topic ids would not tell, because a recovery or a drill keeps them.
+    pub(super) fn may_share_cluster_with(&self, other: &Self) -> bool {
+        let id_of = |cluster: &Cluster| {
+            cluster
+                .consumer()
+                .client()
+                .fetch_cluster_id(cluster.timeout())
+        };
+        let ids = id_of(&self.cluster).zip(id_of(&other.cluster));
+        ids.is_none_or(|(id, other_id)| id == other_id)
+    }
 }
 
 impl From<Refusal> for CliError {

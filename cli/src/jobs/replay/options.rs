@@ -53,12 +53,11 @@ impl Options {
         }
     }
 
-    pub(super) fn to_replay(&self) -> Replay {
+    pub(super) fn to_replay(&self, is_same_cluster: bool) -> Replay {
         Replay {
             name: self.name.clone(),
             to: self.to.clone(),
-            // After the check, only a replay into another cluster can lack that flag.
-            is_within_topic: self.to == self.topic && self.allow_same_topic,
+            is_within_topic: self.to == self.topic && is_same_cluster,
             creates_target: self.create_target,
             has_new_timestamps: self.timestamps_now,
         }

@@ -80,7 +80,9 @@ impl Run {
         };
         let mut target = ReplayClient::connect(Isolation::ReadUncommitted.apply(&connection))?;
         // 3. Skip what earlier processes have copied, and copy the rest.
-        let replay = options.to_replay();
+        let replay = options.to_replay(
+            options.target_bootstrap.is_none() || client.may_share_cluster_with(&target),
+        );
         let mut copies = block_on(Copies::resume(&replay, window, &mut target))?;
         // Only now, because the time of the search must not count towards the rate. The copies would begin with a burst.
         let target = Target::open(target.cluster, &copies.target_settings, copies.earlier)?;
@@ -101,7 +103,10 @@ impl Run {
         let spans = window.spans.clone();
         let mut counts = vec![(0_u64, 0_u64); spans.len()];
         let progress = Progress::with_bar(&spans, &spans);
-        let scan = match self.options.to_replay().is_within_topic {
+        // A dry run does not connect to the target.
+        let is_same_cluster =
+            self.options.target_bootstrap.is_none() || self.options.allow_same_topic;
+        let scan = match self.options.to_replay(is_same_cluster).is_within_topic {
             true => window.scan_originals()?,
             false => window.scan()?,
         };

@@ -27,7 +27,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The runner's user is not root. `cargo ci` installs Debian's packages, mounts disks and creates network namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     permissions:
       contents: read
@@ -48,7 +48,7 @@ jobs:
     if: inputs.build
     runs-on: ubuntu-24.04
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     permissions:
       contents: read
     steps:

@@ -7,7 +7,7 @@
 # Podman needs `--format docker`, or it drops the health check.
 
 # This image has gcc, make and perl, which are needed to build librdkafka and OpenSSL from source.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /build
 COPY . .
 RUN deploy/packages/licences /staged && deploy/packages/static-binary /staged/klamm
@@ -17,7 +17,7 @@ FROM scratch AS binary
 COPY --from=build /staged/ /
 
 # These files are the same for all architectures, so packaging a cross-compiled binary needs no emulator.
-FROM --platform=$BUILDPLATFORM rust:1.95-bookworm AS files
+FROM --platform=$BUILDPLATFORM rust:1.100-bookworm AS files
 # The certificate authorities that are trusted for S3 and schema registries.
 RUN install -D --mode 0644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
     && install -D --mode 0644 /usr/share/doc/ca-certificates/copyright /image/usr/share/licenses/ca-certificates/copyright \

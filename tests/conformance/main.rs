@@ -13,7 +13,6 @@
     clippy::disallowed_methods,
     reason = "the test runner uses the clock, files, sockets, threads and processes"
 )]
-#![expect(clippy::print_stdout, reason = "the runner reports on standard output")]
 
 mod args;
 mod broker;

@@ -23,6 +23,7 @@ use hyper::{Method, Request, Uri};
 use klamm_push::{AllowList, Definition, Destination, WorkerConfig};
 use klamm_s3::Signer;
 use parking_lot::Mutex;
+use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
 
 use self::client::{HttpClient, RequestError};
@@ -80,7 +81,9 @@ impl Clients {
         let config = self.tls.get_or_init(|| {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-            ClientConfig::builder()
+            ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+                .with_safe_default_protocol_versions()
+                .expect("the provider supports them")
                 .with_root_certificates(roots)
                 .with_no_client_auth()
         });

@@ -148,5 +148,5 @@ async fn find_foreign_archive(
         deleted_topics: deleted.len(),
     };
     let is_empty = topic_list["topics"].is_array() && found.topics + found.deleted_topics == 0;
-    Ok(Some(found).filter(|_| !is_empty))
+    Ok((!is_empty).then_some(found))
 }

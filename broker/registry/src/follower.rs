@@ -18,7 +18,6 @@ use klamm_data_plane::background::Background;
 use klamm_data_plane::counters::Counters;
 use klamm_data_plane::peer::SchemasChunk;
 use klamm_model::Offset;
-use parking_lot::RwLock;
 use tokio::sync::{Mutex, Notify, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -26,6 +25,7 @@ use crate::error::Unavailable;
 use crate::host::{Host, ReadSource};
 use crate::log_state::LogState;
 use crate::parsed_chunk::ParsedChunk;
+use crate::state_lock::StateLock;
 
 /// How often the log is read if no request asks for that. A deleted schema is served by its id for this long.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ pub(crate) const THREADS_MAX: usize = READERS_MAX + 1;
 /// The chunks that are parsed at the same time. Parsing one takes twice as long as applying it.
 const PARSED_AT_ONCE: usize = 2;
 
-type SharedState = Arc<RwLock<LogState>>;
+type SharedState = Arc<StateLock<LogState>>;
 
 /// This broker's copy of the registry.
 pub(crate) struct Follower {
@@ -172,8 +172,7 @@ impl Follower {
 
     /// Runs quick work on the copy; `None` if there is none yet.
     pub(crate) fn peek<T>(&self, work: impl FnOnce(&LogState) -> T) -> Option<T> {
-        // A plain `read` would queue behind new records, which may themselves wait for a slow comparison.
-        Some(work(&self.state.borrow().as_ref()?.read_recursive()))
+        Some(self.state.borrow().as_ref()?.read_quickly(work))
     }
 
     /// Runs work that can take long on another thread. The caller has waited for a copy.
@@ -190,7 +189,7 @@ impl Follower {
         let work = move || {
             // The thread keeps the permit, because it goes on when a client gives up.
             let _permit = permit;
-            work(&state.read())
+            state.read_slowly(work)
         };
         self.background.run(work).await
     }
@@ -230,11 +229,11 @@ impl Follower {
         state: &SharedState,
         source: ReadSource,
     ) -> Result<bool, Unavailable> {
-        let from = state.read().next_offset();
+        let from = state.read_quickly(LogState::next_offset);
         let mut chunks = pin!(self.chunks(source, from));
         let mut next = chunks.next().await;
         while let Some(chunk) = next.transpose()? {
-            if !state.read().is_continued_by(&chunk) {
+            if !state.read_quickly(|state| state.is_continued_by(&chunk)) {
                 return Ok(false);
             }
             if chunk.is_last() {
@@ -244,7 +243,7 @@ impl Follower {
             // The stream reads ahead only while it is polled.
             ((), next) = join(self.apply(state, chunk), chunks.next()).await;
         }
-        Ok(state.read().end.is_none())
+        Ok(state.read_quickly(|state| state.end.is_none()))
     }
 
     /// The log from an offset. The stream ends with the log, after an error, or if there is no topic.
@@ -280,12 +279,12 @@ impl Follower {
     }
 
     async fn apply(&self, state: &SharedState, chunk: ParsedChunk) {
-        if state.read().end == Some(chunk.next) {
+        if state.read_quickly(|state| state.end) == Some(chunk.next) {
             return;
         }
         let state = state.clone();
         self.background
-            .run(move || state.write().apply(chunk))
+            .run(move || state.write(|state| state.apply(chunk)))
             .await;
         self.note_change();
     }

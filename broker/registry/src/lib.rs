@@ -11,6 +11,7 @@
 
 mod handle;
 mod service;
+mod state_lock;
 mod writer;
 
 mod api;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use klamm_view::json;
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore as _, SeedableRng as _};
+use rand_core::{Rng as _, SeedableRng as _};
 use serde::{Deserialize, Serialize};
 
 use crate::error::CliError;

@@ -52,8 +52,9 @@ fn detect_delimiter(text: &str) -> u8 {
         .lines()
         .find(|line| !line.trim().is_empty())
         .unwrap_or_default();
-    [b',', b';', b'\t', b'|']
-        .into_iter()
+    b",;\t|"
+        .iter()
+        .copied()
         .find(|delimiter| first_line.as_bytes().contains(delimiter))
         .unwrap_or(b',')
 }

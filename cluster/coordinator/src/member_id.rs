@@ -2,7 +2,7 @@
 
 use klamm_model::TopicId;
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 use crate::MemberId;
 

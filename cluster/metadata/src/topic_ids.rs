@@ -2,7 +2,7 @@
 
 use klamm_model::TopicId;
 use rand_chacha::ChaCha12Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 /// A generator of topic ids. The same seed yields the same sequence of ids.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 /// Duration of one tick of raft-rs.
 pub(crate) const TICK: Duration = Duration::from_millis(50);

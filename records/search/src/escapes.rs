@@ -24,7 +24,8 @@ pub(crate) fn escape(bytes: &[u8]) -> Option<(char, usize)> {
         b't' => '\t',
         _ => {
             const UNIT_BYTES: usize = r"\u0000".len();
-            let units = bytes.chunks_exact(UNIT_BYTES).map_while(utf16_unit);
+            let (escapes, _) = bytes.as_chunks::<UNIT_BYTES>();
+            let units = escapes.iter().map_while(|escape| utf16_unit(escape));
             let character = char::decode_utf16(units).next()?.ok()?;
             return Some((character, character.len_utf16() * UNIT_BYTES));
         }

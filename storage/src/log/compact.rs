@@ -187,8 +187,8 @@ impl Log {
             sources: self.segments[..count].iter().map(Segment::source).collect(),
             first_dirty: cleanable.first_dirty,
             now,
-            delete_retention_ms: Some(rule.delete_retention_ms)
-                .filter(|_| !self.config.is_compacted_with_archive),
+            delete_retention_ms: (!self.config.is_compacted_with_archive)
+                .then_some(rule.delete_retention_ms),
             segment_bytes: u64::from(self.config.segment_bytes),
             segment_index_bytes: u64::from(self.config.segment_index_bytes),
             index_interval_bytes: self.config.index_interval_bytes,

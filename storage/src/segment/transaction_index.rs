@@ -67,7 +67,8 @@ impl TransactionIndex {
                 let source = io::Error::new(io::ErrorKind::InvalidData, reason);
                 return Err(DiskError::new("read", &self.path, source));
             }
-            let entries = bytes.chunks_exact(ENTRY_BYTES).map_while(decode);
+            let (chunks, _) = bytes.as_chunks::<ENTRY_BYTES>();
+            let entries = chunks.iter().map_while(|chunk| decode(chunk));
             let mut entries: Vec<_> = entries.collect();
             // A marker always comes after a record.
             let is_written = |entry: &AbortedTransaction| entry.first_offset < entry.last_offset;

@@ -16,7 +16,7 @@ LICENCE_FILES = ["LICENSE", THIRD_PARTY, "RUST-LICENSES.html"]
 # By crate, files that apply to code of other authors.
 BUNDLED = {
     "aws-lc-sys": ["aws-lc/LICENSE", "aws-lc/third_party/fiat/LICENSE"],
-    "libmimalloc-sys": ["c_src/mimalloc/v3/LICENSE"],
+    "libmimalloc-sys": ["mimalloc/LICENSE"],
     "libz-sys": ["src/zlib/LICENSE"],
     "lz4-sys": ["liblz4/lib/LICENSE"],
     "openssl-src": ["openssl/LICENSE.txt"],

@@ -12,8 +12,7 @@
 #![forbid(unsafe_code)]
 #![expect(
     clippy::disallowed_methods,
-    clippy::print_stdout,
-    reason = "a command for people: it prints, copies files and starts processes"
+    reason = "a command for people: it copies files and starts processes"
 )]
 
 mod guards;

@@ -117,9 +117,8 @@ impl World {
         if !broker.close() {
             return self.crash(Crash::Kill);
         }
-        for number in 0..PARTITIONS {
-            let end = self.oracles[number].acknowledged_end();
-            self.oracles[number].flushed(end);
+        for oracle in &mut self.oracles {
+            oracle.flushed(oracle.acknowledged_end());
         }
         self.note(|line| line.write_str("closed"));
         let crash = self.any_crash();

@@ -169,18 +169,15 @@ impl Rewriter {
     fn copy(&mut self, row_group: RowGroup<'_>, index: &ParquetMetaData) -> Result<()> {
         let mut group = self.writer.next_row_group()?;
         self.may_have_nans |= !has_no_nans(index.file_metadata());
+        let pages = index.page_index_for_row_group(row_group.group);
         for (leaf, column) in row_group.metadata().columns().iter().enumerate() {
             let copied = ColumnCloseResult {
                 bytes_written: column.compressed_size().cast_unsigned(),
                 rows_written: row_group.rows(),
                 metadata: column.clone(),
                 bloom_filter: None,
-                column_index: index
-                    .column_index()
-                    .map(|all| all[row_group.group][leaf].clone()),
-                offset_index: index
-                    .offset_index()
-                    .map(|all| all[row_group.group][leaf].clone()),
+                column_index: pages.column_index(leaf).cloned(),
+                offset_index: pages.offset_index(leaf).cloned(),
             };
             group.append_column(&row_group.input.content, copied)?;
         }

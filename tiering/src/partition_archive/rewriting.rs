@@ -260,8 +260,7 @@ impl<'a> Output<'a> {
         let aborted = self.aborted.iter().filter(|transaction| {
             transaction.last_offset >= base && transaction.first_offset < end
         });
-        let producers =
-            Some(self.last.producers().clone()).filter(|_| end == self.last.facts().end);
+        let producers = (end == self.last.facts().end).then(|| self.last.producers().clone());
         let index = std::mem::replace(&mut self.index, next);
         let index = index.finish(
             end,

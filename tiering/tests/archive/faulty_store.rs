@@ -114,7 +114,7 @@ fn away() -> StoreError {
 }
 
 fn take_one(count: &AtomicUsize) -> bool {
-    let taken = count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+    let taken = count.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
         left.checked_sub(1)
     });
     taken.is_ok()

@@ -7,7 +7,7 @@ use klamm_model::record_batch::RecordBatch;
 use klamm_model::{Offset, Timestamp};
 use klamm_protocol::ErrorCode;
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 use super::*;
 use crate::Position;

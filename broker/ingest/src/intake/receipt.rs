@@ -63,7 +63,7 @@ impl Receipt {
             created_at: intake.config.clock.now(),
             outcomes: RefCell::new(vec![None; record_count]),
             pending_count: Cell::new(record_count),
-            lease: Cell::new(Some(lease).filter(|_| record_count > 0)),
+            lease: Cell::new((record_count > 0).then_some(lease)),
             waker: Cell::default(),
             fallback: Cell::default(),
             fallback_receipt: OnceCell::new(),

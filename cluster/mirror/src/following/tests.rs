@@ -1,7 +1,7 @@
 //! Single cases, and a seeded source that compacts, deletes and truncates.
 
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 use super::*;
 use crate::testing::batch;

@@ -3,7 +3,7 @@
 
 use klamm_metadata::{Duty, DutyOrder};
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 use super::*;
 use crate::cluster::Cluster;

@@ -1,7 +1,7 @@
 //! Dispatchers in virtual time, with an endpoint that knows the order of each key.
 
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 use super::*;
 use crate::{Commit, Format, Order};

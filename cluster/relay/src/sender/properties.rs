@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use klamm_replication::frame::Sink;
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 use super::tests::{LIMITS, at, places};
 use super::*;

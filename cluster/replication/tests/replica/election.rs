@@ -8,7 +8,7 @@ use klamm_replication::{
     ReplicaSettings, RestoredState, VisibleWhen,
 };
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 struct Group {
     replicas: Vec<Replica>,

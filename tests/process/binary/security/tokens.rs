@@ -95,7 +95,7 @@ impl Provider {
                 counted.fetch_add(1, Ordering::Relaxed);
                 let keys = served.lock();
                 // A broker that stops closes the connection, which matters to nobody.
-                let failed = failing.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+                let failed = failing.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
                     left.checked_sub(1)
                 });
                 let _ = serve_keys(client, &config, failed.is_err().then(|| keys.to_string()));

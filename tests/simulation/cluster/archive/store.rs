@@ -76,9 +76,11 @@ impl Store {
         let mut found = Vec::new();
         let mut end = range.end;
         while end > range.start {
-            let ending = self.objects.iter().filter(|(name, _)| name.end == end);
+            let mut ending = self.objects.iter().filter(|(name, _)| name.end == end);
             // If several plans have the same end, the last one counts. The others were dropped.
-            let (name, object) = ending.last().expect("an object ends where the next begins");
+            let (name, object) = ending
+                .next_back()
+                .expect("an object ends where the next begins");
             assert!(!object.is_deleted, "{name:?} is needed, but was deleted");
             found.push((*name, &object.content));
             end = name.base;

@@ -1,7 +1,7 @@
 //! Random numbers that depend on a seed.
 
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 /// A seeded random number generator.
 #[derive(Debug)]

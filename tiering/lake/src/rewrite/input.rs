@@ -117,6 +117,6 @@ impl Input {
         }
         let reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
         let footer = reader.parse_and_finish(&self.content).ok()?;
-        footer.offset_index().is_some().then_some(footer)
+        footer.page_index()?.has_offset_indexes().then_some(footer)
     }
 }

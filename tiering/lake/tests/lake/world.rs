@@ -23,7 +23,7 @@ use klamm_tiering::{
 };
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 

@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt;
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 use super::super::unreleased::Fingerprint;
 use super::super::visits::session_to_continue;

@@ -7,7 +7,7 @@ use klamm_model::{
     BrokerId, PartitionIndex, Principal, ScramCredential, ScramMechanism, Timestamp, TopicId,
 };
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 
 use super::super::*;
 use super::{World, configs, disk, registration};

@@ -1,7 +1,7 @@
 //! The commands and findings for each kind of statement and file.
 
 use rand_chacha::ChaCha8Rng;
-use rand_core::{RngCore, SeedableRng};
+use rand_core::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
 use super::*;

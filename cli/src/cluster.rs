@@ -104,7 +104,7 @@ impl Cluster {
     pub(crate) fn failed(&self, what: impl Into<String>, error: &KafkaError) -> CliError {
         let error = CliError::of_cluster(what, error, self.timeout.as_secs());
         if error.code() == UNREACHABLE {
-            while self.consumer.poll(Duration::ZERO).is_some() {}
+            recorder::record_queued_errors(&self.consumer);
             let recorder = self.consumer.client().context();
             if let Some(why) = recorder.last_error().filter(|_| recorder.is_refused()) {
                 note(&format!("TLS or the login has failed at a broker: {why}"));
@@ -343,9 +343,7 @@ fn fetch_first_metadata(
             Ok(metadata) => return Ok(metadata),
             Err(error) => error,
         };
-        // Errors that the client noticed meanwhile wait in its queue, and reach the context through
-        // `poll`.
-        while consumer.poll(Duration::ZERO).is_some() {}
+        recorder::record_queued_errors(consumer);
         let is_permanent =
             recorder.is_refused() || recorder.is_down() && second_address.has_passed();
         if is_permanent || deadline.has_passed() {

@@ -1,12 +1,13 @@
 //! Remembers errors that librdkafka reports in the background, to explain why a command failed.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
-use rdkafka::consumer::ConsumerContext;
+use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 
 /// The context of every client that the command line creates. It prints nothing, since a broker
@@ -18,6 +19,20 @@ pub(crate) struct ErrorRecorder {
     refused: AtomicBool,
     /// The reason of a failed login. Later errors are only its consequences.
     login: OnceLock<String>,
+    /// The number of lines that the client has logged.
+    lines: AtomicUsize,
+}
+
+/// Passes the errors that wait in a consumer's queue to its recorder.
+pub(super) fn record_queued_errors(consumer: &BaseConsumer<ErrorRecorder>) {
+    let lines = || consumer.context().lines.load(Ordering::Relaxed);
+    loop {
+        let lines_before = lines();
+        // `poll` also returns nothing after a line of the log, which comes just before its error.
+        if consumer.poll(Duration::ZERO).is_none() && lines() == lines_before {
+            return;
+        }
+    }
 }
 
 impl ErrorRecorder {
@@ -51,6 +66,7 @@ impl ErrorRecorder {
 impl ClientContext for ErrorRecorder {
     /// Some failures, such as those of TLS handshakes, are reported only through the log.
     fn log(&self, _: RDKafkaLogLevel, facility: &str, message: &str) {
+        self.lines.fetch_add(1, Ordering::Relaxed);
         if facility == "FAIL" {
             self.note(without_thread(message));
         }

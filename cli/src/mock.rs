@@ -61,5 +61,7 @@ pub(crate) const NOT_LEADER: Answer = Answer::RD_KAFKA_RESP_ERR_NOT_LEADER_FOR_P
 /// Retention has deleted the requested record.
 pub(crate) const OUT_OF_RANGE: Answer = Answer::RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE;
 pub(crate) const NO_ERROR: Answer = Answer::RD_KAFKA_RESP_ERR_NO_ERROR;
+/// The broker closes the connection instead of answering.
+pub(crate) const DISCONNECTION: Answer = Answer::RD_KAFKA_RESP_ERR__TRANSPORT;
 /// The client may not do this.
 pub(crate) const NOT_ALLOWED: Answer = Answer::RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED;

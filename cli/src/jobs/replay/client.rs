@@ -9,7 +9,7 @@ use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 use rdkafka::{Offset, TopicPartitionList};
 
-use crate::clock;
+use crate::clock::{self, Deadline};
 use crate::cluster::{self, BEGIN, Cluster, END, ErrorRecorder};
 use crate::config::{self, Resource};
 use crate::connection::Connection;
@@ -20,6 +20,7 @@ use crate::output::note;
 
 /// Longest wait for a record before checking for an interrupt.
 const INTERRUPT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The source or the target of a replay.
 pub(super) struct ReplayClient {
@@ -46,6 +47,17 @@ impl ReplayClient {
         let ids = id_of(&self.cluster).zip(id_of(&other.cluster));
         ids.is_none_or(|(id, other_id)| id == other_id)
     }
+
+    /// Repeats a request while its broker is unreachable, until the timeout. A replay must outlast a restart.
+    fn retrying<T>(&self, request: impl Fn() -> Result<T, CliError>) -> Result<T, CliError> {
+        let deadline = Deadline::after(self.cluster.timeout());
+        loop {
+            match request() {
+                Err(CliError::Silent { .. }) if !deadline.has_passed() => clock::sleep(RETRY_PAUSE),
+                result => return result,
+            }
+        }
+    }
 }
 
 impl From<Refusal> for CliError {
@@ -65,7 +77,7 @@ impl Client for ReplayClient {
     async fn topic_id(&self, topic: &str) -> Result<Option<String>, CliError> {
         // librdkafka asks the controller that it knows, even if that has died during the replay.
         topics::id(&self.cluster, topic)
-            .or_else(|_| topics::id(&Cluster::connect(&self.connection)?, topic))
+            .or_else(|_| self.retrying(|| topics::id(&Cluster::connect(&self.connection)?, topic)))
     }
 
     async fn settings(&self, topic: &str) -> Result<TopicSettings, CliError> {
@@ -113,7 +125,7 @@ impl Client for ReplayClient {
             Position::End => END,
             Position::Time(millis) => millis,
         };
-        self.cluster.offsets(&named, at)
+        self.retrying(|| self.cluster.offsets(&named, at))
     }
 
     fn reader(&self, topic: &str) -> Result<Consumer, CliError> {
@@ -231,31 +243,47 @@ impl Record for ConsumedRecord<'_> {
 
 #[cfg(test)]
 mod tests {
-    use klamm_replay::{ReadOutcome, Selection, Window};
     use pollster::block_on;
-    use rdkafka::types::RDKafkaApiKey::Fetch;
+    use rdkafka::types::RDKafkaApiKey::{Fetch, ListOffsets};
 
     use super::*;
-    use crate::mock::{Mock, NO_ERROR, OUT_OF_RANGE, TOPIC};
+    use crate::mock::{DISCONNECTION, Mock, NO_ERROR, OUT_OF_RANGE, TOPIC};
+
+    #[test]
+    fn a_request_for_offsets_outlasts_lost_connections() {
+        let mock = Mock::start();
+        mock.fill(1);
+        let client = ReplayClient::connect(mock.arguments(&[])).expect("it answers");
+        mock.0.request_errors(ListOffsets, &[DISCONNECTION; 3]);
+        let ends = block_on(client.offsets(TOPIC, &[0], Position::End));
+        assert_eq!(ends.expect("it asks again"), [2]);
+    }
 
     #[test]
     fn each_record_is_read_once_although_an_offset_is_out_of_range_for_a_moment() {
         let mock = Mock::start();
         mock.fill(3);
         let client = ReplayClient::connect(mock.arguments(&[])).expect("it answers");
-        let selection = Selection::default();
-        let window = block_on(Window::find(&client, TOPIC, &selection)).expect("it answers");
         // The first batch is read. Then the client stops, and is assigned again.
         mock.0.request_errors(Fetch, &[NO_ERROR, OUT_OF_RANGE]);
-        let mut scan = window.scan().expect("it opens");
+        let mut reader = client.reader(TOPIC).expect("it opens");
+        reader.assign(&[(0, 0)].into()).expect("it exists");
         let mut read = Vec::new();
+        let mut stops = 0;
         loop {
-            match block_on(scan.next()).expect("it continues") {
-                ReadOutcome::Record(_, record) => read.push(record.offset()),
-                ReadOutcome::Nothing => {}
-                ReadOutcome::End => break,
+            match block_on(reader.poll()).expect("it continues") {
+                ReaderEvent::Record(record) => {
+                    read.push(record.offset());
+                    continue;
+                }
+                ReaderEvent::Nothing => continue,
+                ReaderEvent::EndOf(_) => break,
+                ReaderEvent::OutOfRange => stops += 1,
             }
+            let next = read.last().map_or(0, |last| last + 1);
+            reader.assign(&[(0, next)].into()).expect("it exists");
         }
+        assert_eq!(stops, 1);
         assert_eq!(read, [0, 1, 2, 3, 4, 5]);
     }
 }

@@ -295,14 +295,15 @@ fn a_window_is_copied_exactly_once_although_everything_is_killed() {
     );
 
     for copied in [100, 300] {
-        let mut replay = start(&world, &["--create-target", "--rate", "400"]);
+        let mut replay = start(&world, &["--create-target", "--rate", "100"]);
         wait_for_copies(&world, copied);
         replay.kill().expect("it runs");
         replay.wait().expect("it has ended");
     }
     // Kills the broker during a replay, which continues.
+    let earlier_copies = copy_count(&world);
     let mut replay = start(&world, &["--rate", "400"]);
-    wait_for_copies(&world, 600);
+    wait_for_copies(&world, earlier_copies + 100);
     let listener = format!("PLAINTEXT://127.0.0.1:{}", world.broker.port());
     restart(&mut world, &listener);
     assert!(replay.wait().expect("it ends").success());
@@ -520,8 +521,13 @@ fn a_window_that_has_partly_expired_is_copied_but_does_not_succeed() {
     world.out(&["config", "unset", "topic", "orders", "retention.ms"]);
     export(&format!("--from {}", start + 90 * MINUTE)).refused(0, &["before offset 2 are gone"]);
     world.out(&["replay", "cancel", "x"]);
-    replay(&world, "create", &format!("--from {}", start + 90 * MINUTE)).refused(0, &[]);
-    world.run(&["replay", "status", "x", "--follow"]);
+    // The copies of `x` remember its gap, so this replay needs another name.
+    let words = format!(
+        "replay create orders --to again --name y --from {}",
+        start + 90 * MINUTE
+    );
+    world.out(&Vec::from_iter(words.split(' ')));
+    world.out(&["replay", "status", "y", "--follow"]);
     let reason = known(&world)["reason"].to_string();
     assert!(reason.contains("before offset 2 are gone"), "{reason}");
 }

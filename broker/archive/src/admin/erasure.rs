@@ -47,6 +47,7 @@ use self::records::{POLL_INTERVAL, RecordSearch, WAIT_MAX};
 pub use self::selection::Selection;
 use self::tables::Matches;
 use crate::clients::blocking_schemas::RegistrySchemas;
+use crate::objects::revising::RevisionError;
 use crate::state::archiver::{led_partitions, report_on_led};
 use crate::state::job::{self, JobStartError};
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
@@ -301,6 +302,11 @@ async fn await_committed_ends(
     for partition in led {
         let mut end = partition.driver().log_end_offset();
         while partition.driver().committed_offset() < end {
+            // A former leader may be cut off, and never learn what became of its last records.
+            if !partition.driver().is_leader() {
+                tracing::debug!("an erasure is given up, because another broker leads");
+                return Err(RevisionError::NotLeader.into());
+            }
             if archiver.shard.clock.now() >= deadline {
                 return Err(ErasureError::Behind(partition.id().to_string()));
             }

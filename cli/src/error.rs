@@ -135,6 +135,8 @@ fn is_unreachable(code: RDKafkaErrorCode) -> bool {
         Code::BrokerTransportFailure
             | Code::CoordinatorLoadInProgress
             | Code::CoordinatorNotAvailable
+            // librdkafka forgets its brokers once it has lost all of them, and starts again with the first addresses.
+            | Code::DestroyBroker
             | Code::Partial
             | Code::WaitingForCoordinator
     )

@@ -171,7 +171,12 @@ impl Swarm {
             && let Some(id) = id.filter(|_| id_of_topic() == id)
         {
             let may_be_raised = world.model.borrow().has_had_other_limits(id);
-            assert!(may_be_raised, "expired records block an erasure: {reason}");
+            // DeleteRecords begins with the archive. Until it has ended, its records really are only on the disks.
+            let are_being_deleted = world.model.borrow().was_deleting_records(name, begun);
+            assert!(
+                may_be_raised || are_being_deleted,
+                "expired records block an erasure: {reason}"
+            );
         }
         if let Some(id) = id.filter(|_| result.is_ok() && id_of_topic() == id) {
             world.model.borrow_mut().confirm_erasure(id, key, begun);

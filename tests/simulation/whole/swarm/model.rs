@@ -452,6 +452,15 @@ impl Model {
         self.topics[&id].policies.len() > 1
     }
 
+    /// Whether a DeleteRecords request for this name may have been at work at some time after `since`.
+    pub(super) fn was_deleting_records(&self, name: &str, since: Timestamp) -> bool {
+        self.deletions.iter().any(|deletion| {
+            deletion.name == name
+                && matches!(deletion.target, Target::Records { .. })
+                && deletion.until.is_none_or(|until| until >= since)
+        })
+    }
+
     /// Whether any topic with this name has been deleted.
     pub(super) fn has_deleted(&self, name: &str) -> bool {
         self.topics

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use klamm_test_support::process::tail;
 
 use crate::places::RunnerPaths;
-use crate::process::Invocation;
+use crate::process::{Invocation, needs_old_java};
 
 const LIMIT: Duration = Duration::from_secs(600);
 
@@ -156,6 +156,9 @@ fn javac(sources: &[&Path], jars: &str, output: &Path, log: &Path) -> Result<(),
     let mut compile = Invocation::new("javac")
         .args(["-nowarn", "-Xlint:none", "-cp", jars, "-d"])
         .arg(output);
+    if needs_old_java(jars) {
+        compile = compile.args(["--release", "17"]);
+    }
     for source in sources {
         for file in files(source)? {
             if file.extension().is_some_and(|suffix| suffix == "java") {

@@ -14,6 +14,14 @@ pub(crate) const QUICK_JVM: [&str; 3] = [
     "-Xshare:auto",
 ];
 
+/// Debian's default, which is Java 17 or 21.
+const OLD_JAVA: &str = "/usr/lib/jvm/default-java/bin/java";
+
+/// Whether these jars have the old client. Its logins call `Subject.getSubject`, which fails since Java 23.
+pub(crate) fn needs_old_java(class_path: &str) -> bool {
+    class_path.contains("/java-old/")
+}
+
 /// A program with its arguments, environment and working directory.
 pub(crate) struct Invocation(pub(crate) Command);
 
@@ -24,7 +32,11 @@ impl Invocation {
 
     /// A Java program with a small heap and a quick start.
     pub(crate) fn java(class_path: &str, heap_mib: u32, main: &str) -> Self {
-        Self::new("java")
+        let java = match needs_old_java(class_path) {
+            true => OLD_JAVA,
+            false => "java",
+        };
+        Self::new(java)
             .arg(format!("-Xmx{heap_mib}m"))
             .args(QUICK_JVM)
             .args(["-cp", class_path, main])

@@ -7,7 +7,7 @@ from pathlib import Path
 from harness.install import kafka_jars
 from harness.process import Process, free_port
 from runner.install import digest, once
-from runner.programs import run
+from runner.programs import OLD_JAVA, run
 
 HERE = Path(__file__).parent
 JAVA = ["java", "-Xmx512M", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
@@ -35,19 +35,27 @@ def jars(version):
     return once(name, lambda folder: run(*copy, f"-DoutputDirectory={folder}", limit=None)) / "*"
 
 
+def java(version):
+    """Returns the command of a Java that can run this version."""
+    return JAVA if version == "4.4" else [OLD_JAVA, *JAVA[1:]]
+
+
 def classes():
     """Compiles the programs and plugins in `clients`, and returns their folder."""
     files = sorted((HERE / "clients").glob("*.java"))
     name = f"mirror-classes-{digest(''.join(file.read_text() for file in files))}"
-    return once(name, lambda folder: run("javac", "-cp", kafka_jars("tools"), "-d", folder, *files, limit=None))
+    # Old brokers load the plugins.
+    javac = ["javac", "--release", "17", "-cp", kafka_jars("tools")]
+    return once(name, lambda folder: run(*javac, "-d", folder, *files, limit=None))
 
 
 class KafkaBroker:
-    def __init__(self, directory, number, class_path):
+    def __init__(self, directory, number, command):
         self.directory = directory / f"broker-{number}"
         self.directory.mkdir()
         self.number, self.port, self.controller_port = number, free_port(), free_port()
-        self.file, self._class_path = self.directory / "server.properties", class_path
+        self.file = self.directory / "server.properties"
+        self._command = command
         self.process = None
 
     @property
@@ -56,7 +64,7 @@ class KafkaBroker:
 
     def launch(self):
         log = f"-Dlog4j2.configurationFile={HERE / 'sources/log4j2.properties'}"
-        self.process = Process([*JAVA, log, "-cp", self._class_path, "kafka.Kafka", self.file], self.directory / "log")
+        self.process = Process([*self._command, log, "kafka.Kafka", self.file], self.directory / "log")
 
     def start(self):
         self.launch()
@@ -71,8 +79,8 @@ class Kafka:
 
     def __init__(self, directory, version, size=1, listeners=None, settings=None):
         directory.mkdir()
-        class_path = f"{jars(version)}:{classes()}"
-        self.brokers = [KafkaBroker(directory, number, class_path) for number in range(size)]
+        command = [*java(version), "-cp", f"{jars(version)}:{classes()}"]
+        self.brokers = [KafkaBroker(directory, number, command) for number in range(size)]
         self.ports = {name: free_port() for name in listeners or {}}
         self._zookeeper = None
         protocols = {"PLAINTEXT": "PLAINTEXT", "CONTROLLER": "PLAINTEXT"} | (listeners or {})
@@ -87,7 +95,7 @@ class Kafka:
             "share.coordinator.state.topic.min.isr": 1,
             "min.insync.replicas": min(size, 2),
         }
-        common |= self._with_zookeeper(directory, class_path) if version == "2.8" else self._with_quorum()
+        common |= self._with_zookeeper(directory, command) if version == "2.8" else self._with_quorum()
         cluster_id = base64.urlsafe_b64encode(b"k" + os.urandom(15)).decode().rstrip("=")
         for broker in self.brokers:
             ports = {"PLAINTEXT": broker.port} | (self.ports if broker.number == 0 else {})
@@ -102,7 +110,7 @@ class Kafka:
                 "".join(f"{name}={value}\n" for name, value in (common | own | (settings or {})).items())
             )
             if not self._zookeeper:
-                run(*JAVA, "-cp", class_path, "kafka.tools.StorageTool", "format", "-t", cluster_id, "-c", broker.file)
+                run(*command, "kafka.tools.StorageTool", "format", "-t", cluster_id, "-c", broker.file)
         for broker in self.brokers:
             broker.launch()
         for broker in self.brokers:
@@ -118,13 +126,13 @@ class Kafka:
             "broker.heartbeat.interval.ms": 500,
         }
 
-    def _with_zookeeper(self, directory, class_path):
+    def _with_zookeeper(self, directory, command):
         port, file = free_port(), directory / "zookeeper.properties"
         file.write_text(
             f"clientPort={port}\nclientPortAddress=127.0.0.1\ndataDir={directory}\nadmin.enableServer=false\n"
         )
         server = "org.apache.zookeeper.server.ZooKeeperServerMain"
-        self._zookeeper = Process([*JAVA, "-cp", class_path, server, file], directory / "zookeeper.log")
+        self._zookeeper = Process([*command, server, file], directory / "zookeeper.log")
         self._zookeeper.wait_for(port)
         return {"zookeeper.connect": f"127.0.0.1:{port}"}
 

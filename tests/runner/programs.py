@@ -6,7 +6,7 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 DEPLOY = ROOT / "deploy"
@@ -14,8 +14,10 @@ DEPLOY = ROOT / "deploy"
 # Only a failure takes this long, however busy the machine is.
 LIMIT_SECONDS = 120
 
+# Debian's default, which is Java 17 or 21. Kafka 3 and Spark 4.1 call `Subject.getSubject`, which fails since Java 23.
+OLD_JAVA = "/usr/lib/jvm/default-java/bin/java"
+
 _BINARY = Path(os.environ.get("KLAMM_BINARY", ROOT / "target/release/klamm")).resolve()
-_Value = TypeVar("_Value")
 
 
 class Skipped(Exception):
@@ -61,7 +63,7 @@ def run(*words: object, **options: Any) -> str:
     return done.stdout
 
 
-def eventually(what: str, find: Callable[[], _Value | None], seconds: float = LIMIT_SECONDS) -> _Value:
+def eventually[Value](what: str, find: Callable[[], Value | None], seconds: float = LIMIT_SECONDS) -> Value:
     """Calls `find` until it returns a true value, and returns this value."""
     deadline = time.monotonic() + seconds
     while not (found := find()):

@@ -44,7 +44,7 @@ pub(crate) const FONT_EMOJI: Package = Package(
 pub(crate) const GIT: Package = Package("git", "command -v git");
 pub(crate) const GO: Package = Package("golang", "command -v go");
 pub(crate) const IP: Package = Package("iproute2", "command -v ip");
-pub(crate) const JAVA: Package = Package("default-jdk-headless", "command -v javac");
+pub(crate) const JAVA: Package = Package("openjdk-25-jdk-headless", "javac --release 25 --version");
 pub(crate) const JQ: Package = Package("jq", "command -v jq");
 pub(crate) const KCAT: Package = Package("kcat", "command -v kcat");
 pub(crate) const LOGGERS: Package =
@@ -57,6 +57,11 @@ pub(crate) const MOSQUITTO_CLIENTS: Package =
 pub(crate) const NFT: Package = Package("nftables", "command -v nft");
 pub(crate) const NGINX: Package = Package("nginx-light", "test -x /usr/sbin/nginx");
 pub(crate) const NODE: Package = Package("npm", "command -v node && command -v npm");
+/// For old versions of Kafka, and for Spark.
+pub(crate) const OLD_JAVA: Package = Package(
+    "default-jdk-headless",
+    "test -x /usr/lib/jvm/default-java/bin/javac",
+);
 pub(crate) const OPENSSL: Package = Package("openssl", "command -v openssl");
 pub(crate) const PIP: Package = Package("python3-pip", "python3 -c 'import pip'");
 pub(crate) const PROMTOOL: Package = Package(

@@ -10,8 +10,8 @@ use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::packages::{
     ARM64_COMPILER, CHROMIUM, CURL, EXT4, FAKETIME, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT,
-    LOGGERS, MAVEN, MMDEBSTRAP, MOSQUITTO, MOSQUITTO_CLIENTS, NFT, NGINX, NODE, OPENSSL, PIP,
-    PROMTOOL, PYTHON, Package, QEMU, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
+    LOGGERS, MAVEN, MMDEBSTRAP, MOSQUITTO, MOSQUITTO_CLIENTS, NFT, NGINX, NODE, OLD_JAVA, OPENSSL,
+    PIP, PROMTOOL, PYTHON, Package, QEMU, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
 };
 use crate::step::Binary::{Development, Optimised, Packaged, Static};
 use crate::step::Scope::{Full, Named, Needed, Quick, Release};
@@ -24,8 +24,10 @@ pub(crate) const PREREQUISITES: &str = "prerequisites";
 /// The step for which all tests wait.
 pub(crate) const BUILD: &str = "build";
 
-const JAVA_AND_PYTHON: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL];
-const ALL_CLIENTS: &[Package] = &[JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL, GO, NODE, KCAT];
+const JAVA_AND_PYTHON: &[Package] = &[JAVA, OLD_JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL];
+const ALL_CLIENTS: &[Package] = &[
+    JAVA, OLD_JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL, GO, NODE, KCAT,
+];
 const BROWSER: &[Package] = &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX];
 const BROWSER_AND_PROXY: &[Package] =
     &[NODE, CHROMIUM, FONT, FONT_EMOJI, UTIL_LINUX, NGINX, OPENSSL];
@@ -508,7 +510,7 @@ const fn mirror(name: &'static str, parts: &'static [&'static str]) -> Step {
         .parts(parts)
         .reads(MIRROR_FILES)
         .watches(MIRRORS)
-        .needs(&[PYTHON, UTIL_LINUX, OPENSSL, JAVA, MAVEN])
+        .needs(JAVA_AND_PYTHON)
 }
 
 const fn conformance(name: &'static str, line: &'static str) -> Step {

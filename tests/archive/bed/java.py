@@ -6,11 +6,12 @@ import urllib.request
 
 from harness.process import Process, free_port
 from harness.store import ACCESS_KEY, SECRET_KEY
-from runner.programs import environment
+from runner.programs import OLD_JAVA, environment
 
 from . import install
 
 JAVA = ["java", "-Xmx1G", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Duser.timezone=UTC"]
+SPARK_JAVA = [OLD_JAVA, *JAVA[1:]]
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_REGION": "us-east-1"}
 CREDENTIAL = "klamm:a-secret"
 # The token that the catalogue accepts until `lose_responses` is called.
@@ -38,7 +39,7 @@ class Spark:
             "--pdeathsig",
             "KILL",
             "--",
-            *JAVA,
+            *SPARK_JAVA,
             *opened,
             "-cp",
             install.jars("spark"),
@@ -78,7 +79,14 @@ class RestCatalog:
         self.start()
 
     def start(self):
-        words = [*JAVA, "-cp", install.jars("spark"), install.JAVA / "RestServer.java", self._port, *self._properties]
+        words = [
+            *SPARK_JAVA,
+            "-cp",
+            install.jars("spark"),
+            install.JAVA / "RestServer.java",
+            self._port,
+            *self._properties,
+        ]
         self._process = Process(words, self._directory / "catalog.log", env=environment(**KEYS))
         self._process.wait_for(self._port)
 

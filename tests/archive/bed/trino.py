@@ -51,7 +51,7 @@ class Trino:
     """A Trino server with the schema `default`, and with the catalogue that the comments in `iceberg_ddl` describe."""
 
     def __init__(self, directory, store, iceberg_ddl):
-        home, java = trino()
+        home = trino()
         directory = directory / "trino"
         (directory / "catalog").mkdir(parents=True)
         (directory / "plugin").mkdir()
@@ -64,7 +64,14 @@ class Trino:
         if iceberg := re.findall(r"^--   (.*\n)", iceberg_ddl, re.MULTILINE):
             (directory / "plugin/iceberg").symlink_to(home / "plugin/iceberg")
             (directory / "catalog/klamm.properties").write_text("".join(iceberg) + bucket)
-        words = [java, *OPTIONS, f"-Dnode.data-dir={directory}", "-cp", f"{home}/lib/*", "io.trino.server.TrinoServer"]
+        words = [
+            "java",
+            *OPTIONS,
+            f"-Dnode.data-dir={directory}",
+            "-cp",
+            f"{home}/lib/*",
+            "io.trino.server.TrinoServer",
+        ]
         self._process = Process(words, directory / "log", cwd=directory)
         eventually("Trino answers", self._answers, 180)
         self.rows("CREATE SCHEMA hive.default")
@@ -96,6 +103,6 @@ class Trino:
         assert self._process.is_running(), f"Trino has ended, see {self._process.log}"
         try:
             return self.rows("SELECT 1")
-        except (OSError, AssertionError):
+        except OSError, AssertionError:
             time.sleep(0.5)
             return None

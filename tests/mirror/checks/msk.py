@@ -96,7 +96,7 @@ def test_registries_connect_and_quotas_are_named():
             for _ in range(50):
                 producer.produce(topic, value, key)
         assert producer.flush(120) == 0
-        tool = [*JAVA, "-cp", install.kafka_jars("tools"), "kafka.admin.ConfigCommand"]
+        tool = [*JAVA, "-cp", install.kafka_jars("tools"), "org.apache.kafka.tools.ConfigCommand"]
         quota = ["--entity-type", "clients", "--entity-default", "--add-config", "consumer_byte_rate=1000000"]
         run(*tool, "--bootstrap-server", kafka.addresses, "--alter", *quota)
         start_connect_worker(bed, kafka)

@@ -18,7 +18,7 @@ def configs(side, *words):
         *JAVA,
         "-cp",
         install.kafka_jars("tools"),
-        "kafka.admin.ConfigCommand",
+        "org.apache.kafka.tools.ConfigCommand",
         "--bootstrap-server",
         side.addresses,
     ]

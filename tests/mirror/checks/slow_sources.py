@@ -2,7 +2,7 @@
 
 import os
 
-from kafkas import HERE, JAVA, jars
+from kafkas import HERE, jars, java
 from testbed import Testbed
 
 from runner.programs import eventually, run
@@ -16,7 +16,16 @@ OPEN_BY_DEFAULT = {
 class SlowStore:
     def __init__(self, bed):
         self.folder = bed.path("store")
-        run("javac", "-proc:none", "-cp", jars("3.7"), "-d", self.folder, HERE / "sources/3.7/SlowStore.java")
+        run(
+            "javac",
+            "--release=17",
+            "-proc:none",
+            "-cp",
+            jars("3.7"),
+            "-d",
+            self.folder,
+            HERE / "sources/3.7/SlowStore.java",
+        )
         self.settings = {
             "remote.log.storage.system.enable": "true",
             "remote.log.storage.manager.class.name": "SlowStore",
@@ -69,7 +78,14 @@ def test_a_quota_slows_the_copy_and_one_that_stops_it_is_reported():
         kafka, klamm = bed.kafka("3.7", settings=OPEN_BY_DEFAULT), bed.klamm()
 
         def limit(quota):
-            tool = [*JAVA, "-cp", jars("3.7"), "kafka.admin.ConfigCommand", "--bootstrap-server", kafka.addresses]
+            tool = [
+                *java("3.7"),
+                "-cp",
+                jars("3.7"),
+                "kafka.admin.ConfigCommand",
+                "--bootstrap-server",
+                kafka.addresses,
+            ]
             run(*tool, "--alter", "--client", "klamm-mirror", "--add-config", quota)
 
         kafka.create("orders")

@@ -14,7 +14,9 @@ LIMIT = 10_000
 def test_http_is_refused_and_mqtt_is_slowed_down():
     with Testbed(quota_window_num=2) as bed:
         quota = ["--entity-type", "clients", "--entity-default", "--add-config", f"producer_byte_rate={LIMIT}"]
-        kafka.run("kafka.admin.ConfigCommand", "--bootstrap-server", bed.cluster.addresses, "--alter", *quota)
+        kafka.run(
+            "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", bed.cluster.addresses, "--alter", *quota
+        )
         responses = []
 
         def is_refused():

@@ -7,6 +7,7 @@
     <directory>${cache}</directory>
   </build>
   <dependencies>
+    <!-- 1.12.2 refuses {"type": "NAME"}. Registries have such schemas, so Klamm must go on reading them. -->
     <dependency>
       <groupId>org.apache.avro</groupId>
       <artifactId>avro</artifactId>
@@ -16,7 +17,7 @@
     <dependency>
       <groupId>com.squareup.wire</groupId>
       <artifactId>wire-schema-jvm</artifactId>
-      <version>6.4.5</version>
+      <version>7.2.2</version>
     </dependency>
   </dependencies>
 </project>

@@ -10,7 +10,7 @@
     <dependency>
       <groupId>software.amazon.glue</groupId>
       <artifactId>schema-registry-serde</artifactId>
-      <version>1.1.25</version>
+      <version>1.1.27</version>
     </dependency>
   </dependencies>
 </project>

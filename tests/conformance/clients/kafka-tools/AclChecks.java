@@ -1,7 +1,7 @@
 import java.util.Map;
 import java.util.function.Predicate;
-import kafka.admin.ConfigCommand;
 import org.apache.kafka.tools.AclCommand;
+import org.apache.kafka.tools.ConfigCommand;
 import org.apache.kafka.tools.ConsoleProducer;
 import org.apache.kafka.tools.TopicCommand;
 import org.apache.kafka.tools.consumer.ConsoleConsumer;

@@ -1,8 +1,8 @@
 import java.util.Map;
 import java.util.concurrent.ExecutionException;
-import kafka.admin.ConfigCommand;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.common.errors.SaslAuthenticationException;
+import org.apache.kafka.tools.ConfigCommand;
 
 /**
  * Creates the user of the client programs over the plaintext listener, and ends when every broker

@@ -35,7 +35,7 @@ class Probe(threading.Thread):
         self._is_stopped = True
         self.join()
 
-    def delays_ms(self, source: "Probe") -> list[float]:
+    def delays_ms(self, source: Probe) -> list[float]:
         """For each high watermark of the source, how much later this one has reached it."""
         reached = [self.times[bisect.bisect_left(self.ends, end)] for end in source.ends]
         return [(here - there) * 1000 for here, there in zip(reached, source.times, strict=True)]

@@ -33,7 +33,7 @@ class Load(NamedTuple):
     size: int
     linger_ms: int
 
-    def scaled(self, plan: Plan) -> "Load":
+    def scaled(self, plan: Plan) -> Load:
         return self._replace(rate=max(1, round(self.rate * plan.load_factor)))
 
     def words(self) -> list[object]:

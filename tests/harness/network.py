@@ -9,7 +9,6 @@ changed, and cannot be reached from them: install all tools first.
 """
 
 import contextlib
-import ctypes
 import json
 import os
 from pathlib import Path
@@ -18,9 +17,6 @@ from runner.programs import Skipped, need, run
 
 OUTSIDE_ADDRESS = "10.79.0.254"
 
-# `os.unshare` and `os.setns` need Python 3.12.
-_LIBC = ctypes.CDLL(None, use_errno=True)
-_CLONE_NEWNET = 0x4000_0000
 _OWN_NAMESPACE = Path("/proc/thread-self/ns/net")
 
 
@@ -39,8 +35,10 @@ LOOPBACK = Loopback()
 class Namespace:
     def __init__(self):
         with _returning():
-            if _LIBC.unshare(_CLONE_NEWNET) != 0:
-                raise Skipped(f"needs root and network namespaces: {os.strerror(ctypes.get_errno())}")
+            try:
+                os.unshare(os.CLONE_NEWNET)
+            except OSError as error:
+                raise Skipped(f"needs root and network namespaces: {error.strerror}") from error
             self._descriptor = os.open(_OWN_NAMESPACE, os.O_RDONLY)
             _ip("link set lo up")
 
@@ -48,7 +46,7 @@ class Namespace:
     def entered(self):
         """Moves the calling thread here. Threads and processes that it starts meanwhile stay here."""
         with _returning():
-            _enter(self._descriptor)
+            os.setns(self._descriptor, os.CLONE_NEWNET)
             yield
 
     def close(self):
@@ -108,12 +106,8 @@ def _returning():
     finally:
         # Without root, a thread may not even enter the namespace in which it is.
         if not os.path.samestat(os.fstat(home), _OWN_NAMESPACE.stat()):
-            _enter(home)
+            os.setns(home, os.CLONE_NEWNET)
         os.close(home)
-
-
-def _enter(descriptor):
-    assert _LIBC.setns(descriptor, _CLONE_NEWNET) == 0, os.strerror(ctypes.get_errno())
 
 
 def _ip(line):

@@ -90,7 +90,7 @@ def tolerating_outages(*other_codes):
     """Suppresses the errors of a broker that is down, or that reaches no leader."""
     try:
         yield
-    except (ConnectionError, http.client.IncompleteRead):
+    except ConnectionError, http.client.IncompleteRead:
         pass
     except Refused as error:
         if error.code not in UNAVAILABLE + other_codes:

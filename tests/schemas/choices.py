@@ -2,9 +2,6 @@
 
 import random
 from collections.abc import Sequence
-from typing import TypeVar
-
-_Option = TypeVar("_Option")
 
 
 class Choices:
@@ -15,16 +12,16 @@ class Choices:
         self._changes = random.Random(seed + 2**64) if change else None
         self._change = change
 
-    def pick(self, options: Sequence[_Option]) -> _Option:
+    def pick[Option](self, options: Sequence[Option]) -> Option:
         return options[int(self._draw() * len(options))]
 
     def chance(self, probability: float) -> bool:
         return self._draw() < probability
 
-    def some(self, options: Sequence[_Option], probability: float) -> list[_Option]:
+    def some[Option](self, options: Sequence[Option], probability: float) -> list[Option]:
         return [option for option in options if self.chance(probability)]
 
-    def part(self) -> "Choices":
+    def part(self) -> Choices:
         """Returns the choices for a part of a schema, so that a change in it leaves the other parts alone."""
         return Choices(self._original.getrandbits(64), self._change)
 

@@ -5,7 +5,7 @@ use crate::job::Job;
 use crate::outcome::Outcome;
 use crate::pypi;
 
-const RUFF: (&str, &str, &str) = ("ruff", "ruff", "0.17.8");
+const RUFF: (&str, &str, &str) = ("ruff", "ruff", "0.17.9");
 
 /// Only reports problems; `ruff format` and `ruff check --fix` correct them.
 pub(crate) fn check(job: &Job) -> Outcome {

@@ -38,7 +38,7 @@ class Decoding:
         records.produce(self.cluster, topic, range(len(values)), value=values.__getitem__)
         self._counts[topic] = self._counts.get(topic, 0) + len(values)
 
-    def rows(self, topic, columns="COLUMNS(name -> name NOT SIMILAR TO 'kafka_.*|dt|hr')", errors=False):
+    def rows(self, topic, columns="COLUMNS(lambda name: name NOT SIMILAR TO 'kafka_.*|dt|hr')", errors=False):
         """Waits for the table, and returns these columns of its rows or errors."""
         self.cluster.wait_for_rows(topic, self._counts[topic])
         duck = self._world.duckdb(self.cluster, self._store, topic)

@@ -13,7 +13,7 @@ def files_with(texts, *folders):
     for file in (file for folder in folders for file in folder.rglob("*")):
         try:
             content = file.read_bytes()
-        except (FileNotFoundError, IsADirectoryError):
+        except FileNotFoundError, IsADirectoryError:
             continue
         if any(text.encode() in form for form in [content, decoded(content)] for text in texts):
             found.append(file)

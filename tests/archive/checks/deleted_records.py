@@ -104,7 +104,7 @@ def manifest_end(store):
     """The offset up to which the manifest of the only partition lists objects."""
     try:
         return json.loads(next(store.directory.rglob("head.json")).read_text())["end"]
-    except (StopIteration, FileNotFoundError):
+    except StopIteration, FileNotFoundError:
         return None
 
 

@@ -138,7 +138,7 @@ def try_out(operation, url, document, strategies, count):
         )
         try:
             settings(hypothesis.given(strategy)(send))()
-        except (hypothesis.errors.Unsatisfiable, schemathesis.core.control.SkipTest):
+        except hypothesis.errors.Unsatisfiable, schemathesis.core.control.SkipTest:
             # An operation without parameters has no invalid requests.
             continue
     return statuses

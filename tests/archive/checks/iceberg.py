@@ -116,6 +116,8 @@ def changing_columns(world, store, cluster):
         cluster.wait_for_rows("wide", turn * 48 + 48)
     duckdb = world.duckdb(cluster, store, "wide")
     eventually("the files are merged", lambda: lake.merges(cluster) > merged or fill(cluster))
+    # DuckDB 2.0.0 cannot otherwise select a field of a struct that older files lack, whoever wrote the table.
+    duckdb.ask("SET disabled_optimizers = 'unused_columns'")
     counts = "count(id), count(gone), count(place.a), count(tags[1].a), sum(len(tags))"
     assert duckdb.one(f"SELECT {counts} FROM {{table}}") == (144, 48, 48, 48, 96)
     table = lake.served(cluster, store).load_table("klamm.wide")

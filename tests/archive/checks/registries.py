@@ -89,7 +89,7 @@ def outage(broker, registry):
     assert (found := broker.shown("late", "--filter", "value.n != 1")) == [], found
     try:
         found = broker.export("late", "value.n == 1")
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return
     raise AssertionError(f"an export without the registry looks complete: {found}")
 

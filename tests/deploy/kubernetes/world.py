@@ -11,7 +11,7 @@ import time
 import traceback
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import tools
 from cluster import image, network
@@ -36,7 +36,6 @@ LIMIT_SECONDS = 300
 THREE_NODES = ("a1", "b1", "c1")
 SIX_NODES = (*THREE_NODES, "a2", "b2", "c2")
 
-_Value = TypeVar("_Value")
 _Test = Callable[["World"], str | None]
 
 
@@ -121,7 +120,7 @@ class World:
         assert not self._crashes, f"a thread has crashed\n{self._crashes[0]}"
         self._control_plane.check()
 
-    def eventually(self, what: str, find: Callable[[], _Value | None]) -> _Value:
+    def eventually[Value](self, what: str, find: Callable[[], Value | None]) -> Value:
         return programs.eventually(what, lambda: self.check() or find(), LIMIT_SECONDS)
 
     def _reconcile(self) -> None:

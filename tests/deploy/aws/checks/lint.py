@@ -8,11 +8,11 @@ import subprocess
 import sys
 import tempfile
 
-from cfn_guard_rs.cfn_guard_rs import run_checks_rs
-
 from fake.template import parse
-from runner.programs import DEPLOY
+from runner.install import once
+from runner.programs import DEPLOY, attempt, run
 
+CFN_GUARD_VERSION = "3.2.1"
 FILES = sorted(path for path in DEPLOY.rglob("*") if path.is_file())
 TEMPLATES = [path for path in FILES if path.suffix in {".yaml", ".yml"} and "\nResources:\n" in path.read_text()]
 
@@ -83,12 +83,20 @@ def test_cfn_lint_accepts_the_templates():
     assert {code for name, code, _ in found if name == code} == set(mistakes), found
 
 
+def _cfn_guard():
+    install = ["cargo", "install", "--quiet", "--locked", "--debug", f"cfn-guard@{CFN_GUARD_VERSION}"]
+    folder = once(f"cfn-guard-{CFN_GUARD_VERSION}", lambda folder: run(*install, "--root", folder, limit=None))
+    return folder / "bin/cfn-guard"
+
+
 def test_the_guard_rules_accept_the_templates():
-    rules = [path.read_text() for path in DEPLOY.glob("rules/*.guard")]
+    files = list(DEPLOY.glob("rules/*.guard"))
+    rules = [path.read_text() for path in files]
+    validate = [_cfn_guard(), "validate", "--output-format=json", "--show-summary=none"]
 
     def failing(text):
-        reports = [json.loads(run_checks_rs(json.dumps(parse(text)), each, False)) for each in rules]
-        return {entry["Rule"]["name"] for report in reports for entry in report["not_compliant"]}
+        outputs = [attempt(*validate, "--rules", path, stdin=json.dumps(parse(text))).stdout for path in files]
+        return {entry["Rule"]["name"] for output in outputs for entry in json.loads(output)["not_compliant"]}
 
     for path in TEMPLATES:
         assert not failing(path.read_text()), (path.name, failing(path.read_text()))

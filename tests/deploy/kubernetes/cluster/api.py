@@ -31,10 +31,10 @@ class Api:
         try:
             with self._open("GET", "/readyz"):
                 return True
-        except (OSError, Refused):
+        except OSError, Refused:
             return False
 
-    def watch(self, path: str, on_change: Callable[[Object], None] = lambda _: None) -> "Cache":
+    def watch(self, path: str, on_change: Callable[[Object], None] = lambda _: None) -> Cache:
         return Cache(self, path, on_change)
 
     def _open(self, method: str, path: str, body: Object | None = None) -> http.client.HTTPResponse:

@@ -104,7 +104,8 @@ impl Certificates {
     }
 
     fn authority_named(&self, name: &str) -> Result<(), String> {
-        self.run(self.request(name))
+        // Python refuses an authority without this extension.
+        self.run(self.request(name).args(["-addext", "keyUsage=keyCertSign"]))
     }
 
     fn signed(&self, name: &str, names: &str) -> Result<(), String> {

@@ -8,12 +8,12 @@
     <dependency>
       <groupId>software.amazon.awssdk</groupId>
       <artifactId>firehose</artifactId>
-      <version>2.61.10</version>
+      <version>2.59.7</version>
     </dependency>
     <dependency>
       <groupId>software.amazon.awssdk</groupId>
       <artifactId>kinesis</artifactId>
-      <version>2.61.10</version>
+      <version>2.59.7</version>
     </dependency>
     <dependency>
       <groupId>com.hivemq</groupId>

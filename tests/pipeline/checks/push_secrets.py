@@ -179,7 +179,8 @@ def test_a_subscription_that_is_recovered_without_offsets_gets_all_new_records()
 
         def is_archived():
             with contextlib.suppress(FileNotFoundError):
-                return files_with(bed.store.directory, receiver.url)
+                # Not the whole directory, which also has unfinished uploads.
+                return files_with(bed.store.directory / "cluster", receiver.url)
 
         eventually("the archive has the subscription", is_archived)
         bed.cluster.kill()

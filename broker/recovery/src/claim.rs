@@ -133,21 +133,25 @@ async fn raise(
     let archiver = &recovery.archiver;
     let mark = archiver.read_mark(store).await?;
     let in_mark = mark.map_or(0, |mark| mark.generation);
-    let in_metadata = shard.image().archive_generation().unwrap_or(0);
     let is_alone = shard.peers.is_alone();
-    let generation = generation_min.max(in_mark.max(in_metadata) + u64::from(is_alone));
 
     // 1. The metadata comes first. In the other order, a crash between the steps would leave a mark that
     //    makes these disks look like a backup.
-    let claimed = controller::change(&recovery.controller, |_| Decision {
-        records: vec![MetadataRecord::ArchiveClaim {
-            generation,
-            keeps_disks: policy != ConflictPolicy::Undecided,
-            accepts_loss: policy == ConflictPolicy::KeepDisks { accepts_loss: true },
-        }],
-        reply: (),
+    let claimed = controller::change(&recovery.controller, |_| {
+        // Only now, because another claim may have been under way. A lower generation than that one's would make
+        // this cluster's own topic list look newer than its disks.
+        let in_metadata = shard.image().archive_generation().unwrap_or(0);
+        let generation = generation_min.max(in_mark.max(in_metadata) + u64::from(is_alone));
+        Decision {
+            records: vec![MetadataRecord::ArchiveClaim {
+                generation,
+                keeps_disks: policy != ConflictPolicy::Undecided,
+                accepts_loss: policy == ConflictPolicy::KeepDisks { accepts_loss: true },
+            }],
+            reply: generation,
+        }
     });
-    claimed.await.map_err(RecoveryError::Metadata)?;
+    let generation = claimed.await.map_err(RecoveryError::Metadata)?;
 
     // 2. Only a single broker raises the mark. In a cluster, a broker that has not applied the claim yet
     //    would conclude that a copy of the cluster has written the mark.

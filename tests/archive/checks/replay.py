@@ -14,7 +14,7 @@ HOUR = 3_600_000
 DISORDER = 300_000
 ROWS = (
     "SELECT concat_ws('|', kafka_partition, epoch_ms(kafka_timestamp), decode(kafka_key), value, "
-    "list_transform(kafka_headers[:-5], lambda header: header.key || '=' || decode(header.value))) "
+    "list_transform(kafka_headers[:-5], lambda header: header.key || '=' || decode(header.value))::VARCHAR) "
     "FROM {table} ORDER BY kafka_partition, kafka_offset"
 )
 

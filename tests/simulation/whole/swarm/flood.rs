@@ -14,6 +14,12 @@ use super::plan::Step;
 use super::workload::{await_acknowledgement, locate, send_batch};
 
 const TOPIC: &str = "flood";
+const SETTINGS: [(&str, &str); 2] = [
+    // Kafka's default. With the tiny indexes of the other topics, each batch would get a segment of its own. A copy of
+    // the log takes a round trip and an fsync for each file, and would last longer than a plan may wait.
+    ("segment.index.bytes", "10485760"),
+    ("retention.bytes", "8000000"),
+];
 const PRODUCERS: u32 = 12;
 /// The requests that each producer sends at once. Together, they exceed a broker's memory for requests.
 const IN_FLIGHT: u32 = 8;
@@ -36,7 +42,9 @@ impl Swarm {
         let until = self.until(step);
         let creating = async {
             admin::create(&mut Client::new(world, TOPIC), (TOPIC, 1)).await;
-            admin::try_to_configure(world, TOPIC, "retention.bytes", "8000000").await
+            for (name, value) in SETTINGS {
+                admin::try_to_configure(world, TOPIC, name, value).await;
+            }
         };
         if timeout_at(until, creating).await.is_err() {
             return;

@@ -48,6 +48,8 @@ static OTHER: Setting = setting("*", Kind::String, None).at_once().says(NOT_OURS
 static ORIGIN: Setting = setting(crate::image::ORIGIN_SETTING, Kind::String, None).says(
     "The ids of the clusters that the records of this mirror topic come from, nearest first.",
 );
+static RESYNC: Setting = setting(crate::image::RESYNC_SETTING, Kind::String, None)
+    .says("The id of the cluster from which this topic is about to be copied again.");
 static IDENTITY: Setting = setting(crate::image::IDENTITY_SETTING, Kind::String, None)
     .says("The id that this topic has in the cluster from which it was first mirrored.");
 static OTHER_SECRET: Setting = setting("*", Kind::Password, None).at_once().says(NOT_OURS);
@@ -109,11 +111,15 @@ impl Describer<'_> {
         let id = self.image.topic(name).ok_or(Refusal::UnknownTopic)?.id;
         let mut entries =
             topic_entries(self.image.configs(ResourceKind::Topic, name), &self.layers);
-        let link = self
-            .image
-            .link_of(name)
-            .filter(|link| link.phase.is_mirror());
-        entries.extend(link.map(|link| read_only(&ORIGIN, link.origin.clone())));
+        match self.image.link_of(name) {
+            Some(link) if link.phase.is_mirror() => {
+                entries.push(read_only(&ORIGIN, link.origin.clone()));
+            }
+            Some(link) if link.phase == crate::MirrorPhase::Saving => {
+                entries.push(read_only(&RESYNC, link.origin.clone()));
+            }
+            _ => {}
+        }
         let identity = self.image.identity_of(id);
         entries.extend((identity != id).then(|| read_only(&IDENTITY, identity.to_string())));
         Ok(entries)

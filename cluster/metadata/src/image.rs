@@ -29,7 +29,7 @@ pub use levels::*;
 use mirrors::MirrorImage;
 pub use mirrors::{
     COPIED_SETTINGS, Fence, FenceState, GroupHome, IDENTITY_SETTING, LinkedPartition, MirrorLink,
-    MirrorPhase, ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, SUCCESSOR_SETTING,
+    MirrorPhase, ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, RESYNC_SETTING, SUCCESSOR_SETTING,
 };
 pub use partition::{LogEnd, Loss, PartitionImage, ReplicaImage, UncleanElection};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_metadata::image::{COPIED_SETTINGS, IDENTITY_SETTING, ORIGIN_SETTING};
+use klamm_metadata::image::{COPIED_SETTINGS, IDENTITY_SETTING, ORIGIN_SETTING, RESYNC_SETTING};
 use klamm_metadata::{Configs, TOPIC_SETTINGS, TopicConfig};
 use klamm_model::TopicId;
 
@@ -40,6 +40,11 @@ impl SourceSettings {
     pub fn follows(&self, cluster_id: &str) -> bool {
         self.get(ORIGIN_SETTING)
             .is_some_and(|ids| ids.split(',').any(|id| id == cluster_id))
+    }
+
+    /// Whether a `resync` at the source is about to delete the topic there.
+    pub fn is_being_resynced(&self) -> bool {
+        self.get(RESYNC_SETTING).is_some()
     }
 
     /// The value of [`ORIGIN_SETTING`] for a mirror of this topic. `source` is the id of the topic's cluster.

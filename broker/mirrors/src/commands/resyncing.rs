@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::try_join;
 use klamm_data_plane::entropy;
 use klamm_metadata::acl::{PatternType, Permission, ResourceType};
 use klamm_metadata::controller::LinkChange;
@@ -12,6 +13,7 @@ use klamm_metadata::{
 };
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
+use klamm_model::TopicId;
 
 use super::{CommandHandler, SOURCE_TIMEOUT};
 use crate::phases::adopt_topic;
@@ -26,7 +28,8 @@ impl CommandHandler<'_> {
         }
         let image = mirror.shard().image();
         let source = mirror.source().map_err(MirrorError::Conflict)?;
-        let settings = with_timeout(SOURCE_TIMEOUT * 2, source.settings(None, names))
+        let describing = try_join(source.settings(None, names), source.metadata(Some(names)));
+        let (settings, metadata) = with_timeout(SOURCE_TIMEOUT * 2, describing)
             .await
             .map_err(MirrorError::Source)?;
         let mut resync = Resync {
@@ -39,8 +42,11 @@ impl CommandHandler<'_> {
             let refused = |reason: &str| MirrorError::Conflict(format!("{name}: {reason}"));
             let settings = settings.map_err(|error| refused(&error.to_string()))?;
             check_source(mirror, &image, &name, &settings).map_err(refused)?;
+            let Some(Ok(at_source)) = metadata.topics.get(&name) else {
+                return Err(refused("the source does not list the topic"));
+            };
             resync
-                .add_topic(&image, &name, &settings)
+                .add_topic(&image, &name, &settings, at_source.id)
                 .map_err(refused)?;
         }
         self.reply.topics.clone_from(names);
@@ -82,6 +88,7 @@ impl Resync<'_> {
         image: &MetadataImage,
         name: &str,
         settings: &SourceSettings,
+        source_id: TopicId,
     ) -> Result<(), &'static str> {
         let Some(topic) = image.topic(name) else {
             return Ok(());
@@ -103,6 +110,7 @@ impl Resync<'_> {
         let change = adopt_topic(self.mirror, image, topic, |link| {
             link.phase = MirrorPhase::Saving;
             link.operation = self.operation;
+            link.source_id = source_id;
         });
         self.changes.push(change);
         Ok(())
@@ -121,6 +129,10 @@ fn check_source(
     }
     if settings.follows(&mirror.shard().cluster_id()) {
         return Err("the source follows this cluster: promote the topic there first");
+    }
+    if settings.is_being_resynced() {
+        tracing::debug!("a resync is refused, because the source is being resynced");
+        return Err("the source is being resynced, so this is the copy that stays");
     }
     let has_acl_fence = image.link_of(name).is_some_and(|link| {
         link.mirror == mirror.name

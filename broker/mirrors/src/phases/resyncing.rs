@@ -2,9 +2,14 @@
 //!
 //! 1. The command records the phase `Saving`, in which the topic takes no writes.
 //! 2. The leaders save the records that the source lacks in `TOPIC.unmirrored`: see `exporting::saving`.
-//! 3. Once all of them are saved, the controller deletes the topic. Until then, nothing is lost if the command ends.
-//! 4. The next round of [`copying`](crate::copying) finds the topic missing, and creates it again.
+//! 3. Once all of them are saved, the controller checks that the source keeps the others.
+//! 4. It deletes the topic. Until then, nothing is lost if the command ends.
+//! 5. The next round of [`copying`](crate::copying) finds the topic missing, and creates it again.
 
+use std::collections::BTreeSet;
+use std::slice;
+
+use futures_util::future::{join_all, try_join_all};
 use klamm_metadata::controller::{Decision, DeletionRights, TopicRef};
 use klamm_metadata::{
     Configs, Controller as Decider, MetadataImage, MirrorPhase, Refusal, ResourceKind,
@@ -12,9 +17,10 @@ use klamm_metadata::{
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
 use klamm_mirror::promotion::{StepError, check_fully_exported};
 use klamm_mirror::report::ReportKind;
+use klamm_mirror_client::Source;
 
 use super::Step;
-use crate::{LinkedTopic, Mirror};
+use crate::{LinkedTopic, Mirror, fences};
 
 impl Step<'_> {
     pub(super) async fn delete_saved_topics(&self) -> Result<(), StepError> {
@@ -25,13 +31,100 @@ impl Step<'_> {
         if saved.is_empty() {
             return Err(StepError::Retry("records are being saved".to_owned()));
         }
-        self.mirror
-            .context
-            .change(|decider| decide_deletion(self.mirror, decider, &saved))
-            .await?;
-        self.with_topics(&saved)
-            .log("topics are deleted, to be copied again");
+
+        // The source may have begun a resync of its own since the command checked it. Each side asks only after all its
+        // replicas show its resync. So at least one sees that of the other, and they cannot both delete the topic.
+        let checks = saved.iter().map(|linked| {
+            self.at_source(async move |source| self.check_source_keeps(source, linked).await)
+        });
+        let mut deletable = Vec::new();
+        let mut first_error = None;
+        for (linked, check) in saved.iter().zip(join_all(checks).await) {
+            match check {
+                Ok(()) => deletable.push(linked.clone()),
+                Err(error) => {
+                    self.note_obstacle(linked, &error).await?;
+                    first_error.get_or_insert(error);
+                }
+            }
+        }
+
+        if !deletable.is_empty() {
+            self.mirror
+                .context
+                .change(|decider| decide_deletion(self.mirror, decider, &deletable))
+                .await?;
+            self.with_topics(&deletable)
+                .log("topics are deleted, to be copied again");
+        }
+        first_error.map_or(Ok(()), Err)
+    }
+
+    /// Checks that the source still has the topic that the leaders have compared, and is not giving it up.
+    async fn check_source_keeps(
+        &self,
+        source: &Source,
+        linked: &LinkedTopic,
+    ) -> Result<(), StepError> {
+        let name = linked.name();
+        let metadata = source.metadata(Some(slice::from_ref(&name))).await;
+        let mut metadata = metadata.map_err(|error| fences::step_error(&error))?;
+        let at_source = metadata.topics.remove(&name).and_then(Result::ok);
+        let Some(at_source) = at_source.filter(|topic| linked.is_copy_of(topic.id)) else {
+            return Err(StepError::Abort(
+                "the source has deleted the topic".to_owned(),
+            ));
+        };
+        // Another broker of the source could answer from old metadata.
+        let leaders = at_source.leaders.iter();
+        let leaders: Option<BTreeSet<_>> = leaders
+            .map(|route| Some(&route.as_ref()?.address))
+            .collect();
+        let leaders = leaders.ok_or_else(|| {
+            StepError::Retry(format!("a partition of {name} has no leader at the source"))
+        })?;
+        let answers = leaders
+            .into_iter()
+            .map(|leader| fences::settings(source, Some(leader), slice::from_ref(linked)));
+        for settings in try_join_all(answers).await? {
+            if settings[&name].is_being_resynced() {
+                return Err(StepError::Abort(
+                    "the source is being resynced, too".to_owned(),
+                ));
+            }
+            if settings[&name].follows(&self.mirror.shard().cluster_id()) {
+                return Err(StepError::Abort(
+                    "the source follows this cluster".to_owned(),
+                ));
+            }
+        }
         Ok(())
+    }
+
+    /// Tells the operator about an obstacle that may last. The resync goes on by itself if it ends.
+    async fn note_obstacle(
+        &self,
+        linked: &LinkedTopic,
+        error: &StepError,
+    ) -> Result<(), StepError> {
+        let StepError::Abort(obstacle) = error else {
+            return Ok(());
+        };
+        let note = format!(
+            "the resync waits, because {obstacle}: `promote --force` cancels it, and keeps the topic here"
+        );
+        if linked.link.note == note {
+            return Ok(());
+        }
+        tracing::warn!(
+            mirror = self.mirror.name,
+            topic = linked.name(),
+            obstacle,
+            "a resync waits, because its source has changed"
+        );
+        let step = self.with_topics(slice::from_ref(linked));
+        step.update_links(|_, link| link.note.clone_from(&note))
+            .await
     }
 }
 

@@ -17,6 +17,9 @@ pub const ORIGIN_SETTING: &str = "klamm.mirror.origin";
 /// The read-only topic setting with the [identity](MetadataImage::identity_of) of a topic, if that is not its id.
 pub const IDENTITY_SETTING: &str = "klamm.topic.identity";
 
+/// The read-only setting of a topic that `resync` is about to delete. It has the id of the cluster whose copy stays.
+pub const RESYNC_SETTING: &str = "klamm.mirror.resync";
+
 /// The topic setting with which another cluster asks to take over a topic.
 pub const SUCCESSOR_SETTING: &str = "klamm.mirror.successor";
 

@@ -7,12 +7,12 @@ use klamm_data_plane::peer::Group;
 use klamm_metadata::image::RELAY_LEVEL;
 use klamm_metadata::topic_config::RELAY_SETTING;
 use klamm_metadata::{NewTopic, RelayMode};
-use klamm_mirror::comparison::OffsetHeader;
+use klamm_mirror::comparison::{OffsetHeader, SharedPrefix};
 use klamm_mirror::following::is_same_batch;
-use klamm_model::{Offset, PartitionIndex};
+use klamm_model::{PartitionIndex, RecordBatch};
 use klamm_protocol::OffsetSpec;
 
-use super::Export;
+use super::{Export, POLL_INTERVAL, RUN_BATCHES, committed_reader};
 use crate::leading::CopyError;
 use crate::reading::{Isolation, Reader, Side};
 
@@ -21,32 +21,64 @@ impl Export<'_> {
     pub(super) async fn save(&self) -> Result<(), CopyError> {
         let from = match self.led.exported() {
             Some(saved) => saved,
-            None => self.common_end().await?,
+            None => {
+                let shared = self.shared_prefix().await?;
+                self.save_undecided_transactions(&shared).await?;
+                shared.end
+            }
         };
         self.note_progress(from);
-        self.export_from(from, async |run| {
-            for batch in self.reencode(run, OffsetHeader::Add).await? {
-                let appended = append(
-                    self.mirror.shard(),
-                    self.unmirrored_partition().await?,
-                    batch.to_bytes(),
-                )
-                .await;
-                appended.map_err(|error| {
-                    CopyError::local(format!("the records cannot be saved: {}", error.name()))
-                })?;
-            }
-            Ok(())
-        })
-        .await
+        self.export_from(from, async |run| self.append_to_unmirrored(run).await)
+            .await
     }
 
-    /// The end of the last batch that both sides have, before any on which they disagree.
-    async fn common_end(&self) -> Result<Offset, CopyError> {
+    /// Saves the shared batches of the transactions that have been committed only here.
+    async fn save_undecided_transactions(&self, shared: &SharedPrefix) -> Result<(), CopyError> {
+        let Some(first) = shared.first_undecided() else {
+            return Ok(());
+        };
+        // A transaction that is open here too may still be committed. Its coordinator ends it, or the leader aborts it
+        // if this cluster has none.
+        while self.led.partition.driver().last_stable_offset() < shared.end {
+            if !self.is_current() {
+                return Err(CopyError::local("the resync has ended"));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let mut reader = committed_reader(self.mirror, self.led, first..shared.end);
+        loop {
+            let run = reader.next_run(RUN_BATCHES).await;
+            let mut run = run.map_err(CopyError::local)?;
+            if run.is_empty() {
+                return Ok(());
+            }
+            run.retain(|batch| shared.is_undecided(batch.header()));
+            if !run.is_empty() {
+                tracing::debug!(
+                    "a resync saves a transaction that began before the first difference"
+                );
+                self.append_to_unmirrored(run).await?;
+            }
+        }
+    }
+
+    async fn append_to_unmirrored(&self, run: Vec<RecordBatch>) -> Result<(), CopyError> {
+        for batch in self.reencode(run, OffsetHeader::Add).await? {
+            let partition = self.unmirrored_partition().await?;
+            let appended = append(self.mirror.shard(), partition, batch.to_bytes()).await;
+            appended.map_err(|error| {
+                CopyError::local(format!("the records cannot be saved: {}", error.name()))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// The batches that both sides have, before any on which they disagree.
+    async fn shared_prefix(&self) -> Result<SharedPrefix, CopyError> {
         let key = &self.led.key;
         let partition = &self.led.partition;
         if self.is_missing_at_source().await? {
-            return Ok(partition.driver().earliest_offset());
+            return Ok(SharedPrefix::empty_at(partition.driver().earliest_offset()));
         }
         let start = self.source.offset(key, OffsetSpec::LogStart).await?;
         let end = self.source.offset(key, OffsetSpec::HighWatermark).await?;
@@ -70,7 +102,7 @@ impl Export<'_> {
             Isolation::ReadUncommitted,
         );
         // Records before the source's log start cannot be compared. They count as shared only if later ones agree.
-        let mut common = earliest;
+        let mut shared = SharedPrefix::empty_at(earliest);
         while let Some(pair) = here
             .next_pair(&mut at_source)
             .await
@@ -80,13 +112,13 @@ impl Export<'_> {
                 [Some(ours), Some(theirs)]
                     if is_same_batch(ours.header(), theirs.header(), is_compacted) =>
                 {
-                    common = ours.next_offset()
+                    shared.add(ours.header())
                 }
                 [None, _] | [_, None] if is_compacted => {}
                 _ => break,
             }
         }
-        Ok(common)
+        Ok(shared)
     }
 
     /// Whether the source's topic has too few partitions to contain this one.

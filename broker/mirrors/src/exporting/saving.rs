@@ -131,6 +131,16 @@ impl Export<'_> {
         Ok(usize::try_from(self.led.index()).is_ok_and(|index| index >= topic.leaders.len()))
     }
 
+    /// The partition's number of replicas, without the additional ones of a reassignment.
+    fn replication_factor(&self) -> Option<i16> {
+        let image = self.mirror.shard().image();
+        let group = self.led.partition.group();
+        let partition = image
+            .topic_by_id(group.topic_id)?
+            .partition(group.partition)?;
+        i16::try_from(partition.target().count()).ok()
+    }
+
     /// The partition that takes the saved records. Its topic is created on first use.
     async fn unmirrored_partition(&self) -> Result<Group, CopyError> {
         let shard = self.mirror.shard();
@@ -150,7 +160,7 @@ impl Export<'_> {
             }
             let topic = NewTopic {
                 num_partitions: i32::try_from(self.link.partitions.len()).unwrap_or(1),
-                replication_factor: i16::try_from(self.led.partition.holder_count()).unwrap_or(-1),
+                replication_factor: self.replication_factor().unwrap_or(-1),
                 configs: settings
                     .into_iter()
                     .map(|(key, value)| (key.to_owned(), Some(value.to_owned())))

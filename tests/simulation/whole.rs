@@ -42,6 +42,7 @@ mod oracle;
 mod plans;
 mod power_failure;
 mod refusals;
+mod regions;
 mod relay_store;
 mod relaying;
 mod reopening;
@@ -64,7 +65,7 @@ use faults::Pace;
 use klamm_simulation::{Random, Tally, Trace, any_fails, run_twice};
 use operator::transitions::{Transition, Transitions};
 use rules::{Rules, Sabotage};
-use scenarios::{SWARM, Scenario, draw, faults};
+use scenarios::{STANDBY, SWARM, Scenario, draw, faults};
 use settle::RunResult;
 use world::World;
 
@@ -75,6 +76,11 @@ fn the_swarm_finds_no_fault() {
         "swarm: {}",
         Tally::sum(results.iter().map(|result| &result.tally))
     );
+}
+
+#[test]
+fn a_standby_loses_no_record_whatever_the_operator_does() {
+    Scenario::named(STANDBY).run_seeds();
 }
 
 #[test]

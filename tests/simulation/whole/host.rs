@@ -47,6 +47,8 @@ pub(super) struct Host {
     pub(super) slow_sync: Cell<Option<TimedFault<Duration>>>,
     /// No process starts before this time.
     pub(super) down_until: Cell<Instant>,
+    /// The machine cannot reach the other region until this time.
+    pub(super) cut_from_other_region_until: Cell<Instant>,
     /// Whether the disk was full or has failed during the current process.
     pub(super) has_disk_fault: Cell<bool>,
     /// Whether its replicas may lack acknowledged records.
@@ -88,6 +90,7 @@ impl Host {
             disk_stalls_until: Cell::new(Instant::now()),
             slow_sync: Cell::new(None),
             down_until: Cell::new(Instant::now()),
+            cut_from_other_region_until: Cell::new(Instant::now()),
             has_disk_fault: Cell::new(false),
             is_lossy: Cell::new(false),
             service: Cell::new(if is_founder {
@@ -322,7 +325,12 @@ impl SimulatedMachine for Machine {
     }
 
     fn connect(&self, host: &str, port: u16) -> ConnectFuture {
-        Box::pin(self.world.clone().connect(self.place, place_at(host), port))
+        let world = self.world.clone();
+        let to = place_at(host);
+        match world.rules.region.address_of(to).to_string() == host {
+            true => Box::pin(world.connect(self.place, to, port)),
+            false => Box::pin(world.connect_to_other_region(self.place, to, port)),
+        }
     }
 
     fn background_time(&self, threads: &str) -> Duration {
@@ -342,6 +350,6 @@ impl SimulatedMachine for Machine {
     }
 
     fn task_panicked(&self) {
-        self.world.failed.notify_one();
+        self.world.fail();
     }
 }

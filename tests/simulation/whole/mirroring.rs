@@ -28,7 +28,7 @@ use super::clients::producer;
 use super::host::WALL;
 use super::network::{CLIENT_PORT, OUTSIDE};
 use super::observer::batches;
-use super::rules::address_of;
+use super::regions::Region;
 use super::standing::METADATA;
 use super::world::World;
 
@@ -179,7 +179,10 @@ impl MirrorRun {
             world.spawn(run.clone().write_at_source(index));
         }
         let source = SourceAccess {
-            bootstrap: vec![format!("{}:{CLIENT_PORT}", address_of(OUTSIDE))],
+            bootstrap: vec![format!(
+                "{}:{CLIENT_PORT}",
+                Region::West.address_of(OUTSIDE)
+            )],
             ..SourceAccess::default()
         };
         let options = MirrorOptions {

@@ -5,7 +5,7 @@
 //! brokers, so clients can still reach a leader that is isolated.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::net::{Shutdown, SocketAddr};
 use std::rc::{Rc, Weak};
@@ -21,8 +21,8 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::links::{Links, TimedFault};
+use super::regions::{DISTANCE, Region};
 use super::relaying::count_rejections;
-use super::rules::address_of;
 use super::world::World;
 use crate::heap::uncounted;
 
@@ -32,7 +32,7 @@ pub(super) const PEER_PORT: u16 = 9192;
 /// The place of a server that is not part of the cluster. Like clients, it is never cut off.
 pub(super) const OUTSIDE: usize = 50;
 /// The time after which lost data is sent again.
-const RETRANSMISSION: Duration = Duration::from_millis(200);
+pub(super) const RETRANSMISSION: Duration = Duration::from_millis(200);
 /// How long data may be undeliverable before the connection is reset, as brokers set it.
 const UNDELIVERED_MAX: Duration = Duration::from_secs(5);
 
@@ -54,11 +54,18 @@ pub(super) struct Network {
     pub(super) rejected_appends: Cell<u64>,
 }
 
+/// Where one end of a connection is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Endpoint {
+    pub(super) region: Region,
+    /// `None` for a client.
+    pub(super) machine: Option<usize>,
+}
+
 /// The receiving side of one end of a connection.
 #[derive(Debug, Default)]
 struct End {
-    /// `None` for a client.
-    machine: Option<usize>,
+    at: Endpoint,
     arrived: RefCell<BytesMut>,
     /// Whether the other end has closed its direction.
     has_ended: Cell<bool>,
@@ -119,27 +126,43 @@ impl Network {
             || self.one_way.get() == Some((from, to))
             || TimedFault::current(self.links.get(from, to).cut).is_some()
     }
-
-    /// The two machines of each connection whose socket a broker has not closed.
-    pub(super) fn open_sockets(&self, place: usize) -> Vec<[Option<usize>; 2]> {
-        let is_open = |end: &End| end.machine == Some(place) && !end.is_closed.get();
-        let all = self.of(place).into_iter();
-        let open = all.filter(|ends| ends.iter().any(is_open));
-        open.map(|ends| ends.each_ref().map(|end| end.machine))
-            .collect()
-    }
-
-    /// The connections of a machine that are not reset.
-    fn of(&self, place: usize) -> Vec<Rc<[End; 2]>> {
-        let mut all = self.connections.borrow_mut();
-        all.retain(|ends| ends.upgrade().is_some_and(|ends| !ends[0].is_reset.get()));
-        let all = all.iter().filter_map(Weak::upgrade);
-        all.filter(|ends| ends.iter().any(|end| end.machine == Some(place)))
-            .collect()
-    }
 }
 
 impl World {
+    fn endpoint(&self, place: usize) -> Endpoint {
+        Endpoint {
+            region: self.rules.region,
+            machine: Some(place),
+        }
+    }
+
+    /// The two ends of each connection whose socket a broker has not closed.
+    pub(super) fn open_sockets(&self, place: usize) -> Vec<[Endpoint; 2]> {
+        let is_open = |end: &End| end.at == self.endpoint(place) && !end.is_closed.get();
+        let all = self.connections_of(place).into_iter();
+        let open = all.filter(|ends| ends.iter().any(is_open));
+        open.map(|ends| ends.each_ref().map(|end| end.at)).collect()
+    }
+
+    /// The connections of a machine that are not reset.
+    fn connections_of(&self, place: usize) -> Vec<Rc<[End; 2]>> {
+        let mut all = self.network.connections.borrow_mut();
+        all.retain(|ends| ends.upgrade().is_some_and(|ends| !ends[0].is_reset.get()));
+        let all = all.iter().filter_map(Weak::upgrade);
+        all.filter(|ends| ends.iter().any(|end| end.at == self.endpoint(place)))
+            .collect()
+    }
+
+    fn is_cut(self: &Rc<Self>, from: Endpoint, to: Endpoint) -> bool {
+        if from.region == to.region {
+            return self.network.is_cut(from.machine, to.machine);
+        }
+        [from, to].iter().any(|end| {
+            let place = end.machine.expect("clients stay in their region");
+            self.in_region(end.region).is_cut_from_other_region(place)
+        })
+    }
+
     /// Connects a broker to another. Never completes across a cut.
     pub(super) async fn connect(
         self: Rc<Self>,
@@ -169,14 +192,31 @@ impl World {
         to: usize,
         port: u16,
     ) -> io::Result<Rc<Socket>> {
+        let origin = Endpoint {
+            region: self.rules.region,
+            machine: from,
+        };
+        self.open_from(origin, to, port)
+    }
+
+    /// Like [`open`](Self::open), from any region.
+    pub(super) fn open_from(
+        self: &Rc<Self>,
+        from: Endpoint,
+        to: usize,
+        port: u16,
+    ) -> io::Result<Rc<Socket>> {
         let listener = self.network.listeners.borrow().get(&(to, port)).cloned();
         let listener = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
-        let ends = Rc::new([from, Some(to)].map(|machine| End {
-            machine,
+        let ends = Rc::new([from, self.endpoint(to)].map(|at| End {
+            at,
             ..End::default()
         }));
-        let connections = &self.network.connections;
-        connections.borrow_mut().push(Rc::downgrade(&ends));
+        // The faults of either cluster have to find the connection.
+        for region in BTreeSet::from([from.region, self.rules.region]) {
+            let connections = &self.in_region(region).network.connections;
+            connections.borrow_mut().push(Rc::downgrade(&ends));
+        }
         let [own, other] = [0, 1].map(|side| {
             let (sent, queue) = mpsc::unbounded_channel();
             self.spawn(self.clone().deliver(ends.clone(), side, queue));
@@ -186,7 +226,8 @@ impl World {
                 sent: RefCell::new(Some(sent)),
             })
         });
-        let address = SocketAddr::new(address_of(from.unwrap_or(99)).into(), 1);
+        let host = from.region.address_of(from.machine.unwrap_or(99));
+        let address = SocketAddr::new(host.into(), 1);
         let accepted = listener.send((Stream::Simulated(other), address));
         accepted.map_err(|_| io::ErrorKind::ConnectionRefused)?;
         Ok(own)
@@ -201,9 +242,11 @@ impl World {
     ) {
         let from = &ends[side];
         let to = &ends[1 - side];
+        let is_in_region = from.at.region == to.at.region;
+        let link = from.at.machine.zip(to.at.machine).filter(|_| is_in_region);
         while !to.has_ended.get() {
             let next = queue.recv().await;
-            let is_reply_to_broker = side == 1 && to.machine.is_some();
+            let is_reply_to_broker = side == 1 && link.is_some();
             if let Some((_, bytes)) = next
                 .as_ref()
                 .filter(|_| self.rules.has_relay && is_reply_to_broker)
@@ -216,16 +259,13 @@ impl World {
             let is_lost =
                 !self.is_healed.get() && self.streams.network.below(self.pace.lost_one_in) == 0;
             let links = &self.network.links;
-            let link = from.machine.zip(to.machine);
             let delay = link.and_then(|(from, to)| TimedFault::current(links.get(from, to).delay));
             let time = self.message_time()
                 + delay.unwrap_or_default()
+                + DISTANCE * u32::from(!is_in_region)
                 + RETRANSMISSION * u32::from(is_lost);
             sleep_until(sent_at + time).await;
-            while self.network.is_cut(from.machine, to.machine)
-                || from.has_vanished.get()
-                || to.has_vanished.get()
-            {
+            while self.is_cut(from.at, to.at) || from.has_vanished.get() || to.has_vanished.get() {
                 if sent_at.elapsed() > UNDELIVERED_MAX {
                     return reset(&ends);
                 }
@@ -257,8 +297,8 @@ impl World {
     pub(super) fn disconnect(self: &Rc<Self>, place: usize, crash: Crash) {
         let mut listeners = self.network.listeners.borrow_mut();
         listeners.retain(|(at, _), _| *at != place);
-        for ends in self.network.of(place) {
-            for end in ends.iter().filter(|end| end.machine == Some(place)) {
+        for ends in self.connections_of(place) {
+            for end in ends.iter().filter(|end| end.at == self.endpoint(place)) {
                 end.is_closed.set(true);
                 end.has_vanished.set(crash == Crash::PowerLoss);
             }
@@ -273,24 +313,26 @@ impl World {
 
     /// Resets about half of a machine's connections. Data that is under way is lost.
     pub(super) fn reset_some_connections(&self, place: usize) {
-        let all = self.network.of(place).into_iter();
+        let all = self.connections_of(place).into_iter();
         all.filter(|_| self.one_in(2)).for_each(|ends| reset(&ends));
     }
 
     pub(super) fn reset_connections(&self, place: usize) {
-        self.network.of(place).iter().for_each(|ends| reset(ends));
+        self.connections_of(place)
+            .iter()
+            .for_each(|ends| reset(ends));
     }
 
     pub(super) fn reset_connections_between(&self, one: usize, other: usize) {
-        let all = self.network.of(one).into_iter();
-        all.filter(|ends| ends.iter().any(|end| end.machine == Some(other)))
+        let all = self.connections_of(one).into_iter();
+        all.filter(|ends| ends.iter().any(|end| end.at == self.endpoint(other)))
             .for_each(|ends| reset(&ends));
     }
 
     /// Resets a machine's connections with other brokers.
     pub(super) fn reset_peer_connections(&self, place: usize) {
-        let all = self.network.of(place).into_iter();
-        all.filter(|ends| ends[0].machine.is_some())
+        let all = self.connections_of(place).into_iter();
+        all.filter(|ends| ends[0].at.machine.is_some())
             .for_each(|ends| reset(&ends));
     }
 }

@@ -9,6 +9,7 @@ use klamm_simulation::Random;
 use klamm_simulation::history::event::Partition;
 
 use super::network::{CLIENT_PORT, PEER_PORT};
+use super::regions::Region;
 use super::{mounts, relay_store};
 
 /// The topic with the records of all producers.
@@ -36,6 +37,7 @@ pub(super) enum Sabotage {
 /// What stays the same during a simulation.
 #[derive(Debug)]
 pub(super) struct Rules {
+    pub(super) region: Region,
     /// The number of machines, including spare ones.
     pub(super) brokers: usize,
     pub(super) founders: usize,
@@ -129,6 +131,7 @@ impl Rules {
     /// Only the settings that every simulation has.
     pub(super) fn plain(brokers: usize) -> Self {
         Self {
+            region: Region::West,
             brokers,
             founders: brokers,
             strict: false,
@@ -244,8 +247,9 @@ impl Rules {
 
     /// The settings of one broker.
     pub(super) fn config(&self, place: usize, is_drill: bool) -> BrokerConfig {
-        let address = address_of(place);
-        let seeds = (0..self.brokers).map(|seed| format!("{}:{PEER_PORT}", address_of(seed)));
+        let address = self.region.address_of(place);
+        let seeds = (0..self.brokers).map(|seed| self.region.address_of(seed));
+        let seeds = seeds.map(|seed| format!("{seed}:{PEER_PORT}"));
         let mut settings = vec![
             ("node.id", broker_id(place).0.to_string()),
             ("listeners", format!("PLAINTEXT://{address}:{CLIENT_PORT}")),
@@ -292,11 +296,6 @@ pub(super) fn broker_id(place: usize) -> BrokerId {
 
 pub(super) fn place_of(broker: BrokerId) -> usize {
     usize::try_from(broker.0 - 1).expect("ids begin with 1")
-}
-
-/// The address of a machine, from the range for documentation. No real socket ever gets it.
-pub(super) fn address_of(place: usize) -> Ipv4Addr {
-    Ipv4Addr::new(192, 0, 2, place as u8 + 1)
 }
 
 pub(super) fn place_at(host: &str) -> usize {

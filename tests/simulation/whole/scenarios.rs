@@ -21,10 +21,13 @@ pub(super) struct Scenario {
 }
 
 pub(super) const SWARM: &str = "swarm";
+/// The swarm with a second cluster.
+pub(super) const STANDBY: &str = "standby";
 
 #[rustfmt::skip]
 const SCENARIOS: &[Scenario] = &[
     Scenario { name: SWARM, ordinary: 2, share: 71, run: swarm },
+    Scenario { name: STANDBY, ordinary: 1, share: 0, run: standby },
     Scenario { name: "faults", ordinary: 20, share: 10, run: |seed, trace| faults(seed, None, trace) },
     Scenario { name: "operated", ordinary: 3, share: 5, run: operator::run },
     Scenario { name: "power-failure", ordinary: 10, share: 3, run: power_failure },
@@ -88,6 +91,10 @@ fn draw_with_relay(seed: u64, sabotage: Option<Sabotage>) -> (Rules, Pace, Rando
 
 fn swarm(seed: u64, trace: &Trace) -> RunResult {
     swarm::run(&drawing::draw(seed, Selection::Random), trace)
+}
+
+fn standby(seed: u64, trace: &Trace) -> RunResult {
+    swarm::run(&drawing::draw(seed, Selection::Standby), trace)
 }
 
 pub(super) fn faults(seed: u64, sabotage: Option<Sabotage>, trace: &Trace) -> RunResult {

@@ -4,7 +4,7 @@
 //!
 //! | check | where |
 //! |---|---|
-//! | Records vanish only with a permission, and never return. | [`model`], [`workload`] |
+//! | Records vanish only with a permission, and never return. | [`model`], [`workload`], [`standby`] |
 //! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`], [`long_commands`], [`replays`] |
 //! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`], [`ownership`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
@@ -27,6 +27,7 @@ mod ownership;
 pub(super) mod plan;
 pub(super) mod replays;
 mod schemas;
+mod standby;
 mod topics;
 mod transactions;
 mod troubles;
@@ -42,7 +43,8 @@ use klamm_simulation::{Random, Trace};
 use tokio::time::{Instant, sleep_until};
 
 use self::actions::Kind;
-use self::plan::{Feature, Plan};
+use self::plan::{Feature, Plan, Step};
+use self::standby::Standby;
 use self::troubles::Troubles;
 use super::clients::{Client, admin, permissions};
 use super::faults::Pace;
@@ -72,6 +74,8 @@ struct Swarm {
     running_steps: Cell<usize>,
     schemas: schemas::AcknowledgedIds,
     replays: replays::Replays,
+    /// `None` in a plan without a standby, and in the standby's own swarm.
+    standby: Option<Rc<Standby>>,
     probes: watch::Probes,
     was_interrupted: Cell<bool>,
 }
@@ -133,30 +137,43 @@ fn pace_of(plan: &Plan) -> Pace {
     pace
 }
 
+/// Starts the brokers, and waits until the cluster is healthy and has the topics that are never deleted.
+async fn start_cluster(world: &Rc<World>) {
+    world.set_clocks_right();
+    world.clients.keeps_replicas.set(true);
+    for place in world.in_use() {
+        world.after(world.millis(0, 500), move |world| world.start(place));
+    }
+    world.spawn(world.clone().watch_disks());
+    let founding = async {
+        admin::run(Client::new(world, "admin")).await;
+        admin::create(
+            &mut Client::new(world, "admin"),
+            (watch::PROBE, watch::PARTITIONS),
+        )
+        .await;
+    };
+    let founded = tokio::time::timeout(FOUNDING, founding).await;
+    founded.expect("a new cluster accepts topics");
+    world.await_health(FOUNDING).await;
+}
+
 impl Swarm {
-    /// Starts the brokers, and waits until the cluster is healthy and has the topics that are never deleted.
     async fn found(world: Rc<World>, plan: Plan) -> Rc<Self> {
         let store_seed = world.below(u64::MAX);
         relay_store::reset(store_seed);
         mounts::reset(store_seed);
-        world.set_clocks_right();
-        world.clients.keeps_replicas.set(true);
-        for place in world.in_use() {
-            world.after(world.millis(0, 500), move |world| world.start(place));
-        }
-        world.spawn(world.clone().watch_disks());
-        let founding = async {
-            admin::run(Client::new(&world, "admin")).await;
-            admin::create(
-                &mut Client::new(&world, "admin"),
-                (watch::PROBE, watch::PARTITIONS),
-            )
-            .await;
+        start_cluster(&world).await;
+        let standby = match plan.has(Feature::Standby) {
+            true => Some(Rc::new(Standby::found(&world, &plan).await)),
+            false => None,
         };
-        let founded = tokio::time::timeout(FOUNDING, founding).await;
-        founded.expect("a new cluster accepts topics");
-        world.await_health(FOUNDING).await;
         world.note("the plan begins");
+        Self::new(world, plan, standby)
+    }
+
+    /// The plan begins now.
+    fn new(world: Rc<World>, plan: Plan, standby: Option<Rc<Standby>>) -> Rc<Self> {
         Rc::new(Self {
             begun: Instant::now(),
             troubles: Troubles::new(plan.brokers),
@@ -165,6 +182,7 @@ impl Swarm {
             running_steps: Cell::new(0),
             schemas: RefCell::default(),
             replays: replays::Replays::default(),
+            standby,
             probes: watch::Probes::new(),
             was_interrupted: Cell::new(false),
             world,
@@ -189,12 +207,24 @@ impl Swarm {
         let swarm = self.clone();
         let delay = aging.map_or(Duration::ZERO, |step| step.at + Duration::from_millis(1));
         world.after(delay, move |_| swarm.start_recorded_clients());
+        if let Some(standby) = &self.standby {
+            standby.east.start_watching();
+            world.spawn(standby.east.clone().run_steps());
+        }
+        self.clone().run_steps().await;
+        sleep_until(self.end()).await;
+        self.finish().await
+    }
+
+    /// Starts each step at its time.
+    async fn run_steps(self: Rc<Self>) {
+        let world = &self.world;
         let steps = self.plan.steps.iter().cloned();
-        for step in steps.filter(|step| step.action.kind != Kind::LongCommand) {
+        for step in steps.filter(|step| self.is_due_here(step)) {
             sleep_until(self.begun + step.at).await;
             world.note(format!("plan: {step}"));
             self.running_steps.update(|count| count + 1);
-            if !matches!(step.action.kind, Kind::Command | Kind::OfArchive) {
+            if step.action.kind.is_fault() {
                 self.note_fault(&step);
             }
             let swarm = self.clone();
@@ -203,8 +233,17 @@ impl Swarm {
                 swarm.running_steps.update(|count| count - 1);
             });
         }
-        sleep_until(self.end()).await;
-        self.finish().await
+    }
+
+    /// Whether this swarm runs a step at its time.
+    fn is_due_here(&self, step: &Step) -> bool {
+        match step.action.kind {
+            Kind::LongCommand => false,
+            Kind::OfStandby => self.standby.is_some(),
+            // Days pass in both regions.
+            _ if step.action.name == actions::DAYS_PASS => true,
+            _ => step.region() == self.world.rules.region,
+        }
     }
 
     /// The time at which the faults end.
@@ -227,6 +266,9 @@ impl Swarm {
         }
         if self.plan.has(Feature::Acls) {
             world.start_client("permissions", permissions::run);
+        }
+        if let Some(standby) = &self.standby {
+            self.start_standby_clients(standby);
         }
     }
 }

@@ -22,7 +22,7 @@ use std::path::Path;
 
 use klamm_simulation::Trace;
 
-use super::scenarios::{SWARM, Scenario};
+use super::scenarios::{STANDBY, SWARM, Scenario};
 use super::swarm::drawing::{self, Selection};
 use super::swarm::plan::Plan;
 use super::{broker_log, swarm};
@@ -60,12 +60,16 @@ impl Request {
 
     /// `None` for the scenarios that have no plans.
     fn plan(&self) -> Option<Plan> {
-        match self.value("plan") {
-            Some(path) => Some(read_plan(Path::new(path))),
-            None if self.has("all-features") => Some(drawing::draw(self.seed(), Selection::All)),
-            None => (self.scenario().name == SWARM)
-                .then(|| drawing::draw(self.seed(), Selection::Random)),
+        if let Some(path) = self.value("plan") {
+            return Some(read_plan(Path::new(path)));
         }
+        let selection = match self.scenario().name {
+            _ if self.has("all-features") => Selection::All,
+            SWARM => Selection::Random,
+            STANDBY => Selection::Standby,
+            _ => return None,
+        };
+        Some(drawing::draw(self.seed(), selection))
     }
 
     fn run(&self, trace: &Trace) {

@@ -22,6 +22,7 @@ use super::host::{Host, Service, WALL};
 use super::network::Network;
 use super::operator::Operator;
 use super::oracle::Oracle;
+use super::regions::Region;
 use super::rules::Rules;
 use super::swarm::model::Model;
 use crate::heap::uncounted;
@@ -29,8 +30,20 @@ use crate::heap::uncounted;
 /// How often a condition is checked while a simulation waits for it.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Everything that the tasks of a simulation share.
+/// The parts of a simulation that all its clusters share.
+struct Simulation {
+    trace: Trace,
+    started: Instant,
+    tasks: Weak<LocalSet>,
+    /// Notified when a task has panicked.
+    failed: Notify,
+}
+
+/// Everything that the tasks of one cluster and its clients share.
 pub(super) struct World {
+    simulation: Rc<Simulation>,
+    /// The second cluster, if there is one.
+    pub(super) other_region: RefCell<Option<Rc<World>>>,
     pub(super) rules: Rules,
     pub(super) pace: Pace,
     /// The random numbers of clients and faults.
@@ -38,11 +51,6 @@ pub(super) struct World {
     pub(super) streams: Streams,
     /// The true time at which the simulation would have begun, if it had skipped no time.
     pub(super) epoch: Cell<Timestamp>,
-    trace: Trace,
-    started: Instant,
-    tasks: Weak<LocalSet>,
-    /// Notified when a task has panicked.
-    pub(super) failed: Notify,
     pub(super) hosts: Vec<Host>,
     pub(super) network: Network,
     pub(super) clients: Clients,
@@ -88,7 +96,7 @@ impl Stream {
 impl World {
     /// Runs a scenario in a new world. Panics if any of its tasks does.
     pub(super) fn run<T>(
-        (rules, pace, mut random): (Rules, Pace, Random),
+        (rules, pace, random): (Rules, Pace, Random),
         trace: &Trace,
         scenario: impl AsyncFnOnce(Rc<Self>) -> T,
     ) -> T {
@@ -98,9 +106,39 @@ impl World {
         let _runtime = runtime.enter();
         let _log = broker_log::capture();
         let tasks = Rc::new(LocalSet::new());
-        trace.note(format!("{rules:?} {pace:?}"));
+        let simulation = Rc::new(Simulation {
+            trace: trace.clone(),
+            started: Instant::now(),
+            tasks: Rc::downgrade(&tasks),
+            failed: Notify::new(),
+        });
+        let world = Self::new(simulation.clone(), rules, pace, random);
+        let running = async {
+            tokio::select! {
+                biased;
+                () = simulation.failed.notified() => panic!("a task has panicked: see above"),
+                result = scenario(world.clone()) => result,
+            }
+        };
+        // Brokers must not be dropped during a panic: their tasks would take it for their own.
+        let result = catch_unwind(AssertUnwindSafe(|| tasks.block_on(&runtime, running)));
+        for world in world.other_region.take().into_iter().chain([world]) {
+            if result.is_err() {
+                world.note_standing();
+            }
+            (0..world.hosts.len()).for_each(|place| world.drop_process(place));
+            world.other_region.take();
+        }
+        drop(tasks);
+        result.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    fn new(simulation: Rc<Simulation>, rules: Rules, pace: Pace, mut random: Random) -> Rc<Self> {
+        simulation.trace.note(format!("{rules:?} {pace:?}"));
         let hosts = (0..rules.brokers).map(|place| Host::new(place < rules.founders, &mut random));
-        let world = Rc::new(Self {
+        Rc::new(Self {
+            simulation,
+            other_region: RefCell::default(),
             hosts: hosts.collect(),
             rules,
             pace,
@@ -112,10 +150,6 @@ impl World {
             random: RefCell::new(random),
             epoch: Cell::new(WALL),
             model: RefCell::default(),
-            trace: trace.clone(),
-            started: Instant::now(),
-            tasks: Rc::downgrade(&tasks),
-            failed: Notify::new(),
             network: Network::default(),
             clients: Clients::default(),
             is_drill: Cell::new(false),
@@ -125,22 +159,22 @@ impl World {
             tally: RefCell::default(),
             is_healed: Cell::new(false),
             has_broken_broker: Cell::new(false),
-        });
-        let running = async {
-            tokio::select! {
-                biased;
-                () = world.failed.notified() => panic!("a task has panicked: see above"),
-                result = scenario(world.clone()) => result,
-            }
-        };
-        // Brokers must not be dropped during a panic: their tasks would take it for their own.
-        let result = catch_unwind(AssertUnwindSafe(|| tasks.block_on(&runtime, running)));
-        if result.is_err() {
-            world.note_standing();
-        }
-        (0..world.hosts.len()).for_each(|place| world.drop_process(place));
-        drop(tasks);
-        result.unwrap_or_else(|panic| resume_unwind(panic))
+        })
+    }
+
+    /// Adds the machines of a second cluster in the [other region](super::regions).
+    pub(super) fn add_region(self: &Rc<Self>, mut rules: Rules, pace: Pace) -> Rc<Self> {
+        rules.region = self.rules.region.other();
+        let random = Random::new(self.below(u64::MAX));
+        let other = Self::new(self.simulation.clone(), rules, pace, random);
+        other.other_region.replace(Some(self.clone()));
+        self.other_region.replace(Some(other.clone()));
+        other
+    }
+
+    /// Ends the simulation, because a task has panicked.
+    pub(super) fn fail(&self) {
+        self.simulation.failed.notify_one();
     }
 
     /// Starts a task that belongs to no broker.
@@ -150,13 +184,17 @@ impl World {
         impl Drop for FailOnPanic {
             fn drop(&mut self) {
                 if std::thread::panicking() {
-                    self.0.failed.notify_one();
+                    self.0.fail();
                 }
             }
         }
 
         let guard = FailOnPanic(self.clone());
-        let tasks = self.tasks.upgrade().expect("the simulation runs");
+        let tasks = self
+            .simulation
+            .tasks
+            .upgrade()
+            .expect("the simulation runs");
         let task = tasks.spawn_local(async move {
             let _guard = guard;
             task.await;
@@ -183,7 +221,7 @@ impl World {
     }
 
     pub(super) fn elapsed(&self) -> Duration {
-        self.started.elapsed()
+        self.simulation.started.elapsed()
     }
 
     /// The time as the history has it.
@@ -230,7 +268,12 @@ impl World {
     /// Adds a line to the trace.
     pub(super) fn note(&self, line: impl std::fmt::Display) {
         let millis = self.elapsed().as_millis();
-        uncounted(|| self.trace.note(format!("{millis:6} {line}")));
+        let region = match self.rules.region {
+            Region::West => "",
+            Region::East => "east ",
+        };
+        let trace = &self.simulation.trace;
+        uncounted(|| trace.note(format!("{millis:6} {region}{line}")));
     }
 
     /// Adds an event to the history of the clients.

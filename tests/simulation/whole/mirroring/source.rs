@@ -31,7 +31,7 @@ use klamm_protocol::config_codes::SET_ON_TOPIC;
 
 use super::super::clients::connection::Connection;
 use super::super::network::{CLIENT_PORT, OUTSIDE};
-use super::super::rules::address_of;
+use super::super::regions::Region;
 use super::super::world::World;
 
 pub(super) const TOPIC: &str = "copied";
@@ -313,7 +313,7 @@ fn versions() -> ApiVersionsResponse {
 
 fn metadata() -> MetadataResponse {
     let broker = MetadataResponseBroker::default()
-        .with_host(address_of(OUTSIDE).to_string().into())
+        .with_host(Region::West.address_of(OUTSIDE).to_string().into())
         .with_port(CLIENT_PORT.into());
     let partitions = [0, 1].map(|index| {
         MetadataResponsePartition::default()

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use self::Argument::*;
-use self::Kind::{Command, Fault, LastingFault, LongCommand, OfArchive, Special};
+use self::Kind::{Command, Fault, LastingFault, LongCommand, OfArchive, OfStandby, Special};
 use super::Swarm;
 use super::plan::Step;
 
@@ -28,6 +28,8 @@ pub(super) enum Kind {
     Command,
     /// A command or fault that only plans with an archive have.
     OfArchive,
+    /// A command or fault that only plans with a standby have.
+    OfStandby,
     /// A command that runs after the checks of the ending, and is [interrupted](super::long_commands). Its time is ignored.
     LongCommand,
     Fault,
@@ -35,6 +37,13 @@ pub(super) enum Kind {
     LastingFault,
     /// An action that is never drawn at a random time.
     Special,
+}
+
+impl Kind {
+    /// Whether such an action disturbs the brokers of its own cluster.
+    pub(super) fn is_fault(self) -> bool {
+        matches!(self, Fault | LastingFault | Special)
+    }
 }
 
 /// How the arguments of a step are [drawn](super::drawing).
@@ -90,6 +99,9 @@ const LATE_BY: Argument = OneOf("late-by", &["none", "1000"]);
 const FROM_OFFSET: Argument = OneOf("from-offset", &["none", "none", "none", "0", "30"]);
 const KEYS: Argument = OneOf("keys", &["all", "all", "all", "few"]);
 const RATE: Argument = OneOf("rate", &["30", "100", "1000"]);
+const REGION: Argument = OneOf("region", &["west", "east"]);
+const MIRRORED: Argument = OneOf("topics", &["all", "all", "all", "orders", "clicks"]);
+const OUTAGE: Argument = OneOf("for", &["1000", "4000", "8000", "15000"]);
 
 macro_rules! actions {
     ($($name:expr, $kind:ident $weight:literal, [$($argument:expr),*], $route:literal => $method:ident;)*) => {
@@ -129,6 +141,22 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "erase", OfArchive 4, [Name, KEY], "POST /archive/erasure" => erase;
     "rebuild", OfArchive 2, [Name], "POST /iceberg/rebuild" => rebuild;
     "archive-store", OfArchive 4, [STORE_CONDITION], "" => disturb_archive_store;
+
+    "switch", OfStandby 10, [REGION, MIRRORED, DRY_RUN, OneOf("fence", &["switch"])], "POST /mirrors/{*NAME}" => promote;
+    "promote", OfStandby 2, [REGION, MIRRORED, DRY_RUN, OneOf("fence", &["size", "size", "none"])], "POST /mirrors/{*NAME}" => promote;
+    "failover", OfStandby 4, [REGION, MIRRORED, DRY_RUN, OneOf("fence", &["default", "size", "none"])], "POST /mirrors/{*NAME}" => promote;
+    "revert", OfStandby 2, [REGION, MIRRORED, DRY_RUN, OneOf("translate", &["no", "no", "yes"])], "POST /mirrors/{*NAME}" => revert;
+    "resync", OfStandby 5, [REGION, MIRRORED, DRY_RUN], "POST /mirrors/{*NAME}" => resync;
+    "unfence", OfStandby 2, [REGION, MIRRORED, DRY_RUN], "POST /mirrors/{*NAME}" => unfence;
+    "pause-mirror", OfStandby 1, [REGION, OUTAGE], "POST /mirrors/{*NAME}" => pause_mirror;
+    "set-mirror", OfStandby 1, [REGION, OneOf("segment.ms", &["500", "60000"])], "POST /mirrors/{*NAME}" => set_mirror;
+    "create-mirror", OfStandby 1, [REGION], "POST /mirrors" => create_mirror;
+    "verify-mirror", OfStandby 1, [REGION, OneOf("topic", &["orders", "clicks"])], "POST /mirror-verification" => verify_mirror;
+    "move-offsets", OfStandby 1, [REGION, OneOf("by", &["take", "revert"])], "POST /mirrors/{*NAME}" => move_offsets;
+    "move-group", OfStandby 5, [REGION, OneOf("member", &["leaves", "leaves", "dies"])], "" => move_group;
+    "move-producers", OfStandby 3, [OneOf("to", &["west", "east", "west,east"])], "" => move_producers;
+    "cut-regions", OfStandby 3, [REGION, OneOf("broker", &["all", "all", "1", "2", "3"]), OUTAGE], "" => cut_regions;
+    "lose-region", OfStandby 2, [REGION, OUTAGE], "" => lose_region;
 
     "last-erase", LongCommand 1, [Name, KEY, EFFECT, INTERRUPTION], "POST /archive/erasure" => erase_with_interruption;
     "last-rebuild", LongCommand 1, [Name, EFFECT, INTERRUPTION], "POST /iceberg/rebuild" => rebuild_with_interruption;
@@ -173,7 +201,6 @@ const EXCEPTIONS: &[(&str, &str)] = &[
         "/iceberg/registration",
         "the swarm has no external catalogue",
     ),
-    ("/mirror", "the swarm has only one cluster"),
     ("/push", "its workers are processes"),
     ("/log/level", "a simulated broker has no logger of its own"),
     (

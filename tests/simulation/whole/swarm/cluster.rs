@@ -69,18 +69,24 @@ impl World {
             return Err(Outcome::Unknown);
         };
         let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let reasons = match body.is_null() {
+            true => String::from_utf8_lossy(&response.body).replace('\n', " "),
+            false => body["reasons"].to_string(),
+        };
         self.note(format!(
-            "{}: {line}: {} {}",
+            "{}: {line}: {} {reasons}",
             place + 1,
-            response.status,
-            body["reasons"]
+            response.status
         ));
         match response.status {
             200 => Ok(body),
             404 | 409 | 421 => Err(Outcome::Refused),
             // Its topics may be missing.
-            400 if line == "POST /replays" => Err(Outcome::Refused),
-            503 => Err(Outcome::Unknown),
+            400 if line == "POST /replays" || line.starts_with("POST /mirrors") => {
+                Err(Outcome::Refused)
+            }
+            // With 424, the source of a mirror does not answer.
+            424 | 503 => Err(Outcome::Unknown),
             status => panic!("the admin port fails: {line}: {status} {body}"),
         }
     }

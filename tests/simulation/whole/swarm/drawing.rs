@@ -8,15 +8,18 @@ use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_coordinator::transactions::TRANSACTIONS_TOPIC;
 use klamm_simulation::Random;
 
+use super::super::regions::Region;
 use super::super::rules::{DATA, Rules};
 use super::NAMES;
 use super::actions::{ACTIONS, Action, Argument, BREAK, CREATE, DAYS_PASS, FLOOD, Kind};
-use super::plan::{Feature, Plan, Step};
+use super::plan::{Feature, Plan, STANDBY_BROKERS, Step};
 
 /// The features and actions that a plan may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) enum Selection {
     Random,
+    /// Like `Random`, and there is a standby.
+    Standby,
     All,
 }
 
@@ -58,6 +61,8 @@ struct Draft {
     names: usize,
     /// The longest time of the faults that are drawn next.
     fault_ms: u64,
+    /// The region of the faults that are drawn next.
+    region: Region,
 }
 
 pub(in super::super) fn draw(seed: u64, selection: Selection) -> Plan {
@@ -71,11 +76,15 @@ pub(in super::super) fn draw(seed: u64, selection: Selection) -> Plan {
         has_single_replicas: random.one_in(4),
         names: 1 + random.place(&NAMES),
         fault_ms: 0,
+        region: Region::West,
         selection,
         random,
     };
     draft.draw_features();
     draft.draw_steps();
+    if selection != Selection::Random {
+        draft.draw_standby();
+    }
     draft.plan.steps.sort_by_key(|step| step.at);
     draft.plan
 }
@@ -191,6 +200,25 @@ impl Draft {
         }
     }
 
+    /// Adds a standby, with commands for both regions, and faults of its own.
+    fn draw_standby(&mut self) {
+        self.plan.features.insert(Feature::Standby);
+        let mut steps = self.plan.steps.iter();
+        let is_old = steps.any(|step| step.action.name == DAYS_PASS);
+        let begin_ms = if is_old { YOUTH_MS } else { 0 } + 1_000;
+        let end_ms = self.plan.length.as_millis() as u64;
+        let actions = self.select(&[Kind::OfStandby]);
+        let pause_ms = self.between(500, 3_000);
+        self.add_some(&actions, begin_ms..end_ms, pause_ms);
+        if !self.random.one_in(3) {
+            let faults = self.select(&[Kind::Fault, Kind::LastingFault]);
+            let pause_ms = self.between(2_000, 10_000);
+            self.fault_ms = self.any_of(&[3_000, 7_000, 14_000]);
+            self.region = Region::East;
+            self.add_some(&faults, begin_ms..end_ms, pause_ms);
+        }
+    }
+
     /// Some of the actions of these kinds, but at least one.
     fn select(&mut self, kinds: &[Kind]) -> Vec<&'static Action> {
         loop {
@@ -234,11 +262,18 @@ impl Draft {
     }
 
     fn add(&mut self, at_ms: u64, action: &'static Action) {
-        let mut brokers = Vec::from_iter(1..=self.plan.brokers);
+        let broker_count = match self.region {
+            Region::West => self.plan.brokers,
+            Region::East => STANDBY_BROKERS,
+        };
+        let mut brokers = Vec::from_iter(1..=broker_count);
         let words = action.arguments.iter();
         let words =
             Vec::from_iter(words.map(|argument| self.draw_argument(*argument, &mut brokers)));
-        let words = Vec::from_iter(words.into_iter().filter(|word| !word.is_empty()));
+        let mut words = Vec::from_iter(words.into_iter().filter(|word| !word.is_empty()));
+        if self.region == Region::East {
+            words.push("region=east".to_owned());
+        }
         self.plan.steps.push(Step {
             at: Duration::from_millis(at_ms),
             action,

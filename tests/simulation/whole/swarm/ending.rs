@@ -30,9 +30,21 @@ const TASKS_OF_TABLES_MAX: usize = NAMES.len();
 
 impl Swarm {
     pub(super) async fn finish(self: &Rc<Self>) -> RunResult {
-        let world = &self.world;
         relay_store::set_condition(Condition::Good);
         mounts::set_condition(Condition::Good);
+        self.end_faults().await;
+        if let Some(standby) = &self.standby {
+            standby.finish().await;
+        }
+        let mut result = self.check_end().await;
+        self.run_long_commands().await;
+        result.was_interrupted = self.was_interrupted.get();
+        result
+    }
+
+    /// Waits until the clients, commands and drains have ended.
+    pub(super) async fn end_faults(&self) {
+        let world = &self.world;
         if let Some(broken) = self.troubles.broken.get() {
             self.finish_without(broken).await;
             self.repair(broken);
@@ -41,6 +53,11 @@ impl Swarm {
         self.await_work().await;
         self.probes.are_stopped.set(true);
         self.finish_drains().await;
+    }
+
+    /// Checks the records, the replicas, and that nothing is left.
+    pub(super) async fn check_end(self: &Rc<Self>) -> RunResult {
+        let world = &self.world;
         self.finish_replays().await;
         for name in NAMES {
             self.check_records(name).await;
@@ -55,11 +72,9 @@ impl Swarm {
         world
             .wait_for(PATIENCE, World::have_replicas_caught_up)
             .await;
-        let mut result = world.clone().settle().await;
+        let result = world.clone().settle().await;
         world.await_health(PATIENCE).await;
         self.check_nothing_is_left().await;
-        self.run_long_commands().await;
-        result.was_interrupted = self.was_interrupted.get();
         result
     }
 
@@ -192,7 +207,7 @@ impl Swarm {
             }
         }
         world.in_use().into_iter().find_map(|place| {
-            let sockets = world.network.open_sockets(place);
+            let sockets = world.open_sockets(place);
             let peers = self.plan.brokers - 1;
             if sockets.len() > SOCKETS_PER_PEER_MAX * peers {
                 return Some(format!(

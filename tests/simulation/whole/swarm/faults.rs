@@ -268,6 +268,37 @@ impl Swarm {
         self.world.fail_sync(self.impair(step));
     }
 
+    // ---- Regions ----
+
+    /// Cuts one broker off from the other region, or all of them.
+    pub(super) async fn cut_regions(&self, step: &Step) {
+        let swarm = self.in_region(step.region());
+        let places = match step.text("broker") {
+            "all" => swarm.world.in_use(),
+            _ => vec![step.place("broker")],
+        };
+        for place in places {
+            let until = &swarm.world.hosts[place].cut_from_other_region_until;
+            until.update(|earlier| earlier.max(self.until(step)));
+        }
+    }
+
+    /// Kills all brokers of a region. They return with their disks.
+    pub(super) async fn lose_region(&self, step: &Step) {
+        let swarm = self.in_region(step.region());
+        let until = self.until(step);
+        swarm.troubles.fault_count.update(|count| count + 1);
+        swarm.troubles.stuck.extend(until);
+        swarm.troubles.may_hide_others(until);
+        for place in swarm.world.in_use() {
+            swarm.keep_down(place, until);
+        }
+        sleep_until(until).await;
+        for place in swarm.world.in_use() {
+            swarm.world.start(place);
+        }
+    }
+
     // ---- Time ----
 
     /// Only one clock is wrong at a time, because brokers trust the majority.

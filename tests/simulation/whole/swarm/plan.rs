@@ -20,7 +20,11 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::actions::{ACTIONS, Action};
+use super::super::regions::Region;
+use super::actions::{ACTIONS, Action, DAYS_PASS, Kind};
+
+/// The number of brokers of a standby.
+pub(super) const STANDBY_BROKERS: usize = 3;
 
 /// Something that is on or off for a whole run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,10 +48,12 @@ pub(super) enum Feature {
     HardDisks,
     /// Some records have timestamps in the future, so the timestamps of a log are not in order.
     FastClock,
+    /// A second cluster in another region mirrors some topics.
+    Standby,
 }
 
 impl Feature {
-    const NAMES: [(Self, &str); 13] = [
+    const NAMES: [(Self, &str); 14] = [
         (Self::Producers, "producers"),
         (Self::Transactions, "transactions"),
         (Self::Groups, "groups"),
@@ -61,6 +67,7 @@ impl Feature {
         (Self::LossyNetwork, "lossy-network"),
         (Self::HardDisks, "hard-disks"),
         (Self::FastClock, "fast-clock"),
+        (Self::Standby, "standby"),
     ];
 }
 
@@ -90,6 +97,23 @@ pub(super) struct Step {
 impl Plan {
     pub(super) fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
+    }
+
+    /// The plan of the standby's own cluster. It has machines of the same kind, and only the faults of its region.
+    pub(super) fn of_standby(&self) -> Self {
+        use Feature::{DistantBrokers, HardDisks, LossyNetwork, Strict};
+
+        let features = [Strict, DistantBrokers, LossyNetwork, HardDisks].into_iter();
+        let is_included = |step: &&Step| {
+            step.action.name == DAYS_PASS
+                || step.action.kind != Kind::OfStandby && step.region() == Region::East
+        };
+        Self {
+            brokers: STANDBY_BROKERS,
+            features: features.filter(|feature| self.has(*feature)).collect(),
+            steps: self.steps.iter().filter(is_included).cloned().collect(),
+            ..self.clone()
+        }
     }
 
     /// Panics if the text is not a plan.
@@ -190,6 +214,11 @@ impl Step {
     /// The place of the broker whose id is the argument.
     pub(super) fn place(&self, name: &str) -> usize {
         self.number::<usize>(name) - 1
+    }
+
+    /// The region in which the step happens.
+    pub(super) fn region(&self) -> Region {
+        self.optional("region").map_or(Region::West, Region::named)
     }
 
     /// The arguments that are settings of a topic. Only their names have dots.

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
 };
 use klamm_coordinator::transactions::{Producer, TRANSACTIONS_TOPIC};
 use klamm_model::record_batch::BatchBuilder;
-use klamm_model::{ProducerEpoch, ProducerId};
+use klamm_model::{ProducerEpoch, ProducerId, RecordBatch};
 use tokio::time::sleep;
 
 use super::super::clients::{Client, error, text};
@@ -23,8 +23,15 @@ const END_VERSION: i16 = 5;
 /// After this time, the coordinator aborts a transaction.
 const TIMEOUT_MS: i32 = 8_000;
 
-struct Transactor<'a> {
-    client: Client,
+/// A client with a transactional id.
+pub(super) struct Transactor {
+    pub(super) client: Client,
+    id: String,
+}
+
+/// Writes to one topic.
+struct Writer<'a> {
+    transactor: Transactor,
     topic: &'a str,
     numbers: RangeFrom<u64>,
 }
@@ -33,30 +40,64 @@ struct Transactor<'a> {
 pub(super) async fn write(client: Client, topic: &str, numbers: RangeFrom<u64>) {
     let world = client.world.clone();
     let pause_ms = 50 + world.below(500);
-    let mut transactor = Transactor {
-        client,
+    let mut writer = Writer {
+        transactor: Transactor::new(client, &format!("transactor {topic}")),
         topic,
         numbers,
     };
     let mut producer = None;
-    while !transactor.client.is_ending() {
+    while !writer.transactor.client.is_ending() {
         producer = match producer {
-            None => transactor.initialize().await,
-            Some(producer) => transactor.run_transaction(producer, pause_ms).await,
+            None => writer.transactor.initialize().await,
+            Some(producer) => writer.run_transaction(producer, pause_ms).await,
         };
         if producer.is_none() {
-            transactor.client.back_off().await;
+            writer.transactor.client.back_off().await;
         }
     }
 }
 
-impl Transactor<'_> {
+impl Writer<'_> {
+    /// Returns the producer of the next transaction; `None` after a failure.
+    async fn run_transaction(&mut self, producer: Producer, pause_ms: u64) -> Option<Producer> {
+        let transactor = &mut self.transactor;
+        let world = transactor.client.world.clone();
+        sleep(world.millis(1, pause_ms)).await;
+        let leaders = locate(&mut transactor.client, self.topic).await;
+        if leaders.is_empty() {
+            return Some(producer);
+        }
+        let mut sequences = BTreeMap::new();
+        for _ in 0..=world.below(3) {
+            let leader = world.any_of(&leaders);
+            let sequence = sequences.entry(leader.group.partition).or_default();
+            let batch = BatchBuilder::new().producer(producer.id, producer.epoch, *sequence);
+            let mut batch = batch.transactional();
+            let records = append_records(&world, &mut batch, &mut self.numbers, world.wall());
+            transactor
+                .produce(self.topic, leader, &batch.build())
+                .await?;
+            *sequence += records.len() as i32;
+            sleep(world.millis(1, pause_ms)).await;
+        }
+        transactor.end(producer, !world.one_in(3)).await
+    }
+}
+
+impl Transactor {
+    pub(super) fn new(client: Client, id: &str) -> Self {
+        Self {
+            client,
+            id: id.to_owned(),
+        }
+    }
+
     fn id(&self) -> TransactionalId {
-        TransactionalId(text(&format!("transactor {}", self.topic)))
+        TransactionalId(text(&self.id))
     }
 
     /// Asks for a new epoch, which aborts an open transaction.
-    async fn initialize(&mut self) -> Option<Producer> {
+    pub(super) async fn initialize(&mut self) -> Option<Producer> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(self.id()))
             .with_transaction_timeout_ms(TIMEOUT_MS);
@@ -68,31 +109,14 @@ impl Transactor<'_> {
         })
     }
 
-    /// Returns the producer of the next transaction; `None` after a failure.
-    async fn run_transaction(&mut self, producer: Producer, pause_ms: u64) -> Option<Producer> {
-        let world = self.client.world.clone();
-        sleep(world.millis(1, pause_ms)).await;
-        let leaders = locate(&mut self.client, self.topic).await;
-        if leaders.is_empty() {
-            return Some(producer);
-        }
-        let mut sequences = BTreeMap::new();
-        for _ in 0..=world.below(3) {
-            let leader = world.any_of(&leaders);
-            let sequence = sequences.entry(leader.group.partition).or_default();
-            *sequence += self.produce(leader, producer, *sequence).await?;
-            sleep(world.millis(1, pause_ms)).await;
-        }
-        self.end(producer, !world.one_in(3)).await
-    }
-
-    /// Returns the number of records in the batch.
-    async fn produce(&mut self, leader: Leader, producer: Producer, sequence: i32) -> Option<i32> {
-        let batch = BatchBuilder::new().producer(producer.id, producer.epoch, sequence);
-        let mut batch = batch.transactional();
-        let world = &self.client.world;
-        let records = append_records(world, &mut batch, &mut self.numbers, world.wall());
-        let request = produce_request(self.topic, leader, batch.build().to_bytes())
+    /// Returns the offset of the batch.
+    pub(super) async fn produce(
+        &mut self,
+        topic: &str,
+        leader: Leader,
+        batch: &RecordBatch,
+    ) -> Option<i64> {
+        let request = produce_request(topic, leader, batch.to_bytes())
             .with_transactional_id(Some(self.id()))
             .with_timeout_ms(WRITE_TIMEOUT.as_millis() as i32);
         let client = &mut self.client;
@@ -103,17 +127,17 @@ impl Transactor<'_> {
         let result = &response.responses[0].partition_responses[0];
         let error = error(result.error_code);
         client.note(format!(
-            "{}-{} in epoch {}: {} at {}",
-            self.topic,
+            "{topic}-{} in epoch {}: {} at {}",
             result.index,
-            producer.epoch.0,
+            batch.header().producer_epoch().0,
             error.name(),
             result.base_offset
         ));
-        error.is_none().then_some(records.len() as i32)
+        error.is_none().then_some(result.base_offset)
     }
 
-    async fn end(&mut self, producer: Producer, commits: bool) -> Option<Producer> {
+    /// Returns the producer of the next transaction.
+    pub(super) async fn end(&mut self, producer: Producer, commits: bool) -> Option<Producer> {
         let request = EndTxnRequest::default()
             .with_transactional_id(self.id())
             .with_producer_id(producer.id.0.into())

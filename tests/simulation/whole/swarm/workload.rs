@@ -34,7 +34,7 @@ const KEYS: u64 = 12;
 const FAST_CLOCK_LEAD_MS: i64 = 8_000;
 pub(in super::super) const PRODUCE_VERSION: i16 = 9;
 /// The first version of Fetch that names topics by their ids.
-const FETCH_VERSION: i16 = 13;
+pub(super) const FETCH_VERSION: i16 = 13;
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The leader of a partition, according to some broker.
@@ -375,7 +375,7 @@ async fn earliest_offset(client: &mut Client, name: &str, leader: Leader) -> Opt
     (found.error_code == 0).then_some(found.offset)
 }
 
-fn fetch(leader: Leader, position: i64) -> FetchRequest {
+pub(super) fn fetch(leader: Leader, position: i64) -> FetchRequest {
     const READ_COMMITTED: i8 = 1;
     let partition = FetchPartition::default()
         .with_partition(leader.group.partition.0)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use klamm_model::record_batch::{BatchBuilder, BatchHeader, CommittedFilter, Compression, Record};
+use klamm_model::record_batch::{BatchBuilder, CommittedFilter, Compression, Record};
 use klamm_model::{Offset, ProducerId, RecordBatch};
 
 use crate::following::{INFLATED_BYTES_MAX, is_same_batch};
@@ -84,50 +84,6 @@ pub fn committed(batches: Vec<RecordBatch>, aborted: &[(i64, i64)]) -> Vec<Recor
         .into_iter()
         .filter(|batch| filter.accepts(batch))
         .collect()
-}
-
-/// The beginning of a log that both sides have.
-///
-/// Equal batches are not enough for equal records. A transaction that is still open at the end may have been committed on
-/// one side, and aborted by a failover on the other.
-#[derive(Debug)]
-pub struct SharedPrefix {
-    /// The offset after the last shared batch.
-    pub end: Offset,
-    /// The first offset of each transaction that is open at the end.
-    open_transactions: BTreeMap<ProducerId, Offset>,
-}
-
-impl SharedPrefix {
-    /// A prefix without batches, of a log that begins at this offset.
-    pub fn empty_at(start: Offset) -> Self {
-        Self {
-            end: start,
-            open_transactions: BTreeMap::new(),
-        }
-    }
-
-    /// Adds the next batch that both sides have.
-    pub fn add(&mut self, header: &BatchHeader) {
-        self.end = header.last_offset().plus(1);
-        if header.is_control() {
-            self.open_transactions.remove(&header.producer_id());
-        } else if header.is_transactional() {
-            let open = self.open_transactions.entry(header.producer_id());
-            open.or_insert(header.base_offset());
-        }
-    }
-
-    /// The first offset of the transactions that are open at the end, if there are any.
-    pub fn first_undecided(&self) -> Option<Offset> {
-        self.open_transactions.values().min().copied()
-    }
-
-    /// Whether a batch of the prefix belongs to a transaction that is open at the end.
-    pub fn is_undecided(&self, header: &BatchHeader) -> bool {
-        let first = self.open_transactions.get(&header.producer_id());
-        first.is_some_and(|first| *first <= header.base_offset())
-    }
 }
 
 /// Takes the batches of both sides in the order of their offsets, and finds the first difference.
@@ -256,30 +212,6 @@ mod tests {
 
     use super::*;
     use crate::testing::{batch, keyed, of_transaction};
-
-    #[test]
-    fn only_transactions_without_a_shared_marker_are_undecided() {
-        let marker = Marker {
-            aborts: false,
-            coordinator_epoch: 0,
-        };
-        let mut marker = marker.batch(ProducerId(7), ProducerEpoch(0), Timestamp(0));
-        marker.stamp(Offset::new(2), klamm_model::LeaderEpoch(0));
-        let batches = [
-            of_transaction(0, 7),
-            of_transaction(1, 8),
-            marker,
-            batch(3..4, 1),
-            of_transaction(4, 7),
-        ];
-        let mut shared = SharedPrefix::empty_at(Offset::ZERO);
-        assert_eq!(shared.first_undecided(), None);
-        batches.iter().for_each(|batch| shared.add(batch.header()));
-        assert_eq!(shared.end, Offset::new(5));
-        assert_eq!(shared.first_undecided(), Some(Offset::new(1)));
-        let undecided = batches.map(|batch| shared.is_undecided(batch.header()));
-        assert_eq!(undecided, [false, true, false, false, true]);
-    }
 
     #[test]
     fn without_compaction_every_batch_is_on_both_sides() {

@@ -25,6 +25,7 @@ pub mod handover;
 mod progress;
 pub mod promotion;
 pub mod report;
+pub mod shared_prefix;
 pub mod status;
 #[cfg(test)]
 mod testing;

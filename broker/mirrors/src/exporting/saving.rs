@@ -7,8 +7,8 @@ use klamm_data_plane::peer::Group;
 use klamm_metadata::image::RELAY_LEVEL;
 use klamm_metadata::topic_config::RELAY_SETTING;
 use klamm_metadata::{NewTopic, RelayMode};
-use klamm_mirror::comparison::{OffsetHeader, SharedPrefix};
-use klamm_mirror::following::is_same_batch;
+use klamm_mirror::comparison::OffsetHeader;
+use klamm_mirror::shared_prefix::SharedPrefix;
 use klamm_model::{PartitionIndex, RecordBatch};
 use klamm_protocol::OffsetSpec;
 
@@ -77,8 +77,10 @@ impl Export<'_> {
     async fn shared_prefix(&self) -> Result<SharedPrefix, CopyError> {
         let key = &self.led.key;
         let partition = &self.led.partition;
+        let is_compacted = partition.config().cleanup_policy.compact;
         if self.is_missing_at_source().await? {
-            return Ok(SharedPrefix::empty_at(partition.driver().earliest_offset()));
+            let earliest = partition.driver().earliest_offset();
+            return Ok(SharedPrefix::new(earliest, is_compacted));
         }
         let start = self.source.offset(key, OffsetSpec::LogStart).await?;
         let end = self.source.offset(key, OffsetSpec::HighWatermark).await?;
@@ -90,7 +92,6 @@ impl Export<'_> {
         let earliest = partition.driver().earliest_offset();
         let own_end = partition.driver().high_watermark();
         let offsets = start.max(earliest)..end.min(own_end);
-        let is_compacted = partition.config().cleanup_policy.compact;
         let mut here = Reader::new(
             Side::Here(&self.mirror.context, partition),
             offsets.clone(),
@@ -102,20 +103,14 @@ impl Export<'_> {
             Isolation::ReadUncommitted,
         );
         // Records before the source's log start cannot be compared. They count as shared only if later ones agree.
-        let mut shared = SharedPrefix::empty_at(earliest);
-        while let Some(pair) = here
+        let mut shared = SharedPrefix::new(earliest, is_compacted);
+        while let Some([ours, theirs]) = here
             .next_pair(&mut at_source)
             .await
             .map_err(CopyError::local)?
         {
-            match pair {
-                [Some(ours), Some(theirs)]
-                    if is_same_batch(ours.header(), theirs.header(), is_compacted) =>
-                {
-                    shared.add(ours.header())
-                }
-                [None, _] | [_, None] if is_compacted => {}
-                _ => break,
+            if shared.add(ours.as_ref(), theirs.as_ref()).is_break() {
+                break;
             }
         }
         Ok(shared)

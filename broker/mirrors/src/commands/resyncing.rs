@@ -101,7 +101,13 @@ impl Resync<'_> {
                     self.taken_over.insert(name.to_owned());
                 }
             }
-            Some(MirrorPhase::Following | MirrorPhase::Stopped) if is_in_this_mirror => {}
+            Some(MirrorPhase::Following | MirrorPhase::Stopped) if is_in_this_mirror => {
+                // The new link would not know the fence. The source could then yield to a cluster that follows it.
+                if link.is_some_and(|link| link.fence_state != FenceState::Absent) {
+                    tracing::debug!("a resync is refused, because a fence is not lifted yet");
+                    return Err("the fence of the last promotion is not lifted yet");
+                }
+            }
             Some(MirrorPhase::Saving) if is_in_this_mirror => return Ok(()),
             Some(_) => {
                 return Err("another command or mirror is at work: see `klamm mirror status`");

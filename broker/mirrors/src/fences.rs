@@ -5,6 +5,7 @@
 mod comparing;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use futures_util::future::try_join_all;
 use klamm_metadata::image::SUCCESSOR_SETTING;
@@ -12,7 +13,7 @@ use klamm_metadata::{Fence, FenceState, MirrorLink};
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::promotion::StepError;
-use klamm_mirror_client::{Address, SizeLimits, Source, SourceError};
+use klamm_mirror_client::{Address, SizeLimits, Source, SourceError, SourceTopic};
 use tokio::sync::MutexGuard;
 
 pub(super) use self::comparing::reconcile;
@@ -183,32 +184,34 @@ pub(super) async fn lift(
     }
 }
 
-/// Checks that both sides have the same number of partitions, and that each has a leader at the source. Returns
-/// those leaders.
-pub(super) async fn check_partitions(
+/// A topic of the source, with its name.
+struct NamedTopic {
+    name: String,
+    topic: Rc<SourceTopic>,
+}
+
+async fn source_topics(
     source: &Source,
     topics: &[LinkedTopic],
-) -> Result<BTreeSet<Address>, StepError> {
-    let mut metadata = source
-        .metadata(Some(&topic_names(topics)))
-        .await
-        .map_err(|error| step_error(&error))?;
+) -> Result<Vec<NamedTopic>, StepError> {
+    let names = topic_names(topics);
+    let metadata = source.metadata(Some(&names)).await;
+    let mut metadata = metadata.map_err(|error| step_error(&error))?;
+    let found = names
+        .into_iter()
+        .map(|name| match metadata.topics.remove(&name) {
+            Some(Ok(topic)) => Ok(NamedTopic { name, topic }),
+            Some(Err(error)) => Err(step_error(&error)),
+            None => Err(StepError::Abort(format!("the source has no topic {name}"))),
+        });
+    found.collect()
+}
+
+/// The leaders of all partitions. Fails if one has none.
+fn leaders_of(topics: &[NamedTopic]) -> Result<BTreeSet<Address>, StepError> {
     let mut leaders = BTreeSet::new();
-    for linked in topics {
-        let name = linked.name();
-        let found = metadata
-            .topics
-            .remove(&name)
-            .ok_or_else(|| StepError::Abort(format!("the source has no topic {name}")))?;
-        let found = found.map_err(|error| step_error(&error))?;
-        if found.leaders.len() != linked.topic.partitions.len() {
-            return Err(StepError::Abort(format!(
-                "{name} has {} partitions at the source, and {} here, but both sides need the same number",
-                found.leaders.len(),
-                linked.topic.partitions.len()
-            )));
-        }
-        for route in &found.leaders {
+    for NamedTopic { name, topic } in topics {
+        for route in &topic.leaders {
             let route = route.as_ref().ok_or_else(|| {
                 StepError::Retry(format!("a partition of {name} has no leader at the source"))
             })?;
@@ -216,6 +219,42 @@ pub(super) async fn check_partitions(
         }
     }
     Ok(leaders)
+}
+
+/// The settings of all topics according to each of their leaders at the source. Ask them before a step that cannot be
+/// undone: a broker without a replica may answer from metadata of any age.
+pub(super) async fn settings_at_leaders(
+    source: &Source,
+    topics: &[LinkedTopic],
+) -> Result<Vec<SourceSettings>, StepError> {
+    let leaders = leaders_of(&source_topics(source, topics).await?)?;
+    let answers = leaders
+        .iter()
+        .map(|leader| settings(source, Some(leader), topics));
+    let answers = try_join_all(answers).await?;
+    Ok(answers
+        .into_iter()
+        .flat_map(BTreeMap::into_values)
+        .collect())
+}
+
+/// Checks that both sides have the same number of partitions, and that each has a leader at the source. Returns
+/// those leaders.
+pub(super) async fn check_partitions(
+    source: &Source,
+    topics: &[LinkedTopic],
+) -> Result<BTreeSet<Address>, StepError> {
+    let at_source = source_topics(source, topics).await?;
+    for (linked, NamedTopic { name, topic }) in topics.iter().zip(&at_source) {
+        if topic.leaders.len() != linked.topic.partitions.len() {
+            return Err(StepError::Abort(format!(
+                "{name} has {} partitions at the source, and {} here, but both sides need the same number",
+                topic.leaders.len(),
+                linked.topic.partitions.len()
+            )));
+        }
+    }
+    leaders_of(&at_source)
 }
 
 /// Checks the topics' [partitions](check_partitions), and that each leader at the source shows the `expected` state

@@ -110,6 +110,15 @@ impl CommandHandler<'_> {
                 "the source follows this cluster: promote the topic there, with --fence switch",
             ));
         }
+        if let Some(resynced) = topics
+            .iter()
+            .find(|linked| settings[&linked.name()].is_being_resynced())
+        {
+            return Err(conflict(
+                resynced,
+                "the source is being resynced, and will follow this cluster",
+            ));
+        }
         if let Some(never_promoted) = topics.iter().find(|linked| {
             linked
                 .link

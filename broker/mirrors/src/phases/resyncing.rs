@@ -6,10 +6,9 @@
 //! 4. It deletes the topic. Until then, nothing is lost if the command ends.
 //! 5. The next round of [`copying`](crate::copying) finds the topic missing, and creates it again.
 
-use std::collections::BTreeSet;
 use std::slice;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::join_all;
 use klamm_metadata::controller::{Decision, DeletionRights, TopicRef};
 use klamm_metadata::{
     Configs, Controller as Decider, MetadataImage, MirrorPhase, Refusal, ResourceKind,
@@ -70,32 +69,15 @@ impl Step<'_> {
         let metadata = source.metadata(Some(slice::from_ref(&name))).await;
         let mut metadata = metadata.map_err(|error| fences::step_error(&error))?;
         let at_source = metadata.topics.remove(&name).and_then(Result::ok);
-        let Some(at_source) = at_source.filter(|topic| linked.is_copy_of(topic.id)) else {
-            return Err(StepError::Abort(
-                "the source has deleted the topic".to_owned(),
-            ));
-        };
-        // Another broker of the source could answer from old metadata.
-        let leaders = at_source.leaders.iter();
-        let leaders: Option<BTreeSet<_>> = leaders
-            .map(|route| Some(&route.as_ref()?.address))
-            .collect();
-        let leaders = leaders.ok_or_else(|| {
-            StepError::Retry(format!("a partition of {name} has no leader at the source"))
-        })?;
-        let answers = leaders
-            .into_iter()
-            .map(|leader| fences::settings(source, Some(leader), slice::from_ref(linked)));
-        for settings in try_join_all(answers).await? {
-            if settings[&name].is_being_resynced() {
-                return Err(StepError::Abort(
-                    "the source is being resynced, too".to_owned(),
-                ));
+        if at_source.is_none_or(|topic| !linked.is_copy_of(topic.id)) {
+            return Err(cancellable("the source has deleted the topic"));
+        }
+        for settings in fences::settings_at_leaders(source, slice::from_ref(linked)).await? {
+            if settings.is_being_resynced() {
+                return Err(cancellable("the source is being resynced, too"));
             }
-            if settings[&name].follows(&self.mirror.shard().cluster_id()) {
-                return Err(StepError::Abort(
-                    "the source follows this cluster".to_owned(),
-                ));
+            if settings.follows(&self.mirror.shard().cluster_id()) {
+                return Err(cancellable("the source follows this cluster"));
             }
         }
         Ok(())
@@ -110,9 +92,7 @@ impl Step<'_> {
         let StepError::Abort(obstacle) = error else {
             return Ok(());
         };
-        let note = format!(
-            "the resync waits, because {obstacle}: `promote --force` cancels it, and keeps the topic here"
-        );
+        let note = format!("the resync waits, because {obstacle}");
         if linked.link.note == note {
             return Ok(());
         }
@@ -126,6 +106,13 @@ impl Step<'_> {
         step.update_links(|_, link| link.note.clone_from(&note))
             .await
     }
+}
+
+/// An obstacle, with the way out. The default fence would close the source, which may be the primary.
+fn cancellable(obstacle: &str) -> StepError {
+    StepError::Abort(format!(
+        "{obstacle}: `promote --force --fence none` cancels the resync, and keeps the topic here"
+    ))
 }
 
 /// Deletes topics, and in the same change stores their settings for the new copies.

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use klamm_metadata::{Fence, FenceState, MirrorPhase};
+use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::first_names;
 use klamm_mirror::promotion::{
     QUIET_TIME_DEFAULT, StepError, check_fully_exported, offsets_left_to_export,
@@ -81,6 +82,8 @@ impl Step<'_> {
             check_fully_exported(&linked.topic, &reports)?;
         }
 
+        self.check_source_stays().await?;
+
         // 6. Copy the groups' offsets. This follows step 5, because the source needs the records that they point
         //    to. It precedes step 7, after which a new controller would not repeat it. A group that the source
         //    refuses does not fail the revert.
@@ -105,6 +108,18 @@ impl Step<'_> {
         })
         .await?;
         self.log("topics are reverted");
+        Ok(())
+    }
+
+    /// Fails if the source has begun a resync since the command. Each side would follow the other.
+    async fn check_source_stays(&self) -> Result<(), StepError> {
+        let settings = self
+            .at_source(async |source| fences::settings_at_leaders(source, self.topics).await)
+            .await?;
+        if settings.iter().any(SourceSettings::is_being_resynced) {
+            tracing::debug!("a revert is given up, because the source is being resynced");
+            return Err(StepError::Abort("the source is being resynced".to_owned()));
+        }
         Ok(())
     }
 

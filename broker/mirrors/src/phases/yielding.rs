@@ -153,11 +153,11 @@ impl Step<'_> {
             return self.cancel_withdrawn_switch().await;
         }
         let settings = self
-            .at_source(async |source| fences::settings(source, None, self.topics).await)
+            .at_source(async |source| fences::settings_at_leaders(source, self.topics).await)
             .await?;
         let cluster_id = self.mirror.shard().cluster_id();
         if settings
-            .values()
+            .iter()
             .any(|settings| settings.follows(&cluster_id))
         {
             return Err(StepError::Retry(

@@ -139,7 +139,7 @@ impl Standby {
     /// Follows the advice of a resync that cannot end.
     async fn cancel_waiting_resync(&self, region: Region, topic: &str) {
         let link = self.link(region, topic);
-        if link.is_some_and(|link| link.note.contains("`promote --force` cancels it")) {
+        if link.is_some_and(|link| link.note.contains("`promote --force --fence none` cancels")) {
             self.ledger.borrow_mut().has_override = true;
             let options = json!({"topics": [topic], "force": true, "fence": "none"});
             self.command(region, "promote", options).await;

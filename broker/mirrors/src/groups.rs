@@ -14,6 +14,8 @@
 //!    home is still the source, and all steps are repeated.
 //! 6. The request goes on to the coordinator.
 //!
+//! The first member of a group also waits while a `resync` is about to delete a topic in which the group has offsets.
+//!
 //! The command `take` and a failover do not wait in steps 2 and 3. They move the offsets into the copy instead.
 //! [`klamm_mirror::handover`] has the rules, and [`deciding`] carries out steps 3 to 5.
 
@@ -25,14 +27,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use futures_util::future::{FutureExt, LocalBoxFuture};
+use futures_util::future::{FutureExt, LocalBoxFuture, ready, try_join_all};
 use futures_util::{StreamExt, stream};
 use klamm_control_plane::controller::internal_topics::ensure_offsets_topic;
 use klamm_control_plane::coordinator::place_of;
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::{Fence, GroupHome};
+use klamm_metadata::{Fence, GroupHome, MirrorPhase};
 use klamm_mirror::handover::{GroupSide, Handover, History, PartitionSet, Trigger};
 use klamm_mirror::report::{GroupReport, Question};
 use klamm_mirror_client::{GroupList, ListedGroup, Source, SourceError};
@@ -43,7 +44,7 @@ use tokio::sync::Mutex;
 use self::deciding::{SourceAnswer, decide_and_apply};
 pub(super) use self::local::offsets_in;
 use super::rounds::Rounds;
-use super::{Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};
+use super::{LinkedTopic, Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};
 
 /// How often offsets are copied.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -96,6 +97,10 @@ impl Mirrors {
         purpose: Purpose,
     ) -> Option<LocalBoxFuture<'static, Result<(), GroupError>>> {
         let running = self.running.borrow();
+        if purpose == Purpose::Join && running.values().any(|mirror| awaits_resync(mirror, group)) {
+            tracing::debug!(group, "a member waits until a resync has deleted its topic");
+            return Some(ready(Err(GroupError::CoordinatorLoadInProgress)).boxed_local());
+        }
         let concerned: Vec<_> = running
             .values()
             .filter(|mirror| needs_decision(mirror, group, purpose))
@@ -138,6 +143,18 @@ impl From<Handover> for Admission {
             None => Self::Granted,
         }
     }
+}
+
+/// Whether a group without members has offsets in a topic that a `resync` is about to delete. A member would take them
+/// along into the new copy, where they may point to other records.
+fn awaits_resync(mirror: &Mirror, group: &str) -> bool {
+    let mut resynced = mirror.topics(&mirror.shard().image());
+    resynced.retain(|linked| linked.link.phase == MirrorPhase::Saving);
+    !resynced.is_empty()
+        && local::read(&mirror.context, group).is_ok_and(|here| {
+            let is_read = |linked: &LinkedTopic| here.offsets.contains_key(&linked.name());
+            !here.has_members && resynced.iter().any(is_read)
+        })
 }
 
 /// Whether a request has to wait for a decision of this mirror about its group.

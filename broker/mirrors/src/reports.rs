@@ -465,6 +465,7 @@ pub(super) fn partition_report(
         forwarded_records: state.writers.forwarded_records,
         foreign_records: state.writers.foreign_records,
         exported: led.exported().map(Offset::get),
+        shared_end: led.exported().and(state.shared_end).map(Offset::get),
         has_met_foreign_writes: state.has_met_foreign_writes && led.is_stopped(),
     }
 }

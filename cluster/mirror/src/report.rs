@@ -143,6 +143,8 @@ pub struct PartitionReport {
     pub foreign_records: u64,
     /// The offset up to which `revert` or `resync` has copied the records.
     pub exported: Option<i64>,
+    /// The offset from which a `resync` has found other records at the source, or none.
+    pub shared_end: Option<i64>,
     /// Whether `revert` has stopped at records that somebody else has written to the source.
     pub has_met_foreign_writes: bool,
 }

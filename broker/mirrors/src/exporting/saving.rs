@@ -24,6 +24,7 @@ impl Export<'_> {
             None => {
                 let shared = self.shared_prefix().await?;
                 self.save_undecided_transactions(&shared).await?;
+                self.led.state.borrow_mut().shared_end = Some(shared.end);
                 shared.end
             }
         };

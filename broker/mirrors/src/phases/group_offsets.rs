@@ -120,7 +120,7 @@ async fn offsets_of_group(
 }
 
 /// The offsets of all groups in these topics. Fails unless every broker answers.
-async fn offsets_in_topics(
+pub(super) async fn offsets_in_topics(
     mirror: &Rc<Mirror>,
     topics: &[String],
 ) -> Result<Vec<GroupOffsets>, String> {

@@ -2,7 +2,7 @@
 //!
 //! 1. The command records the phase `Saving`, in which the topic takes no writes.
 //! 2. The leaders save the records that the source lacks in `TOPIC.unmirrored`: see `exporting::saving`.
-//! 3. Once all of them are saved, the controller checks that the source keeps the others.
+//! 3. Once all of them are saved, the controller checks that no group reads them, and that the source keeps the others.
 //! 4. It deletes the topic. Until then, nothing is lost if the command ends.
 //! 5. The next round of [`copying`](crate::copying) finds the topic missing, and creates it again.
 
@@ -14,11 +14,13 @@ use klamm_metadata::{
     Configs, Controller as Decider, MetadataImage, MirrorPhase, Refusal, ResourceKind,
 };
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
-use klamm_mirror::promotion::{StepError, check_fully_exported};
-use klamm_mirror::report::ReportKind;
+use klamm_mirror::first_names;
+use klamm_mirror::promotion::{StepError, check_fully_exported, leader_reports};
+use klamm_mirror::report::{PartitionReport, ReportKind, Reports};
 use klamm_mirror_client::Source;
 
 use super::Step;
+use super::group_offsets::offsets_in_topics;
 use crate::{LinkedTopic, Mirror, fences};
 
 impl Step<'_> {
@@ -33,8 +35,10 @@ impl Step<'_> {
 
         // The source may have begun a resync of its own since the command checked it. Each side asks only after all its
         // replicas show its resync. So at least one sees that of the other, and they cannot both delete the topic.
-        let checks = saved.iter().map(|linked| {
-            self.at_source(async move |source| self.check_source_keeps(source, linked).await)
+        let checks = saved.iter().map(async |linked| {
+            self.check_no_readers(linked, &reports).await?;
+            self.at_source(async |source| self.check_source_keeps(source, linked).await)
+                .await
         });
         let mut deletable = Vec::new();
         let mut first_error = None;
@@ -57,6 +61,38 @@ impl Step<'_> {
                 .log("topics are deleted, to be copied again");
         }
         first_error.map_or(Ok(()), Err)
+    }
+
+    /// Checks that no member of a group reads a topic that has diverged. It would keep its position in the new copy, and
+    /// skip the source's records before that. No member can join after this check: see [`groups`](crate::groups).
+    async fn check_no_readers(
+        &self,
+        linked: &LinkedTopic,
+        reports: &Reports,
+    ) -> Result<(), StepError> {
+        let leaders = leader_reports(&linked.topic, reports)?;
+        let has_diverged = |leader: &&PartitionReport| {
+            leader
+                .shared_end
+                .is_some_and(|shared_end| shared_end < leader.end)
+        };
+        if !leaders.iter().any(has_diverged) {
+            return Ok(());
+        }
+        let groups = offsets_in_topics(self.mirror, &[linked.name()]).await;
+        let groups = groups.map_err(StepError::Retry)?.into_iter();
+        let active = Vec::from_iter(
+            groups
+                .filter(|group| group.has_members)
+                .map(|group| group.group),
+        );
+        match active.is_empty() {
+            true => Ok(()),
+            false => Err(StepError::Abort(format!(
+                "these groups would skip records: stop their members, or move them to the source: {}",
+                first_names(active)
+            ))),
+        }
     }
 
     /// Checks that the source still has the topic that the leaders have compared, and is not giving it up.
@@ -100,7 +136,7 @@ impl Step<'_> {
             mirror = self.mirror.name,
             topic = linked.name(),
             obstacle,
-            "a resync waits, because its source has changed"
+            "a resync waits"
         );
         let step = self.with_topics(slice::from_ref(linked));
         step.update_links(|_, link| link.note.clone_from(&note))

@@ -49,6 +49,7 @@ use self::load::{read_changes, read_snapshot};
 use self::producer_ids::ProducerIds;
 use self::snapshots::Snapshots;
 
+pub use self::deletions::await_logged_deletions;
 pub use self::duties::perform_duties;
 pub use self::load::{Changes, LoadError, visit_all};
 pub use self::producer_ids::PRODUCER_IDS_SKIPPED;

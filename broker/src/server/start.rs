@@ -204,6 +204,7 @@ pub(super) async fn start(
         log,
     ));
     broker.older_copy.seek()?;
+    controller::await_logged_deletions(&shard)?;
     tasks::spawn(events::run_turns(broker.clone()));
     tasks::spawn(expire_delayed(shard.clone()));
     upkeep::start_ticking(&shard);

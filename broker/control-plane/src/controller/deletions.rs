@@ -9,7 +9,8 @@ use klamm_metadata::MetadataRecord;
 use klamm_model::{Offset, TopicId, TopicName};
 use klamm_protocol::ErrorCode;
 
-use super::Changes;
+use super::load::read_changes;
+use super::{Changes, LoadError};
 
 /// The deletions of topics, until they are known to be complete. Every broker notes them, because the controller that
 /// has decided one may die before that.
@@ -69,6 +70,27 @@ impl Deletions {
         }
         Ok(())
     }
+}
+
+/// Suspends the lease if the metadata log has a deletion after the part that is known to be committed. Call it at the
+/// start, before any other broker is answered.
+///
+/// # Errors
+/// The log cannot be read.
+pub fn await_logged_deletions(shard: &Shard) -> Result<(), LoadError> {
+    let metadata = shard.metadata();
+    let end = metadata.driver().log_end_offset();
+    let mut next = shard
+        .metadata_end()
+        .max(metadata.driver().log_start_offset());
+    let mut deletion_end = None;
+    while next < end {
+        let changes = read_changes(metadata, next, end)?;
+        next = changes.next_offset;
+        deletion_end = changes.end_of_last_deletion().or(deletion_end);
+    }
+    shard.await_deletion(deletion_end);
+    Ok(())
 }
 
 pub(super) fn deletes_topic(records: &[MetadataRecord]) -> bool {

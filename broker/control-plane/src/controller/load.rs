@@ -70,6 +70,13 @@ impl Changes {
         all.filter_map(move |(record, offset)| (*offset >= from).then_some(record))
     }
 
+    /// The offset after the last record that deletes a topic.
+    pub(super) fn end_of_last_deletion(&self) -> Option<Offset> {
+        let mut all = self.records.iter().zip(&self.offsets);
+        let last = all.rfind(|(record, _)| matches!(record, MetadataRecord::RemoveTopic { .. }));
+        last.map(|(_, offset)| offset.plus(1))
+    }
+
     /// Whether anything may have changed, also what the records do not describe.
     pub fn replaces_image(&self) -> bool {
         self.image.is_some()

@@ -12,6 +12,9 @@
 //! If most brokers are down, the rest should go on. So it is also enough if *all* brokers have answered that do not
 //! refuse connections. A refusal alone proves too little, because a firewall can send it.
 //!
+//! A restarted broker begins with the metadata of its last checkpoint, and may so have forgotten a deletion that it has
+//! confirmed. Until it has applied the deletions in its own log again, it neither holds a lease nor answers.
+//!
 //! Drained brokers do not count. They serve no topic, and a cluster that scales down may switch most of its machines off.
 
 use std::cell::{Cell, RefCell};
@@ -23,6 +26,7 @@ use bytes::{Buf, BufMut};
 use futures_util::future::LocalBoxFuture;
 use klamm_metadata::MetadataImage;
 use klamm_model::{BrokerId, Instant, Offset, TopicId};
+use klamm_protocol::ErrorCode;
 
 use super::{Shard, links};
 use crate::peer::{Answer, Request};
@@ -53,6 +57,8 @@ pub(super) struct Lease {
     /// The topics of this broker's image that are missing from that list.
     deleted: RefCell<BTreeSet<TopicId>>,
     lag: Cell<Option<Lag>>,
+    /// The end of the last deletion that was in the log at the start, but not known to be committed.
+    doubtful_deletion: Cell<Option<Offset>>,
 }
 
 /// Changes of the metadata that another broker has applied, and this one has not.
@@ -98,6 +104,18 @@ impl Shard {
             .expires
             .get()
             .is_none_or(|expires| self.clock.now() < expires)
+    }
+
+    /// Suspends the lease until the image reaches `end`, because the log has a deletion below it. `None` ends the
+    /// suspension: a deletion that was never committed may have left the log.
+    pub fn await_deletion(&self, end: Option<Offset>) {
+        self.lease.doubtful_deletion.set(end);
+        self.review_lease();
+    }
+
+    /// Whether this broker may have applied a deletion before its start that its image lacks.
+    pub fn may_have_forgotten_deletion(&self) -> bool {
+        self.lease.doubtful_deletion.get() > Some(self.image_end.get())
     }
 
     /// The reachable brokers whose answers keep taking long, with the time of the last one.
@@ -155,6 +173,7 @@ impl Shard {
         let by_half = || expiries[broker_count.div_ceil(2) - 2];
         let is_half_alone = broker_count <= 2;
         lease.expires.set(match by_all_running {
+            _ if self.may_have_forgotten_deletion() => Some(Instant::START),
             _ if is_half_alone => None,
             Some(by_all_running) => Some(by_all_running.max(by_half())),
             // The next review shows whether they are still down.
@@ -254,6 +273,12 @@ async fn compare(shard: &Shard, broker: BrokerId) {
 /// The answer to [`Request::CompareTopics`]: the end of the image in 8 bytes. If that is beyond `known_end`, the ids of
 /// its topics follow.
 pub fn answer(shard: &Shard, known_end: Offset) -> Answer {
+    if shard.may_have_forgotten_deletion() {
+        return Answer::Refused {
+            code: ErrorCode::NotController.code(),
+            reason: "it has not applied a deletion in its log yet".to_owned(),
+        };
+    }
     let image_end = shard.image_end.get();
     let mut bytes = Vec::new();
     bytes.put_i64(image_end.get());

@@ -71,7 +71,14 @@ fn withdrawal(cause: Cause) -> Option<Alarm> {
 }
 
 fn lease(shard: &Shard) -> Option<Alarm> {
-    let text = "no topic is served, because most brokers are silent: start them, or `klamm cluster remove` those that are gone for good";
+    let text = match shard.may_have_forgotten_deletion() {
+        true => {
+            "no topic is served until there is a controller, because a topic was deleted just before this broker's start"
+        }
+        false => {
+            "no topic is served, because most brokers are silent: start them, or `klamm cluster remove` those that are gone for good"
+        }
+    };
     (!shard.is_lease_valid()).then(|| problem(Code::Network, text.to_owned()))
 }
 

@@ -79,6 +79,11 @@ async fn do_without_controller(controller: &Controller) {
         "serving with the metadata on this disk, because a majority of its voters cannot be reached: \
          `klamm cluster status` says what to do"
     );
+    if shard.may_have_forgotten_deletion() {
+        tracing::warn!(
+            "no topic is served until a controller confirms a deletion from just before this broker's start"
+        );
+    }
     shard.hosting.set_unregistered(true);
 }
 
@@ -137,6 +142,8 @@ async fn register(broker: &Broker) -> Result<(), ServeError> {
     while !is_known() {
         controller.advanced().await;
     }
+    // The image now has everything that was committed before the start.
+    shard.await_deletion(None);
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use klamm_storage::{Log, ReadError};
 use super::operator::transitions::Transition;
 use super::rules::Sabotage;
 use super::standing::METADATA;
-use super::swarm::NAMES;
+use super::swarm::{NAMES, standby};
 use super::world::World;
 
 /// What was last seen of one process.
@@ -177,7 +177,9 @@ impl World {
     /// Whether each replica of a partition may have removed other records.
     pub(super) fn may_compact(&self, partition: &Partition) -> bool {
         let topic = &partition.id().topic;
-        let has_policy = topic.is_internal() || NAMES.contains(&topic.as_str());
+        let has_policy = topic.is_internal()
+            || NAMES.contains(&topic.as_str())
+            || standby::TOPICS.contains(&topic.as_str());
         self.rules.compacts && partition.group() != METADATA && has_policy
     }
 }

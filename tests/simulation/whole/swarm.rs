@@ -27,7 +27,7 @@ mod ownership;
 pub(super) mod plan;
 pub(super) mod replays;
 mod schemas;
-mod standby;
+pub(super) mod standby;
 mod topics;
 mod transactions;
 mod troubles;

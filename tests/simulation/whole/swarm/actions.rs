@@ -101,6 +101,7 @@ const KEYS: Argument = OneOf("keys", &["all", "all", "all", "few"]);
 const RATE: Argument = OneOf("rate", &["30", "100", "1000"]);
 const REGION: Argument = OneOf("region", &["west", "east"]);
 const MIRRORED: Argument = OneOf("topics", &["all", "all", "all", "orders", "clicks"]);
+const MIRRORED_TOPIC: Argument = OneOf("topic", &["orders", "clicks"]);
 const OUTAGE: Argument = OneOf("for", &["1000", "4000", "8000", "15000"]);
 
 macro_rules! actions {
@@ -151,7 +152,8 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "pause-mirror", OfStandby 1, [REGION, OUTAGE], "POST /mirrors/{*NAME}" => pause_mirror;
     "set-mirror", OfStandby 1, [REGION, OneOf("segment.ms", &["500", "60000"])], "POST /mirrors/{*NAME}" => set_mirror;
     "create-mirror", OfStandby 1, [REGION], "POST /mirrors" => create_mirror;
-    "verify-mirror", OfStandby 1, [REGION, OneOf("topic", &["orders", "clicks"])], "POST /mirror-verification" => verify_mirror;
+    "verify-mirror", OfStandby 1, [REGION, MIRRORED_TOPIC], "POST /mirror-verification" => verify_mirror;
+    "configure-mirrored", OfStandby 4, [MIRRORED_TOPIC, OneOf("to", &["broker-times", "compaction"])], "" => configure_mirrored;
     "move-offsets", OfStandby 1, [REGION, OneOf("by", &["take", "revert"])], "POST /mirrors/{*NAME}" => move_offsets;
     "move-group", OfStandby 5, [REGION, OneOf("member", &["leaves", "leaves", "dies"])], "" => move_group;
     "move-producers", OfStandby 3, [OneOf("to", &["west", "east", "west,east"])], "" => move_producers;

@@ -34,8 +34,12 @@ use super::cluster::Outcome;
 use super::plan::{Feature, Plan};
 use super::{FOUNDING, Swarm, pace_of, rules_of, start_cluster};
 
-/// The topics that are mirrored. They keep all their records.
-const TOPICS: [&str; 2] = ["orders", "clicks"];
+/// The topics that are mirrored. They keep all committed records, even if they are compacted: each has its own key.
+pub(in super::super) const TOPICS: [&str; 2] = [ORDERS, CLICKS];
+/// Its producers are idempotent.
+const ORDERS: &str = "orders";
+/// Its producers are not, except in transactions.
+const CLICKS: &str = "clicks";
 const PARTITIONS: i32 = 2;
 const GROUP: &str = "billing";
 /// The pause before the operator repeats a command.
@@ -144,9 +148,8 @@ impl Swarm {
         let mut clients = standby.clients.borrow_mut();
         clients.push(world.spawn(standby.clone().run_group()));
         for region in Region::BOTH {
-            for topic in TOPICS {
-                clients.push(world.spawn(standby.clone().produce(region, topic)));
-            }
+            clients.push(world.spawn(standby.clone().produce_orders(region)));
+            clients.push(world.spawn(standby.clone().produce_clicks(region)));
             if self.plan.has(Feature::Transactions) {
                 clients.push(world.spawn(standby.clone().run_transactions(region)));
             }

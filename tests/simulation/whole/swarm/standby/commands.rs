@@ -5,6 +5,8 @@ use klamm_admin_api::mirror::MirrorVerification;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::super::super::clients::admin;
+use super::super::super::regions::Region;
 use super::super::Swarm;
 use super::super::cluster::Outcome;
 use super::super::plan::Step;
@@ -70,6 +72,27 @@ impl Swarm {
     pub(in super::super) async fn set_mirror(&self, step: &Step) {
         let options = json!({"settings": {"segment.ms": step.text("segment.ms")}});
         self.standby().command(step.region(), "set", options).await;
+    }
+
+    /// Changes a topic in the region that takes its writes. The mirror copies the settings.
+    pub(in super::super) async fn configure_mirrored(&self, step: &Step) {
+        let settings: &[_] = match step.text("to") {
+            "broker-times" => &[("message.timestamp.type", "LogAppendTime")],
+            _ => &[
+                ("segment.ms", "500"),
+                ("min.cleanable.dirty.ratio", "0.01"),
+                ("cleanup.policy", "compact"),
+            ],
+        };
+        let standby = self.standby();
+        let topic = step.text("topic");
+        let mut regions = Region::BOTH.into_iter();
+        let Some(primary) = regions.find(|region| standby.takes_writes(*region, topic)) else {
+            return;
+        };
+        for (name, value) in settings {
+            admin::try_to_configure(&standby.world(primary), topic, name, value).await;
+        }
     }
 
     /// A verification may fail, but records differ only after an override.

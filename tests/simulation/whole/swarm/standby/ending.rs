@@ -127,8 +127,8 @@ impl Standby {
                     }
                 }
                 _ => {
-                    self.cancel_waiting_resync(preferred, topic).await;
-                    self.cancel_waiting_resync(preferred.other(), topic).await;
+                    self.help_resync(preferred, topic).await;
+                    self.help_resync(preferred.other(), topic).await;
                     failing_since = Instant::now();
                 }
             }
@@ -136,10 +136,17 @@ impl Standby {
         }
     }
 
-    /// Follows the advice of a resync that cannot end.
-    async fn cancel_waiting_resync(&self, region: Region, topic: &str) {
-        let link = self.link(region, topic);
-        if link.is_some_and(|link| link.note.contains("`promote --force --fence none` cancels")) {
+    /// Follows the advice of a resync that waits.
+    async fn help_resync(&self, region: Region, topic: &str) {
+        let Some(link) = self.link(region, topic) else {
+            return;
+        };
+        if link.note.contains("move them to the source") {
+            self.placement.set(Placement {
+                region: region.other(),
+                kills: false,
+            });
+        } else if link.note.contains("`promote --force --fence none` cancels") {
             self.ledger.borrow_mut().has_override = true;
             let options = json!({"topics": [topic], "force": true, "fence": "none"});
             self.command(region, "promote", options).await;

@@ -27,9 +27,8 @@ use super::super::workload::{FETCH_VERSION, Leader, WRITE_TIMEOUT, fetch, locate
 use super::ledger::{PlacedRecord, records_of};
 use super::{GROUP, PAUSE, Standby, TOPICS};
 
-/// The first version of OffsetCommit that names topics by their ids. With names, a commit for a topic that `resync` has
-/// deleted would apply to the new copy.
-const COMMIT_VERSION: i16 = 10;
+/// The last version of OffsetCommit that names topics. A commit for a deleted topic applies to its successor.
+const COMMIT_VERSION: i16 = 9;
 /// The member epoch with which a member leaves.
 const LEAVING: i32 = -1;
 
@@ -146,8 +145,9 @@ impl Member {
         error.is_none().then_some(())
     }
 
-    /// Continues at the committed offsets of the assigned partitions.
+    /// Commits, and continues at the committed offsets of the assigned partitions.
     async fn take(&mut self, assignment: &Assignment) -> Option<()> {
+        self.commit().await?;
         self.positions.clear();
         for assigned in &assignment.topic_partitions {
             let topic_id = TopicId::from_bytes(*assigned.topic_id.as_bytes());
@@ -192,21 +192,20 @@ impl Member {
     }
 
     async fn commit(&mut self) -> Option<()> {
-        let mut topics = BTreeMap::<TopicId, Vec<_>>::new();
+        if self.positions.is_empty() {
+            return Some(());
+        }
+        let mut topics = BTreeMap::<_, Vec<_>>::new();
         let mut described = String::new();
-        for (group, position) in &self.positions {
+        for (group, Position { topic, offset }) in &self.positions {
             let partition = OffsetCommitRequestPartition::default()
                 .with_partition_index(group.partition.0)
-                .with_committed_offset(position.offset);
-            topics.entry(group.topic_id).or_default().push(partition);
-            described += &format!(
-                " {}-{}={}",
-                position.topic, group.partition.0, position.offset
-            );
+                .with_committed_offset(*offset);
+            topics.entry(*topic).or_default().push(partition);
+            described += &format!(" {topic}-{}={offset}", group.partition.0);
         }
-        let topics = topics.into_iter().map(|(id, partitions)| {
-            let id = Vec::from(id.as_bytes()).try_into().expect("16 bytes");
-            let topic = OffsetCommitRequestTopic::default().with_topic_id(id);
+        let topics = topics.into_iter().map(|(name, partitions)| {
+            let topic = OffsetCommitRequestTopic::default().with_name(topic_name(name));
             topic.with_partitions(partitions)
         });
         let request = OffsetCommitRequest::default()

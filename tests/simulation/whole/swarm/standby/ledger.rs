@@ -71,7 +71,7 @@ impl Ledger {
         self.next_number += 1;
         let mut value = number.to_be_bytes().to_vec();
         value.resize(VALUE_BYTES, 0);
-        batch.append(now, None, Some(&value), &[]);
+        batch.append(now, Some(&number.to_be_bytes()), Some(&value), &[]);
         number
     }
 

@@ -17,7 +17,7 @@ use super::super::plan::Step;
 use super::super::transactions::Transactor;
 use super::super::workload::{WRITE_TIMEOUT, await_result, locate, send_batch};
 use super::ledger::{Place, PlacedRecord};
-use super::{PARTITIONS, PAUSE, Standby, TOPICS};
+use super::{CLICKS, ORDERS, PARTITIONS, PAUSE, Standby, TOPICS};
 
 /// How long a batch is repeated.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -57,9 +57,9 @@ impl Swarm {
 
 impl Standby {
     /// Runs an idempotent producer. It takes a new id whenever it has given up a batch.
-    pub(super) async fn produce(self: Rc<Self>, region: Region, topic: &'static str) {
+    pub(super) async fn produce_orders(self: Rc<Self>, region: Region) {
         let world = self.world(region);
-        let mut client = Client::new(&world, &format!("producer of {topic}"));
+        let mut client = Client::new(&world, "producer of orders");
         let pause_ms = 100 + world.below(600);
         loop {
             let producer = producer::initialize(&mut client).await;
@@ -67,14 +67,34 @@ impl Standby {
             loop {
                 sleep(world.millis(1, pause_ms)).await;
                 self.await_turn(region).await;
-                let batch = self.next_batch(BatchBuilder::new(), producer, topic, &mut sequences);
-                let Some(offset) = self.deliver(&mut client, &batch).await else {
+                let batch = self.next_batch(BatchBuilder::new(), producer, ORDERS, &mut sequences);
+                if !self.deliver(&mut client, &batch).await {
                     break;
-                };
-                let records = batch.placed_at(offset);
-                client.note(format!("{records:?}"));
-                self.ledger.borrow_mut().acknowledge(&records);
+                }
             }
+        }
+    }
+
+    /// Runs a producer without an id, which repeats nothing. All its batches have the same size.
+    pub(super) async fn produce_clicks(self: Rc<Self>, region: Region) {
+        let world = self.world(region);
+        let mut client = Client::new(&world, "producer of clicks");
+        let pause_ms = 100 + world.below(600);
+        loop {
+            sleep(world.millis(1, pause_ms)).await;
+            self.await_turn(region).await;
+            let mut builder = BatchBuilder::new();
+            let number = self
+                .ledger
+                .borrow_mut()
+                .append_record(&mut builder, world.wall());
+            let batch = Batch {
+                topic: CLICKS,
+                partition: world.below(PARTITIONS as u64) as i32,
+                numbers: vec![number],
+                records: builder.build(),
+            };
+            self.send(&mut client, &batch).await;
         }
     }
 
@@ -108,37 +128,47 @@ impl Standby {
         }
     }
 
-    /// Repeats a batch until it is acknowledged, and returns its offset. `None` if the producer gives up.
-    async fn deliver(&self, client: &mut Client, batch: &Batch) -> Option<i64> {
+    /// Repeats a batch until it is acknowledged. Returns `false` if the producer gives up.
+    async fn deliver(&self, client: &mut Client, batch: &Batch) -> bool {
         let deadline = Instant::now() + DELIVERY_TIMEOUT;
         while Instant::now() < deadline {
-            let mut leaders = locate(client, batch.topic).await.into_iter();
-            if let Some(leader) = leaders.find(|leader| leader.group.partition.0 == batch.partition)
-            {
-                let bytes = batch.records.to_bytes();
-                send_batch(client, batch.topic, leader, bytes, WRITE_TIMEOUT);
-                match await_result(client, batch.topic, leader, WRITE_TIMEOUT).await {
-                    Some(Ok(offset)) => return Some(offset),
-                    Some(Err(error)) if !error.is_retriable() => {
-                        self.check_final_refusal(error);
-                        return None;
-                    }
-                    Some(Err(_)) | None => {}
-                }
+            match self.send(client, batch).await {
+                Some(ErrorCode::None) => return true,
+                Some(error) if !error.is_retriable() => return false,
+                _ => sleep(PAUSE).await,
             }
-            sleep(PAUSE).await;
         }
-        None
+        false
+    }
+
+    /// Sends a batch once, and notes its acknowledgement. `None` if there is no leader, or no response.
+    async fn send(&self, client: &mut Client, batch: &Batch) -> Option<ErrorCode> {
+        let mut leaders = locate(client, batch.topic).await.into_iter();
+        let leader = leaders.find(|leader| leader.group.partition.0 == batch.partition)?;
+        let bytes = batch.records.to_bytes();
+        send_batch(client, batch.topic, leader, bytes, WRITE_TIMEOUT);
+        match await_result(client, batch.topic, leader, WRITE_TIMEOUT).await? {
+            Ok(offset) => {
+                let records = batch.placed_at(offset);
+                client.note(format!("{records:?}"));
+                self.ledger.borrow_mut().acknowledge(&records);
+                Some(ErrorCode::None)
+            }
+            Err(error) => {
+                self.check_refusal(error);
+                Some(error)
+            }
+        }
     }
 
     /// Planned switches must only delay a producer.
-    fn check_final_refusal(&self, error: ErrorCode) {
+    fn check_refusal(&self, error: ErrorCode) {
         let ledger = self.ledger.borrow();
         let has_reason = match error {
             ErrorCode::MessageTooLarge => ledger.has_size_fence,
             // The region that takes over may lack the producer's last batches.
             ErrorCode::OutOfOrderSequenceNumber => ledger.has_override,
-            _ => false,
+            error => error.is_retriable(),
         };
         assert!(
             has_reason,

@@ -754,6 +754,46 @@ pub(crate) const GUARDS: &[Guard] = &[
         without: "is_overtaken.then_some(log_start).or(earlier_gap.filter(|_| false))",
         noticed_by: Simulation::Swarm,
     },
+    Guard {
+        name: "lease-after-restart",
+        loses: "brokers that restart without a controller forget the deletion of a topic",
+        file: "broker/control-plane/src/controller/deletions.rs",
+        guard: "shard.await_deletion(deletion_end)",
+        without: "shard.await_deletion(deletion_end.filter(|_| false))",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "one-resync-at-a-time",
+        loses: "two clusters resync a topic from each other, and both delete it",
+        file: "cluster/mirror/src/copying.rs",
+        guard: "self.get(RESYNC_SETTING).is_some()",
+        without: "self.get(RESYNC_SETTING).is_some_and(|_| false)",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "resync-saves-transactions",
+        loses: "a resync deletes the only committed copy of a transaction that a failover has aborted",
+        file: "cluster/mirror/src/shared_prefix.rs",
+        guard: "self.undecided.clone_from(&self.open)",
+        without: "self.undecided.clear()",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "resync-compares-records",
+        loses: "a resync takes diverged batches with broker times for shared ones",
+        file: "cluster/mirror/src/shared_prefix.rs",
+        guard: "here.record_bytes() == source.record_bytes()",
+        without: "true",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "resync-awaits-groups",
+        loses: "a member keeps its position in a resynced topic, and skips records",
+        file: "broker/mirrors/src/phases/resyncing.rs",
+        guard: "!leaders.iter().any(has_diverged)",
+        without: "leaders.iter().any(has_diverged) || true",
+        noticed_by: Simulation::Swarm,
+    },
 ];
 
 #[cfg(test)]

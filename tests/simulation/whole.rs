@@ -19,7 +19,7 @@
 //! good. Half of the runs with random faults replicate through a relay.
 //!
 //! The [`swarm`] combines features, commands and faults at random. [`scenarios`] lists it and all others.
-//! `cargo simulate` runs them with new seeds.
+//! `cargo simulate` runs them with new seeds. Some of the swarm's plans have a second cluster, in another of the [`regions`].
 
 mod beginning;
 mod broker_log;

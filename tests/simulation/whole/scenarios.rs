@@ -26,8 +26,8 @@ pub(super) const STANDBY: &str = "standby";
 
 #[rustfmt::skip]
 const SCENARIOS: &[Scenario] = &[
-    Scenario { name: SWARM, ordinary: 2, share: 71, run: swarm },
-    Scenario { name: STANDBY, ordinary: 1, share: 0, run: standby },
+    Scenario { name: SWARM, ordinary: 2, share: 66, run: swarm },
+    Scenario { name: STANDBY, ordinary: 1, share: 5, run: standby },
     Scenario { name: "faults", ordinary: 20, share: 10, run: |seed, trace| faults(seed, None, trace) },
     Scenario { name: "operated", ordinary: 3, share: 5, run: operator::run },
     Scenario { name: "power-failure", ordinary: 10, share: 3, run: power_failure },

@@ -156,7 +156,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "configure-mirrored", OfStandby 4, [MIRRORED_TOPIC, OneOf("to", &["broker-times", "compaction"])], "" => configure_mirrored;
     "move-offsets", OfStandby 1, [REGION, OneOf("by", &["take", "revert"])], "POST /mirrors/{*NAME}" => move_offsets;
     "move-group", OfStandby 5, [REGION, OneOf("member", &["leaves", "leaves", "dies"])], "" => move_group;
-    "move-producers", OfStandby 3, [OneOf("to", &["west", "east", "west,east"])], "" => move_producers;
+    "move-producers", OfStandby 3, [OneOf("to", &["west", "east", "west,east", "nowhere"])], "" => move_producers;
     "cut-regions", OfStandby 3, [REGION, OneOf("broker", &["all", "all", "1", "2", "3"]), OUTAGE], "" => cut_regions;
     "lose-region", OfStandby 2, [REGION, OUTAGE], "" => lose_region;
 

@@ -50,7 +50,8 @@ type Sequences = BTreeMap<(&'static str, i32), i32>;
 
 impl Swarm {
     pub(in super::super) async fn move_producers(&self, step: &Step) {
-        let regions = step.text("to").split(',').map(Region::named);
+        let is_named = |region: &Region| step.text("to").contains(region.name());
+        let regions = Region::BOTH.into_iter().filter(is_named);
         self.standby().producing.replace(regions.collect());
     }
 }

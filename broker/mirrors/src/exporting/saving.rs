@@ -83,15 +83,15 @@ impl Export<'_> {
             let earliest = partition.driver().earliest_offset();
             return Ok(SharedPrefix::new(earliest, is_compacted));
         }
+        // Batches that became visible only after the comparison would be saved, although the source may have them.
+        let own_end = partition.driver().staged_offset();
+        if partition.driver().high_watermark() < own_end {
+            tracing::debug!("a resync waits until the last batches are replicated");
+            return Err(CopyError::local("the last records are not replicated yet"));
+        }
         let start = self.source.offset(key, OffsetSpec::LogStart).await?;
         let end = self.source.offset(key, OffsetSpec::HighWatermark).await?;
-        if partition.driver().is_high_watermark_behind() {
-            return Err(CopyError::local(
-                "the new leader does not know its high watermark yet",
-            ));
-        }
         let earliest = partition.driver().earliest_offset();
-        let own_end = partition.driver().high_watermark();
         let offsets = start.max(earliest)..end.min(own_end);
         let mut here = Reader::new(
             Side::Here(&self.mirror.context, partition),

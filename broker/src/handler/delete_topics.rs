@@ -11,6 +11,7 @@ use klamm_protocol::messages::delete_topics_response::{
     DeletableTopicResult, DeleteTopicsResponse,
 };
 use klamm_protocol::messages::{TopicName, text_of, topic_id_of, uuid_of};
+use klamm_supervisor::replays::fail_replays_of;
 
 use super::refusal;
 use crate::access::Rights;
@@ -22,13 +23,16 @@ const IDS_FROM: i16 = 6;
 const DELETION_DISABLED_FROM: i16 = 3;
 
 pub(crate) fn handle(call: Call, request: DeleteTopicsRequest) {
-    let controller = call.broker.controller.clone();
+    let broker = call.broker.clone();
     let version = call.version();
     let rights = call.rights.clone();
     call.reply_later(async move {
         let topics = wanted(&request, version);
-        let decided = change_topics(&controller, |decider| {
-            decider.delete_topics(&topics, |name| rights_on(&rights, name))
+        let decided = change_topics(&broker.controller, |decider| {
+            let mut decision = decider.delete_topics(&topics, |name| rights_on(&rights, name));
+            let failures = fail_replays_of(&broker.replays, decider, &decision.reply);
+            decision.records.extend(failures);
+            decision
         });
         let results = match with_timeout(request.timeout_ms, decided).await {
             Ok(deleted) => deleted.iter().map(|topic| result(topic, version)).collect(),

@@ -12,7 +12,7 @@ mod result;
 mod topics;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -22,8 +22,8 @@ use klamm_admin_api::to_json;
 use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks::{self, AbortOnDrop};
-use klamm_metadata::controller::Decision;
-use klamm_metadata::{Controller as Decider, Refusal, ReplayImage, ReplayState};
+use klamm_metadata::controller::{Decision, DeletedTopic};
+use klamm_metadata::{Controller as Decider, MetadataRecord, Refusal, ReplayImage, ReplayState};
 use klamm_model::{Instant, Principal, TopicId};
 use klamm_protocol::ErrorCode;
 use serde_json::Value;
@@ -236,10 +236,7 @@ async fn run_to_end(
         // Only its copies tell a process which topic the previous one has read. Without any, it would read a new topic
         // with the same name, and succeed.
         if source.is_some_and(|id| replays.shard.image().topic_by_id(id).is_none()) {
-            return (
-                ReplayState::Failed,
-                "its topic was deleted during the replay".to_owned(),
-            );
+            return (ReplayState::Failed, TOPIC_DELETED.to_owned());
         }
         if channels.position() > furthest_position {
             furthest_position = channels.position();
@@ -273,6 +270,33 @@ async fn run_to_end(
         }
         tokio::time::sleep(RETRY_AFTER).await;
     }
+}
+
+/// The reason of a replay that has failed because its source is gone.
+const TOPIC_DELETED: &str = "its topic was deleted during the replay";
+
+/// The records that end the unfinished replays of deleted topics. They belong into the same change as the deletion: a
+/// request names its topic, so a replay that starts or continues later would read a new topic with that name.
+pub fn fail_replays_of(
+    replays: &Replays,
+    decider: &Decider<'_>,
+    deleted: &[DeletedTopic],
+) -> Vec<MetadataRecord> {
+    let deleted = deleted.iter().filter(|topic| topic.outcome.is_ok());
+    let deleted = BTreeSet::from_iter(deleted.map(|topic| topic.id));
+    let mut records = Vec::new();
+    for (name, replay) in decider.image.replays() {
+        let is_unfinished = matches!(replay.state, ReplayState::Running | ReplayState::Paused);
+        if is_unfinished && source_id(replays, replay).is_some_and(|id| deleted.contains(&id)) {
+            tracing::debug!(
+                replay = name,
+                "a replay fails, because its topic is deleted"
+            );
+            let failed = decider.move_replay(name, ReplayState::Failed, TOPIC_DELETED.to_owned());
+            records.extend(failed.expect("it exists, and is not done").records);
+        }
+    }
+    records
 }
 
 /// The id of the topic from which a replay copies, if that exists.

@@ -758,8 +758,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "lease-after-restart",
         loses: "brokers that restart without a controller forget the deletion of a topic",
         file: "broker/control-plane/src/controller/deletions.rs",
-        guard: "shard.await_deletion(deletion_end)",
-        without: "shard.await_deletion(deletion_end.filter(|_| false))",
+        guard: "shard.await_deletion(Some(deletion_end))",
+        without: "shard.await_deletion(Some(deletion_end).filter(|_| false))",
         noticed_by: Simulation::Swarm,
     },
     Guard {

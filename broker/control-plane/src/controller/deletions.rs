@@ -83,13 +83,14 @@ pub fn await_logged_deletions(shard: &Shard) -> Result<(), LoadError> {
     let mut next = shard
         .metadata_end()
         .max(metadata.driver().log_start_offset());
-    let mut deletion_end = None;
+    // Earlier deletions are in the image once it has been read up to here. That may need a snapshot after the checkpoint.
+    let mut deletion_end = next;
     while next < end {
         let changes = read_changes(metadata, next, end)?;
         next = changes.next_offset;
-        deletion_end = changes.end_of_last_deletion().or(deletion_end);
+        deletion_end = changes.end_of_last_deletion().unwrap_or(deletion_end);
     }
-    shard.await_deletion(deletion_end);
+    shard.await_deletion(Some(deletion_end));
     Ok(())
 }
 

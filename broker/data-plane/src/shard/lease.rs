@@ -12,8 +12,9 @@
 //! If most brokers are down, the rest should go on. So it is also enough if *all* brokers have answered that do not
 //! refuse connections. A refusal alone proves too little, because a firewall can send it.
 //!
-//! A restarted broker begins with the metadata of its last checkpoint, and may so have forgotten a deletion that it has
-//! confirmed. Until it has applied the deletions in its own log again, it neither holds a lease nor answers.
+//! A broker must not forget a deletion that it has confirmed. So it confirms only what is on its disk. After a restart,
+//! its image is that of its last checkpoint. If the rest of its log has a deletion, it neither holds a lease nor answers
+//! until it has applied that, or has the topics of a broker that has.
 //!
 //! Drained brokers do not count. They serve no topic, and a cluster that scales down may switch most of its machines off.
 
@@ -80,6 +81,7 @@ struct LastAnswer {
 
 /// The topics in another broker's image.
 struct TopicList {
+    /// The image has at least the changes below this offset.
     image_end: Offset,
     /// Empty unless the image is ahead of the one that was named in the question.
     topics: BTreeSet<TopicId>,
@@ -113,9 +115,17 @@ impl Shard {
         self.review_lease();
     }
 
-    /// Whether this broker may have applied a deletion before its start that its image lacks.
+    /// Whether this broker may have applied a deletion before its start that it does not know now.
     pub fn may_have_forgotten_deletion(&self) -> bool {
-        self.lease.doubtful_deletion.get() > Some(self.image_end.get())
+        let newer = self.lease.newer.borrow();
+        let known_end = newer.as_ref().map(|list| list.image_end);
+        self.lease.doubtful_deletion.get() > known_end.max(Some(self.image_end.get()))
+    }
+
+    /// The end of the metadata that this broker has applied, and that a power loss cannot take from it.
+    fn durable_image_end(&self) -> Offset {
+        let synced = self.metadata.driver().log().recovery_point();
+        self.image_end.get().min(synced)
     }
 
     /// The reachable brokers whose answers keep taking long, with the time of the last one.
@@ -270,8 +280,9 @@ async fn compare(shard: &Shard, broker: BrokerId) {
     shard.peers.note_change();
 }
 
-/// The answer to [`Request::CompareTopics`]: the end of the image in 8 bytes. If that is beyond `known_end`, the ids of
-/// its topics follow.
+/// The answer to [`Request::CompareTopics`]: an offset in 8 bytes, below which this broker knows all deletions. If that
+/// is beyond `known_end`, the ids of the topics follow. They may be those of a later image, which can only hide more
+/// deleted topics.
 pub fn answer(shard: &Shard, known_end: Offset) -> Answer {
     if shard.may_have_forgotten_deletion() {
         return Answer::Refused {
@@ -279,14 +290,20 @@ pub fn answer(shard: &Shard, known_end: Offset) -> Answer {
             reason: "it has not applied a deletion in its log yet".to_owned(),
         };
     }
-    let image_end = shard.image_end.get();
+    let unapplied_deletion = shard.lease.doubtful_deletion.get();
+    let unapplied_deletion = unapplied_deletion.filter(|end| *end > shard.image_end.get());
+    let end = unapplied_deletion.unwrap_or_else(|| shard.durable_image_end());
     let mut bytes = Vec::new();
-    bytes.put_i64(image_end.get());
-    if image_end > known_end {
-        shard
-            .image()
-            .topics()
-            .for_each(|topic| bytes.put_slice(topic.id.as_bytes()));
+    bytes.put_i64(end.get());
+    if end > known_end {
+        let mut add = |id: &TopicId| bytes.put_slice(id.as_bytes());
+        match &*shard.lease.newer.borrow() {
+            Some(list) if unapplied_deletion.is_some() => {
+                tracing::debug!("a restarted broker passes on the topics of another one");
+                list.topics.iter().for_each(add);
+            }
+            _ => shard.image().topics().for_each(|topic| add(&topic.id)),
+        }
     }
     Answer::Document(bytes.into())
 }
@@ -308,7 +325,10 @@ pub fn await_known(shard: &Rc<Shard>, end: Offset) -> LocalBoxFuture<'_, bool> {
             let answer = shard.lease.answers.borrow().get(&broker).copied();
             let has_applied =
                 answer.is_some_and(|answer| answer.image_end.is_none_or(|known| known >= end));
-            broker == shard.node_id || has_applied
+            match broker == shard.node_id {
+                true => shard.durable_image_end() >= end,
+                false => has_applied,
+            }
         };
         let mut deadline = shard.clock.now() + MAJORITY_TIMEOUT;
         let mut has_majority = false;

@@ -149,6 +149,7 @@ impl Broker {
                 controller.clone(),
                 coordinators.clone(),
                 archiver.clone(),
+                replays.clone(),
                 issuer,
             )),
             mover: Rc::new(Mover::new(shard.clone(), cleaner.clone())),

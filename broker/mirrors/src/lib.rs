@@ -63,6 +63,7 @@ use klamm_metadata::{MetadataImage, MirrorLink, TopicImage};
 use klamm_mirror::{Definition, Selector};
 use klamm_mirror_client::{Environment, PartitionKey, Source, TokenIssuer};
 use klamm_model::TopicId;
+use klamm_supervisor::replays::Replays;
 use tokio::sync::{Mutex, Notify};
 
 pub use self::changes::MirrorError;
@@ -84,6 +85,7 @@ struct Context {
     controller: Rc<Controller>,
     coordinators: Rc<Coordinators>,
     archiver: Rc<Archiver>,
+    replays: Rc<Replays>,
     issuer: TokenIssuer,
     /// Limits the rate at which backlogs are copied.
     throttle: Throttle,
@@ -155,6 +157,7 @@ impl Mirrors {
         controller: Rc<Controller>,
         coordinators: Rc<Coordinators>,
         archiver: Rc<Archiver>,
+        replays: Rc<Replays>,
         issuer: TokenIssuer,
     ) -> Self {
         let shard = controller.shard.clone();
@@ -165,6 +168,7 @@ impl Mirrors {
                 controller,
                 coordinators,
                 archiver,
+                replays,
                 issuer,
                 throttle,
                 changed: Notify::new(),

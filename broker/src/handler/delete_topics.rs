@@ -11,7 +11,7 @@ use klamm_protocol::messages::delete_topics_response::{
     DeletableTopicResult, DeleteTopicsResponse,
 };
 use klamm_protocol::messages::{TopicName, text_of, topic_id_of, uuid_of};
-use klamm_supervisor::replays::fail_replays_of;
+use klamm_supervisor::replays;
 
 use super::refusal;
 use crate::access::Rights;
@@ -29,10 +29,8 @@ pub(crate) fn handle(call: Call, request: DeleteTopicsRequest) {
     call.reply_later(async move {
         let topics = wanted(&request, version);
         let decided = change_topics(&broker.controller, |decider| {
-            let mut decision = decider.delete_topics(&topics, |name| rights_on(&rights, name));
-            let failures = fail_replays_of(&broker.replays, decider, &decision.reply);
-            decision.records.extend(failures);
-            decision
+            let rights_on = |name: &str| rights_on(&rights, name);
+            replays::delete_topics(&broker.replays, decider, &topics, &rights_on)
         });
         let results = match with_timeout(request.timeout_ms, decided).await {
             Ok(deleted) => deleted.iter().map(|topic| result(topic, version)).collect(),

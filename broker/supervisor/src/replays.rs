@@ -22,8 +22,8 @@ use klamm_admin_api::to_json;
 use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks::{self, AbortOnDrop};
-use klamm_metadata::controller::{Decision, DeletedTopic};
-use klamm_metadata::{Controller as Decider, MetadataRecord, Refusal, ReplayImage, ReplayState};
+use klamm_metadata::controller::{Decision, DeletedTopic, DeletionRights, TopicRef};
+use klamm_metadata::{Controller as Decider, Refusal, ReplayImage, ReplayState};
 use klamm_model::{Instant, Principal, TopicId};
 use klamm_protocol::ErrorCode;
 use serde_json::Value;
@@ -275,16 +275,17 @@ async fn run_to_end(
 /// The reason of a replay that has failed because its source is gone.
 const TOPIC_DELETED: &str = "its topic was deleted during the replay";
 
-/// The records that end the unfinished replays of deleted topics. They belong into the same change as the deletion: a
-/// request names its topic, so a replay that starts or continues later would read a new topic with that name.
-pub fn fail_replays_of(
+/// Deletes topics, and ends their unfinished replays in the same change. A request names its topic, so a replay that
+/// starts or continues later would read a new topic with that name.
+pub fn delete_topics(
     replays: &Replays,
     decider: &Decider<'_>,
-    deleted: &[DeletedTopic],
-) -> Vec<MetadataRecord> {
-    let deleted = deleted.iter().filter(|topic| topic.outcome.is_ok());
+    topics: &[TopicRef],
+    rights_on: &dyn Fn(&str) -> DeletionRights,
+) -> Decision<Vec<DeletedTopic>> {
+    let mut decision = decider.delete_topics(topics, rights_on);
+    let deleted = decision.reply.iter().filter(|topic| topic.outcome.is_ok());
     let deleted = BTreeSet::from_iter(deleted.map(|topic| topic.id));
-    let mut records = Vec::new();
     for (name, replay) in decider.image.replays() {
         let is_unfinished = matches!(replay.state, ReplayState::Running | ReplayState::Paused);
         if is_unfinished && source_id(replays, replay).is_some_and(|id| deleted.contains(&id)) {
@@ -293,10 +294,11 @@ pub fn fail_replays_of(
                 "a replay fails, because its topic is deleted"
             );
             let failed = decider.move_replay(name, ReplayState::Failed, TOPIC_DELETED.to_owned());
-            records.extend(failed.expect("it exists, and is not done").records);
+            let failed = failed.expect("it exists, and is not done");
+            decision.records.extend(failed.records);
         }
     }
-    records
+    decision
 }
 
 /// The id of the topic from which a replay copies, if that exists.

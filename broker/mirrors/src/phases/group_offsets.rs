@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_data_plane::peer::Group;
 use klamm_metadata::{GroupHome, MirrorPhase};
 use klamm_mirror::promotion::StepError;
@@ -119,7 +120,7 @@ async fn offsets_of_group(
         .ok_or_else(|| format!("{group} has no offsets in the topics of this mirror"))
 }
 
-/// The offsets of all groups in these topics. Fails unless every broker answers.
+/// The offsets of all groups in these topics. Fails unless every broker answers that may be a coordinator.
 pub(super) async fn offsets_in_topics(
     mirror: &Rc<Mirror>,
     topics: &[String],
@@ -127,7 +128,18 @@ pub(super) async fn offsets_in_topics(
     let question = Question::Offsets(topics.to_vec());
     let answers = reports::ask_all::<Vec<GroupOffsets>>(mirror, &question, OFFSETS_TIMEOUT).await;
     let mut groups = Vec::new();
-    for (broker, answer) in answers {
+    let image = mirror.shard().image();
+    let may_coordinate = |broker| {
+        let mut partitions = image
+            .topic(OFFSETS_TOPIC)
+            .into_iter()
+            .flat_map(|topic| &topic.partitions);
+        partitions.any(|partition| partition.replica_on(broker).is_some())
+    };
+    for (broker, answer) in answers
+        .into_iter()
+        .filter(|(broker, _)| may_coordinate(*broker))
+    {
         groups.extend(
             answer.map_err(|reason| {
                 format!("broker {} does not name its groups: {reason}", broker.0)

@@ -18,6 +18,7 @@ use klamm_mirror::first_names;
 use klamm_mirror::promotion::{StepError, check_fully_exported, leader_reports};
 use klamm_mirror::report::{PartitionReport, ReportKind, Reports};
 use klamm_mirror_client::Source;
+use klamm_supervisor::replays;
 
 use super::Step;
 use super::group_offsets::offsets_in_topics;
@@ -63,8 +64,8 @@ impl Step<'_> {
         first_error.map_or(Ok(()), Err)
     }
 
-    /// Checks that no member of a group reads a topic that has diverged. It would keep its position in the new copy, and
-    /// skip the source's records before that. No member can join after this check: see [`groups`](crate::groups).
+    /// Checks that no group with offsets in a diverged topic has a member. It would keep its position in the new copy, and
+    /// skip the source's records before that. An empty group stays empty: see [`groups`](crate::groups).
     async fn check_no_readers(
         &self,
         linked: &LinkedTopic,
@@ -80,7 +81,7 @@ impl Step<'_> {
             return Ok(());
         }
         let groups = offsets_in_topics(self.mirror, &[linked.name()]).await;
-        let groups = groups.map_err(StepError::Retry)?.into_iter();
+        let groups = groups.map_err(StepError::Abort)?.into_iter();
         let active = Vec::from_iter(
             groups
                 .filter(|group| group.has_members)
@@ -89,7 +90,7 @@ impl Step<'_> {
         match active.is_empty() {
             true => Ok(()),
             false => Err(StepError::Abort(format!(
-                "these groups would skip records: stop their members, or move them to the source: {}",
+                "these groups would skip records: stop their members or pause their subscriptions, or move them to the source: {}",
                 first_names(active)
             ))),
         }
@@ -172,7 +173,9 @@ fn decide_deletion(
             id: linked.topic.id,
         })
         .collect();
-    let deletion = decider.delete_topics(&ids, |_| DeletionRights::ALL);
+    let deletion = replays::delete_topics(&mirror.context.replays, decider, &ids, &|_| {
+        DeletionRights::ALL
+    });
     for deleted in deletion.reply {
         deleted.outcome?;
     }

@@ -54,7 +54,7 @@ struct Position {
 }
 
 /// The response to one fetch of committed records.
-pub(super) struct Fetched {
+pub(super) struct FetchResult {
     pub(super) records: Vec<PlacedRecord>,
     pub(super) next_offset: i64,
     pub(super) high_watermark: i64,
@@ -72,12 +72,12 @@ impl Swarm {
 impl Standby {
     /// Runs one member after the other. A member ends after any failure of its coordinator.
     pub(super) async fn run_group(self: Rc<Self>) {
-        for life in 0.. {
+        for member_number in 0..=u32::MAX {
             let world = self.world(self.placement.get().region);
             let mut member = Member {
                 standby: self.clone(),
                 client: Client::new(&world, GROUP),
-                id: format!("member {life}"),
+                id: format!("member {member_number}"),
                 epoch: 0,
                 positions: BTreeMap::new(),
             };
@@ -227,7 +227,7 @@ pub(super) async fn fetch_committed(
     topic: &'static str,
     leader: Leader,
     offset: i64,
-) -> Option<Fetched> {
+) -> Option<FetchResult> {
     let partition = leader.group.partition.0;
     let request = fetch(leader, offset);
     let mut response = client.call(leader.place, FETCH_VERSION, &request).await?;
@@ -240,7 +240,7 @@ pub(super) async fn fetch_committed(
         ));
         return None;
     }
-    let mut fetched = Fetched {
+    let mut fetched = FetchResult {
         records: Vec::new(),
         next_offset: offset,
         high_watermark: found.high_watermark,
@@ -251,7 +251,7 @@ pub(super) async fn fetch_committed(
         let batch = RecordBatch::parse(&mut bytes).expect("a whole batch");
         if !aborted.skips(&batch) {
             let records = records_of(&batch, topic, partition);
-            let wanted = records.filter(|record| record.place.offset >= offset);
+            let wanted = records.filter(|record| record.location.offset >= offset);
             fetched.records.extend(wanted);
         }
         fetched.next_offset = batch.next_offset().get();

@@ -15,7 +15,7 @@ const VALUE_BYTES: usize = 32;
 pub(super) struct Ledger {
     next_number: u64,
     /// The records that were acknowledged, and whose transaction was committed if they had one.
-    acknowledged: BTreeMap<u64, Place>,
+    acknowledged: BTreeMap<u64, Location>,
     /// The records whose transaction was aborted.
     aborted: BTreeSet<u64>,
     /// The records that the group has got.
@@ -30,7 +30,7 @@ pub(super) struct Ledger {
 
 /// Where a record is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct Location {
     pub(super) topic: &'static str,
     pub(super) partition: i32,
     pub(super) offset: i64,
@@ -40,7 +40,7 @@ pub(super) struct Place {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PlacedRecord {
     pub(super) number: u64,
-    pub(super) place: Place,
+    pub(super) location: Location,
 }
 
 /// The records of a batch that is no marker.
@@ -55,7 +55,7 @@ pub(super) fn records_of(
         let value = record.value.expect("all records have values");
         PlacedRecord {
             number: u64::from_be_bytes(*value.first_chunk().expect("a number")),
-            place: Place {
+            location: Location {
                 topic,
                 partition,
                 offset: record.offset.get(),
@@ -76,8 +76,10 @@ impl Ledger {
     }
 
     pub(super) fn acknowledge(&mut self, records: &[PlacedRecord]) {
-        let places = records.iter().map(|record| (record.number, record.place));
-        self.acknowledged.extend(places);
+        let locations = records
+            .iter()
+            .map(|record| (record.number, record.location));
+        self.acknowledged.extend(locations);
     }
 
     pub(super) fn acknowledged_count(&self) -> usize {
@@ -110,9 +112,9 @@ impl Ledger {
             "the regions have diverged without an override: {:?}",
             saved[0]
         );
-        let mut places = BTreeMap::new();
+        let mut locations = BTreeMap::new();
         for record in kept {
-            let earlier = places.insert(record.number, record.place);
+            let earlier = locations.insert(record.number, record.location);
             assert!(
                 earlier.is_none() || self.has_translation,
                 "a mirrored record is there twice: {record:?} and {earlier:?}"
@@ -120,15 +122,15 @@ impl Ledger {
         }
         let saved = BTreeSet::from_iter(saved.iter().map(|record| record.number));
         let unsaved = self.acknowledged.iter();
-        for (number, place) in unsaved.filter(|(number, _)| !saved.contains(number)) {
-            let found = places.get(number);
+        for (number, location) in unsaved.filter(|(number, _)| !saved.contains(number)) {
+            let found = locations.get(number);
             assert!(
                 found.is_some(),
-                "a mirrored record is lost: {number} at {place:?}"
+                "a mirrored record is lost: {number} at {location:?}"
             );
             assert!(
-                found == Some(place) || self.has_translation,
-                "a mirrored record has another offset: {number} at {place:?} is at {found:?}"
+                found == Some(location) || self.has_translation,
+                "a mirrored record has another offset: {number} at {location:?} is at {found:?}"
             );
         }
     }

@@ -16,7 +16,7 @@ use super::super::Swarm;
 use super::super::plan::Step;
 use super::super::transactions::Transactor;
 use super::super::workload::{WRITE_TIMEOUT, await_result, locate, send_batch};
-use super::ledger::{Place, PlacedRecord};
+use super::ledger::{Location, PlacedRecord};
 use super::{CLICKS, ORDERS, PARTITIONS, PAUSE, Standby, TOPICS};
 
 /// How long a batch is repeated.
@@ -35,7 +35,7 @@ impl Batch {
         let records = self.numbers.iter().zip(base_offset..);
         let placed = records.map(|(number, offset)| PlacedRecord {
             number: *number,
-            place: Place {
+            location: Location {
                 topic: self.topic,
                 partition: self.partition,
                 offset,

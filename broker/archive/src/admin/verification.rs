@@ -210,7 +210,7 @@ async fn verify_partition(
         let reader = reader.clone();
         let group = partition.group();
         let verified = archive.run(async move {
-            let table = verify_table(&*store, &reader, group, table, &found).await;
+            let table = verify_table(&*store, &reader, group, table, range.start, &found).await;
             (found, table)
         });
         let (objects, table) = verified.await;

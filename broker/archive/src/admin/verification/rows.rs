@@ -53,11 +53,15 @@ impl TableFindings {
 }
 
 /// Checks a partition's table, and looks in the archive for records that the table should have but lacks.
+///
+/// `archive_start` is the start that the group has agreed on. Records below it may have been deleted before they became
+/// rows, although their objects still exist.
 pub(super) async fn verify_table(
     store: &dyn ObjectStore,
     reader: &Arc<ArchiveReader>,
     group: GroupId,
     PartitionTable { end, files }: PartitionTable,
+    archive_start: Offset,
     objects: &ObjectFindings,
 ) -> Result<TableFindings, VerificationError> {
     let (mut table, listed) = match files {
@@ -68,7 +72,11 @@ pub(super) async fn verify_table(
     for hole in std::mem::take(&mut table.holes) {
         for piece in &objects.pieces {
             let Range { start, end } = piece.range();
-            let archived = hole.start.max(start)..hole.end.min(end);
+            let mut archived = hole.start.max(start)..hole.end.min(end);
+            if !archived.is_empty() && archived.start < archive_start {
+                tracing::debug!("a verification expects no rows of deleted records");
+                archived.start = archive_start;
+            }
             let first_missing = match find_missing_row(reader, piece, archived, is_row).await {
                 // Damaged objects hide the answer. Their report fails the verification, and is more useful.
                 Err(_) if !objects.damages.is_empty() => None,

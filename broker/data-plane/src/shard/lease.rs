@@ -335,11 +335,12 @@ pub fn await_known(shard: &Rc<Shard>, end: Offset) -> LocalBoxFuture<'_, bool> {
         let mut next_round = Instant::START;
         loop {
             let image = shard.image();
-            let now = shard.clock.now();
-            let mut uninformed = image.brokers().filter(|broker| !knows(broker.id));
-            if uninformed.all(|broker| is_surely_down(shard, broker.id)) {
+            let mut uninformed = Vec::from_iter(image.brokers().map(|broker| broker.id));
+            uninformed.retain(|broker| !knows(*broker));
+            if uninformed.is_empty() || are_surely_down(shard, &uninformed).await {
                 return true;
             }
+            let now = shard.clock.now();
             let counted = undrained_brokers(&image);
             let missing = Vec::from_iter(counted.iter().filter(|id| !knows(**id)));
             let is_enough = 2 * missing.len() < counted.len()
@@ -359,12 +360,22 @@ pub fn await_known(shard: &Rc<Shard>, end: Offset) -> LocalBoxFuture<'_, bool> {
     })
 }
 
-/// A firewall that rejects connections looks like a broker that is down, until other brokers say that they reach it.
-fn is_surely_down(shard: &Shard, broker: BrokerId) -> bool {
-    let unreached = shard.peers.unreached_for(broker, shard.clock.now());
-    shard.peers.is_down(broker)
-        && unreached >= links::DETECTION_TIME
-        && !shard.is_presumed_running(broker)
+/// A firewall that rejects connections looks like a broker that is down. So no other broker may have reached these brokers
+/// either, for as long as a lease lasts.
+async fn are_surely_down(shard: &Rc<Shard>, brokers: &[BrokerId]) -> bool {
+    let is_down = |broker: &BrokerId| {
+        shard.peers.is_down(*broker)
+            && shard.missed_by_all_for(*broker) >= LEASE_TIME + links::INTERVAL
+    };
+    if !brokers.iter().all(is_down) {
+        if brokers.iter().all(|broker| shard.peers.is_down(*broker)) {
+            tracing::debug!("a deletion waits for a broker that refuses connections");
+        }
+        return false;
+    }
+    // One of them may have started since the last comparison, and may have got a lease just before the deletion.
+    links::compare(shard).await;
+    brokers.iter().all(is_down)
 }
 
 fn undrained_brokers(image: &MetadataImage) -> Vec<BrokerId> {

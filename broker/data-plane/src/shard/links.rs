@@ -11,22 +11,26 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use klamm_model::BrokerId;
+use klamm_model::{BrokerId, Instant};
 
 use super::Shard;
 use crate::peer::{Answer, Request};
 
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two comparisons.
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How many comparisons in a row have to show a broken link. When a broker starts or dies, the others do
 /// not all notice at the same moment.
 const CONFIRMATIONS: u32 = 3;
-/// A broken link is known after this time, with one comparison to spare.
-pub(super) const DETECTION_TIME: Duration = INTERVAL.saturating_mul(CONFIRMATIONS + 2);
 
-/// The links of this broker that are known to be broken.
+/// What the comparisons have shown.
 #[derive(Debug, Default)]
-pub(super) struct Links(RefCell<Option<BrokenLinks>>);
+pub(super) struct Links {
+    /// The links of this broker that are known to be broken.
+    broken: RefCell<Option<BrokenLinks>>,
+    /// The brokers that nobody reaches, each with the time since which all running brokers have said so.
+    missed_since: RefCell<BTreeMap<BrokerId, Instant>>,
+}
 
 /// Running brokers that this one cannot reach.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,13 +70,20 @@ impl BrokenLinks {
 impl Shard {
     /// The running brokers that this one cannot reach, if there are any.
     pub fn broken_links(&self) -> Option<BrokenLinks> {
-        self.links.0.borrow().clone()
+        self.links.broken.borrow().clone()
+    }
+
+    /// For how long no running broker has been connected to this one, as of the last [comparison](compare).
+    pub(super) fn missed_by_all_for(&self, broker: BrokerId) -> Duration {
+        let missed_since = self.links.missed_since.borrow();
+        let since = missed_since.get(&broker);
+        since.map_or(Duration::ZERO, |since| self.clock.now().since(*since))
     }
 
     /// Whether clients may be able to use a broker that this one cannot reach. Either another broker
     /// reaches it, or it has fallen silent, and this one is in a minority and cannot tell.
     pub fn is_presumed_running(&self, broker: BrokerId) -> bool {
-        let broken = self.links.0.borrow();
+        let broken = self.links.broken.borrow();
         let is_witnessed = broken
             .as_ref()
             .is_some_and(|broken| broken.unreached.contains(&broker));
@@ -93,18 +104,20 @@ pub fn watch(shard: Rc<Shard>) -> LocalBoxFuture<'static, ()> {
                 None => 0,
             };
             let confirmed = found.filter(|_| confirmations == CONFIRMATIONS);
-            shard.links.0.replace(confirmed);
+            shard.links.broken.replace(confirmed);
         }
     })
 }
 
-async fn compare(shard: &Rc<Shard>) -> Option<BrokenLinks> {
+/// Asks the connected brokers whether they reach the others.
+pub(super) async fn compare(shard: &Rc<Shard>) -> Option<BrokenLinks> {
     let connected = shard.peers.connected();
     let image = shard.image();
     let registered = image.brokers().map(|broker| broker.id);
     let is_unconnected = |id: &BrokerId| *id != shard.node_id && !connected.contains(id);
     let unconnected: Vec<_> = registered.filter(is_unconnected).collect();
     if unconnected.is_empty() {
+        shard.links.missed_since.take();
         return None;
     }
     let asking = shard
@@ -116,7 +129,29 @@ async fn compare(shard: &Rc<Shard>) -> Option<BrokenLinks> {
             neighbours.insert(neighbour, decode(&bytes));
         }
     }
+    note_missed(shard, &unconnected, &neighbours);
     BrokenLinks::find(&unconnected, &neighbours)
+}
+
+fn note_missed(
+    shard: &Shard,
+    unconnected: &[BrokerId],
+    neighbours: &BTreeMap<BrokerId, Neighbours>,
+) {
+    // A broker that has not answered may reach any other.
+    let have_all_answered = shard.image().brokers().all(|broker| {
+        broker.id == shard.node_id
+            || neighbours.contains_key(&broker.id)
+            || shard.peers.is_down(broker.id)
+    });
+    let is_missed = |broker: &&BrokerId| {
+        have_all_answered && neighbours.values().all(|reached| !reached.contains(broker))
+    };
+    let earlier = shard.links.missed_since.take();
+    let now = shard.clock.now();
+    let with_time = |broker: &BrokerId| (*broker, earlier.get(broker).copied().unwrap_or(now));
+    let missed = unconnected.iter().filter(is_missed).map(with_time);
+    shard.links.missed_since.replace(missed.collect());
 }
 
 /// The answer to [`Request::ListLinks`]: the ids of the connected brokers, in 4 bytes each.

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_model::raft::{HardState, MetaEntry};
-use klamm_model::{LogIndex, Offset, PartitionIndex, TopicId};
+use klamm_model::{Limit, LogIndex, Offset, PartitionIndex, TopicId};
 use parking_lot::Mutex;
 
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
@@ -123,7 +123,7 @@ struct State {
 }
 
 /// A smaller journal is not rewritten, however much of it is outdated.
-const REWRITE_BYTES_MIN: u64 = 256 << 10;
+const REWRITE_BYTES_MIN: Limit<u64> = Limit::new(256 << 10, 2 << 10);
 
 /// Disk space allocated in advance: votes must be possible on a disk that records have filled.
 const ALLOCATE_STEP_BYTES: u64 = 64 << 10;
@@ -210,7 +210,7 @@ impl Journal {
         };
         state.length = valid;
         state.allocated = valid;
-        state.rewrite_at = REWRITE_BYTES_MIN.max(valid);
+        state.rewrite_at = REWRITE_BYTES_MIN.get().max(valid);
         Ok(Some(state))
     }
 
@@ -431,7 +431,7 @@ impl State {
             allocated: 0,
             is_named: true,
             successor: None,
-            rewrite_at: REWRITE_BYTES_MIN,
+            rewrite_at: REWRITE_BYTES_MIN.get(),
             groups: BTreeMap::new(),
             offline: None,
             buffer: Vec::new(),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use klamm_model::{LeaderEpoch, Offset};
+use klamm_model::{LeaderEpoch, Limit, Offset};
 use klamm_storage::EpochEntry;
 
 use crate::archived_object::{ArchivedObject, ObjectDetails};
@@ -16,7 +16,7 @@ use crate::layout::ObjectName;
 use crate::manifest::{ManifestHead, SealedRange};
 
 /// Number of cached lists. Several are needed for readers at different positions.
-const LISTS_MAX: usize = 4;
+const LISTS_MAX: Limit<usize> = Limit::new(4, 1);
 
 /// The objects of a sealed list, shared by all users.
 pub(crate) type List = Arc<[ArchivedObject]>;
@@ -183,7 +183,7 @@ impl ArchiveView {
         self.lists
             .retain(|(cached_range, _)| *cached_range != range);
         self.lists.push((range, objects));
-        if self.lists.len() > LISTS_MAX {
+        if self.lists.len() > LISTS_MAX.get() {
             self.lists.remove(0);
         }
     }

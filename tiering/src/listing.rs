@@ -2,10 +2,12 @@
 
 use std::ops::ControlFlow;
 
+use klamm_model::Limit;
+
 use crate::object_store::{ListedObject, ObjectKey, ObjectStore, StoreError};
 
 /// Number of keys per page, the maximum in S3.
-const PAGE_KEYS: usize = 1_000;
+const PAGE_KEYS: Limit<usize> = Limit::new(1_000, 3);
 
 /// The keys with this prefix, in order, up to the first one for which `is_wanted` is false.
 pub async fn list_keys(
@@ -48,9 +50,11 @@ pub async fn list_pages(
     mut each: impl FnMut(Vec<ListedObject>) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
     loop {
-        let page = store.list(prefix, after.as_ref(), PAGE_KEYS).await?;
+        let page = store.list(prefix, after.as_ref(), PAGE_KEYS.get()).await?;
         // Only a full page can be followed by another.
-        after = page.get(PAGE_KEYS - 1).map(|object| object.key.clone());
+        after = page
+            .get(PAGE_KEYS.get() - 1)
+            .map(|object| object.key.clone());
         if each(page).is_break() || after.is_none() {
             return Ok(());
         }

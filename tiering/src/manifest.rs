@@ -13,7 +13,7 @@ mod json;
 
 use std::ops::Range;
 
-use klamm_model::{LeaderEpoch, Offset, Timestamp, TopicName};
+use klamm_model::{LeaderEpoch, Limit, Offset, Timestamp, TopicName};
 use klamm_storage::{EpochEntry, GroupId};
 
 use crate::archived_object::ArchivedObject;
@@ -22,7 +22,7 @@ use crate::archived_object::ArchivedObject;
 pub const SEAL_OBJECTS: usize = 1_000;
 
 /// Size of a sealed list as JSON, in bytes. Objects that reach it also become a list.
-pub const SEAL_BYTES: usize = 256 << 10;
+pub const SEAL_BYTES: Limit<usize> = Limit::new(256 << 10, 500);
 
 /// Size limit for reading a head or list. It allows for far more than a million lists in a head.
 pub const MANIFEST_BYTES_MAX: u64 = 256 << 20;
@@ -200,7 +200,7 @@ pub(crate) fn sealable(objects: &[ArchivedObject]) -> usize {
     let mut bytes = 0;
     for (nth, object) in objects.iter().enumerate() {
         bytes += json::object_bytes(object);
-        if nth + 1 == SEAL_OBJECTS || bytes >= SEAL_BYTES {
+        if nth + 1 == SEAL_OBJECTS || bytes >= SEAL_BYTES.get() {
             return nth + 1;
         }
     }

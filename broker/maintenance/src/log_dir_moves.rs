@@ -17,7 +17,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::{Shard, hosting};
 use klamm_data_plane::tasks;
 use klamm_data_plane::workers::Workers;
-use klamm_model::{BrokerId, TopicId, TopicPartition};
+use klamm_model::{BrokerId, Limit, TopicId, TopicPartition};
 use klamm_protocol::ErrorCode;
 use klamm_storage::log_dir::moving::{LeftLog, LogMove, MoveError, TakeOverError};
 use klamm_storage::{LogDir, LogFiles, OfflineError, Pace};
@@ -25,9 +25,9 @@ use klamm_storage::{LogDir, LogFiles, OfflineError, Pace};
 use crate::cleaner::Cleaner;
 
 /// Bytes to copy between two checks of the rate limit and of whether the move was cancelled.
-const SLICE_BYTES: u64 = 32 << 20;
+const SLICE_BYTES: Limit<u64> = Limit::new(32 << 20, 16 << 10);
 /// The partition is closed for the rest of the copy when no more than this is missing.
-const REST_BYTES: u64 = 8 << 20;
+const REST_BYTES: Limit<u64> = Limit::new(8 << 20, 8 << 10);
 /// How often to check whether a waiting move can continue.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long to wait for another replica to become the leader.
@@ -251,7 +251,7 @@ async fn next(
         let files = files.map_err(MoveError::from)?;
         let missing_bytes = copy.missing_bytes(&files);
         check_room(shard, active_move.to, missing_bytes)?;
-        if missing_bytes > REST_BYTES {
+        if missing_bytes > REST_BYTES.get() {
             return Ok(NextStep::Copy(files));
         }
         // A partition may have lost records in a power failure, which is recorded only for its log
@@ -327,9 +327,9 @@ async fn copy_slice(
 ) -> Result<LogMove, NotMoved> {
     let throttle = shard.copy_throttles.between_dirs();
     let before = copy.missing_bytes(&files);
-    let left_bytes = throttle.bytes_per_second().unwrap_or(SLICE_BYTES);
+    let left_bytes = throttle.bytes_per_second().unwrap_or(SLICE_BYTES.get());
     let mut slice = Slice {
-        left_bytes: left_bytes.min(SLICE_BYTES),
+        left_bytes: left_bytes.min(SLICE_BYTES.get()),
     };
     let work = move || match copy.copy(&files, &mut slice) {
         Ok(()) => Ok((before - copy.missing_bytes(&files), copy)),

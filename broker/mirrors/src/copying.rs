@@ -13,7 +13,7 @@ use klamm_metadata::{Fence, FenceState, MetadataImage, MirrorPhase, ResourceKind
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::{first_names, uncopied};
 use klamm_mirror_client::{PartitionKey, Source, SourceTopic};
-use klamm_model::{Instant, TopicId};
+use klamm_model::{Instant, Limit, TopicId};
 use tokio::sync::Notify;
 
 pub(super) use self::creating::new_topic;
@@ -31,7 +31,7 @@ const INTERVAL_PER_PARTITION: Duration = Duration::from_millis(3);
 /// How long the source may take to list its topics.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The topics that are created by one change.
-const TOPICS_AT_ONCE: usize = 50;
+const TOPICS_AT_ONCE: Limit<usize> = Limit::new(50, 1);
 /// The known topics whose settings one round reads again. Describing a topic costs the source as much as
 /// fetching dozens of idle partitions.
 const DESCRIBED_MAX: usize = 200;
@@ -217,8 +217,8 @@ impl Round<'_> {
             .into_iter()
             .partition(|found| found.settings.get("remote.storage.enable") == Some("true"));
         for new in local
-            .chunks(TOPICS_AT_ONCE)
-            .chain(tiered.chunks(TOPICS_AT_ONCE))
+            .chunks(TOPICS_AT_ONCE.get())
+            .chain(tiered.chunks(TOPICS_AT_ONCE.get()))
         {
             self.create(new, copy_start.as_ref()).await?;
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use klamm_metadata::{FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::comparison::{OffsetHeader, reencode};
 use klamm_mirror_client::Source;
-use klamm_model::{Offset, RecordBatch};
+use klamm_model::{Limit, Offset, RecordBatch};
 
 pub(super) use self::reverting::translate;
 use super::Mirror;
@@ -21,7 +21,7 @@ use super::reading::{Isolation, Reader, Side};
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The most batches in a *run*, which is written in one round trip. The source has to accept them within the
 /// timeout of one response.
-const RUN_BATCHES: usize = 500;
+const RUN_BATCHES: Limit<usize> = Limit::new(500, 5);
 
 /// Whether the partition should be exported. A revert has to wait until its fence is lifted, which would refuse the
 /// records.
@@ -133,7 +133,7 @@ impl Export<'_> {
                 export(run).await?;
                 self.note_progress(next);
                 from = next;
-                count = RUN_BATCHES;
+                count = RUN_BATCHES.get();
             }
             // The log ends with markers or aborted records, which are not exported. The source's log would stay
             // shorter, and the mirror would count as diverged.

@@ -10,12 +10,12 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_mirror::comparison::committed;
 use klamm_mirror_client::{PartitionKey, Source, SourceError};
-use klamm_model::{Offset, RecordBatch};
+use klamm_model::{Limit, Offset, RecordBatch};
 
 use super::Context;
 
 /// The size of one read.
-const READ_BYTES: usize = 1 << 20;
+const READ_BYTES: Limit<usize> = Limit::new(1 << 20, 2 << 10);
 
 /// Reads the first batches of `offsets` from the log: at least one.
 pub(super) async fn from_disk(
@@ -168,7 +168,7 @@ impl<'a> Reader<'a> {
             .read(
                 key,
                 self.offsets.start,
-                READ_BYTES as i32,
+                READ_BYTES.get() as i32,
                 self.is_committed,
             )
             .await
@@ -195,7 +195,7 @@ impl<'a> Reader<'a> {
         let (batches, mut aborted) = if is_archived {
             let wanted = ArchiveFetch {
                 from,
-                bytes_max: READ_BYTES,
+                bytes_max: READ_BYTES.get(),
                 read_committed: self.is_committed,
                 wants_records: false,
             };
@@ -210,7 +210,7 @@ impl<'a> Reader<'a> {
         } else {
             let end = partition.driver().log_end_offset();
             (
-                from_disk(&context.shard, partition, from..end, READ_BYTES).await?,
+                from_disk(&context.shard, partition, from..end, READ_BYTES.get()).await?,
                 Vec::new(),
             )
         };

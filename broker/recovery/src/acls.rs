@@ -5,13 +5,14 @@ use std::rc::Rc;
 use klamm_control_plane::controller;
 use klamm_metadata::MetadataImage;
 use klamm_metadata::controller::NewAcl;
+use klamm_model::Limit;
 use klamm_protocol::ErrorCode;
 use serde_json::{Value, json};
 
 use super::Recovery;
 
 /// The maximum number of ACLs that one metadata change restores.
-const ACLS_PER_CHANGE: usize = 1_000;
+const ACLS_PER_CHANGE: Limit<usize> = Limit::new(1_000, 2);
 
 /// Serializes all ACLs. Enums are written as their codes in Kafka's protocol.
 pub(super) fn to_json(image: &MetadataImage) -> Value {
@@ -33,7 +34,7 @@ pub(super) fn to_json(image: &MetadataImage) -> Value {
 pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<(), ErrorCode> {
     let acls = saved.as_array().into_iter().flatten();
     let acls: Vec<_> = acls.map(parse_acl).collect();
-    for chunk in acls.chunks(ACLS_PER_CHANGE) {
+    for chunk in acls.chunks(ACLS_PER_CHANGE.get()) {
         let created =
             controller::change(&recovery.controller, |decider| decider.create_acls(chunk));
         for refusal in created.await?.into_iter().filter_map(Result::err) {

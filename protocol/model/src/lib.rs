@@ -12,6 +12,7 @@ mod backoff;
 mod byte_reader;
 pub mod compression;
 pub mod ids;
+mod limit;
 pub mod offset;
 mod principal;
 pub mod raft;
@@ -27,6 +28,7 @@ pub use ids::{
     BrokerId, InvalidTopicName, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
     TopicPartition,
 };
+pub use limit::{Limit, with_tiny_limits};
 pub use offset::{LeaderEpoch, LogIndex, Offset, Term};
 pub use principal::Principal;
 pub use record_batch::RecordBatch;

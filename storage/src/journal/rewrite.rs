@@ -176,7 +176,7 @@ impl Journal {
         state.synced = synced;
         state.allocated = length;
         state.is_named = false;
-        state.rewrite_at = REWRITE_BYTES_MIN.max(2 * length);
+        state.rewrite_at = REWRITE_BYTES_MIN.get().max(2 * length);
         Ok(())
     }
 }

@@ -6,8 +6,8 @@
 
 use std::ops::Range;
 
-use klamm_model::Offset;
 use klamm_model::record_batch::BatchHeader;
+use klamm_model::{Limit, Offset};
 
 use super::read::{damage, find_hole, has_expected_epoch};
 use super::{Damage, Log, LogLocation};
@@ -18,7 +18,7 @@ use crate::segment::walk::WrittenBytes;
 use crate::segment::{Hole, Segment, file_name};
 
 /// A step ends with the first batch beyond this size.
-const STEP_BYTES: u64 = 4 << 20;
+const STEP_BYTES: Limit<u64> = Limit::new(4 << 20, 500);
 
 /// The progress of a check.
 #[derive(Debug)]
@@ -226,7 +226,7 @@ impl CheckTicket {
         let _call = self.place.calls.begin_long();
         let has_epoch =
             |header: &BatchHeader| has_expected_epoch(&self.epochs, self.log_start, header);
-        let limit = self.position + STEP_BYTES;
+        let limit = self.position + STEP_BYTES.get();
         let end = self.segment.end;
         while self.expected < self.until.min(end) && self.position < limit {
             let header = written

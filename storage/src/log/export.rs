@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_model::{Offset, RecordBatch};
+use klamm_model::{Limit, Offset, RecordBatch};
 
 use super::populate::TryReadError;
 use super::{Attempt, Damage, Log, LogLocation, OfflineError, ReadError, snapshots};
@@ -31,7 +31,7 @@ use crate::segment::{Segment, file_name};
 /// a whole, so it is delayed by this much.
 const JOINED_SPAN_MS: u64 = 60_000;
 /// An export opens the files of all its segments.
-const JOINED_SEGMENTS_MAX: usize = 64;
+const JOINED_SEGMENTS_MAX: Limit<usize> = Limit::new(64, 2);
 
 /// Why records cannot be exported.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -213,7 +213,7 @@ impl Log {
         let closed = &self.segments[..self.segments.len() - 1];
         let following = closed
             .iter()
-            .take(first + JOINED_SEGMENTS_MAX)
+            .take(first + JOINED_SEGMENTS_MAX.get())
             .skip(first + 1);
         let first = &self.segments[first];
         let time = |segment: &Segment| segment.max_time().timestamp.millis();

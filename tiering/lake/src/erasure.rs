@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use klamm_model::{PartitionIndex, TopicId};
+use klamm_model::{Limit, PartitionIndex, TopicId};
 use klamm_table::TableFileName;
 use klamm_tiering::{ObjectKey, ObjectStore, layout};
 use roaring::RoaringTreemap;
@@ -44,7 +44,7 @@ pub type KeyLocations = BTreeMap<String, BTreeSet<PartitionIndex>>;
 /// Limit for the rounds of replacing files. Another round is needed if an engine copies selected rows meanwhile.
 const ROUNDS_MAX: usize = 20;
 /// Files that one commit replaces. It fails if an engine changes one of them.
-const FILES_IN_COMMIT: usize = 32;
+const FILES_IN_COMMIT: Limit<usize> = Limit::new(32, 1);
 
 /// Selects rows of a table.
 pub trait RowFilter: Send + Sync {
@@ -255,7 +255,7 @@ impl RowSearch {
             return Ok(false);
         }
         let deletes = table.deletes(version).await?;
-        for files in affected.chunks(FILES_IN_COMMIT) {
+        for files in affected.chunks(FILES_IN_COMMIT.get()) {
             let mut replacement = Replacement::new(table, version, &deletes);
             for file in files {
                 let key = table.key_of(file)?;

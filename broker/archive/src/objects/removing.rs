@@ -10,7 +10,7 @@ use std::rc::Rc;
 use klamm_data_plane::shard::confirmation::confirm_metadata;
 use klamm_data_plane::tasks;
 use klamm_metadata::TopicConfig;
-use klamm_model::Timestamp;
+use klamm_model::{Limit, Timestamp};
 use klamm_tiering::{
     ArchiveError, DeletionReason, ObjectKey, RetentionLimits, StoreError, delete_object,
     delete_objects, layout, list_keys,
@@ -25,7 +25,7 @@ use crate::store::opening::confirm_location;
 
 /// Reviews of a partition between two listings for leftover objects: one day, at the usual review
 /// interval of five minutes.
-const REVIEWS_PER_LISTING: u32 = 288;
+const REVIEWS_PER_LISTING: Limit<u32> = Limit::new(288, 3);
 
 /// Whether to check for expired objects now.
 pub(crate) fn is_due(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
@@ -70,7 +70,10 @@ pub(crate) async fn apply_retention(
         agree_on_start(archiver, partition, start).await;
     }
     let local = partition.local();
-    if local.count_review().is_multiple_of(REVIEWS_PER_LISTING) {
+    if local
+        .count_review()
+        .is_multiple_of(REVIEWS_PER_LISTING.get())
+    {
         let left = archive
             .run(async move { objects.left_behind().await })
             .await?;

@@ -14,12 +14,12 @@ use klamm_archive::reading::{self, ArchiveFetch};
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::{Answer, Group, Request};
 use klamm_data_plane::shard::Shard;
-use klamm_model::{BrokerId, Offset, RecordBatch};
+use klamm_model::{BrokerId, Limit, Offset, RecordBatch};
 use klamm_protocol::ErrorCode;
 use klamm_storage::{Damage, ReadError};
 
 /// The size of one request. It shares the link with the messages of all partitions.
-const PIECE_BYTES: usize = 256 << 10;
+const PIECE_BYTES: Limit<usize> = Limit::new(256 << 10, 500);
 /// The maximum size of the batches that are collected in memory for a patch.
 const BATCHES_BYTES_MAX: usize = 8 << 20;
 /// The timeout for one request, since the other broker's disk may hang.
@@ -154,7 +154,7 @@ async fn from_archive(
     }
     let wanted = ArchiveFetch {
         from: offsets.start,
-        bytes_max: PIECE_BYTES,
+        bytes_max: PIECE_BYTES.get(),
         read_committed: false,
         wants_records: false,
     };
@@ -201,7 +201,10 @@ pub fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> LocalBoxFu
         };
         // In a compacted log, the next batch may begin beyond the range.
         let from_here = offsets.start..Offset::new(i64::MAX);
-        match shard.read_log(&partition, from_here, PIECE_BYTES).await {
+        match shard
+            .read_log(&partition, from_here, PIECE_BYTES.get())
+            .await
+        {
             Ok(Some(read)) => Answer::Document(read.records),
             Err(
                 ReadError::Corrupt(_)

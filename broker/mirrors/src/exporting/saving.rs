@@ -48,7 +48,7 @@ impl Export<'_> {
         }
         let mut reader = committed_reader(self.mirror, self.led, first..shared.end);
         loop {
-            let run = reader.next_run(RUN_BATCHES).await;
+            let run = reader.next_run(RUN_BATCHES.get()).await;
             let mut run = run.map_err(CopyError::local)?;
             if run.is_empty() {
                 return Ok(());

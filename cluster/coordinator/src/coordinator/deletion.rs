@@ -1,6 +1,6 @@
 //! Deletes groups on request or because they are unused, and offsets of deleted partitions.
 
-use klamm_model::TopicPartition;
+use klamm_model::{Limit, TopicPartition};
 
 use super::GroupCoordinator;
 use super::offset_requests::{PartitionChange, partitions_of, records_of};
@@ -11,7 +11,7 @@ use crate::{AppendId, CurrentTime, Effect, GroupError, GroupId, Reply, Token};
 
 /// Limit for the deletions in one append, so that those of a group with many offsets do not exceed
 /// the maximum size of a batch.
-const DELETIONS_PER_APPEND_MAX: usize = 1_000;
+const DELETIONS_PER_APPEND_MAX: Limit<usize> = Limit::new(1_000, 1);
 
 impl GroupCoordinator {
     pub(super) fn delete_group(
@@ -57,8 +57,8 @@ impl GroupCoordinator {
             .filter(|(_, _, slot)| slot.will_exist())
             .map(|(topic, partition, _)| (topic.clone(), partition, Change::Delete))
             .collect();
-        while deletions.len() > DELETIONS_PER_APPEND_MAX {
-            let rest = deletions.split_off(DELETIONS_PER_APPEND_MAX);
+        while deletions.len() > DELETIONS_PER_APPEND_MAX.get() {
+            let rest = deletions.split_off(DELETIONS_PER_APPEND_MAX.get());
             self.append_changes(
                 now,
                 group_id,
@@ -121,7 +121,7 @@ impl GroupCoordinator {
         effects: &mut Vec<Effect>,
     ) {
         while !deletions.is_empty() {
-            let rest = deletions.split_off(deletions.len().min(DELETIONS_PER_APPEND_MAX));
+            let rest = deletions.split_off(deletions.len().min(DELETIONS_PER_APPEND_MAX.get()));
             self.append_changes(
                 now,
                 group_id,

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use klamm_model::{Offset, TopicId, TopicPartition};
+use klamm_model::{Limit, Offset, TopicId, TopicPartition};
 
 use super::ORIGIN_FILE;
 use crate::copy::CopyGuard;
@@ -21,7 +21,7 @@ use crate::segment::{Segment, file_name};
 use crate::{OfflineError, Pace};
 
 /// Bytes that are read and written at once.
-const PIECE_BYTES: u64 = 1 << 20;
+const PIECE_BYTES: Limit<u64> = Limit::new(1 << 20, 500);
 
 /// Bytes after which a file is synced. Syncing more at once would delay the fsyncs of the data
 /// plane.
@@ -371,7 +371,7 @@ impl FileCopy {
         let end = end.min(self.position + SYNC_BYTES);
         let mut goes_on = true;
         while goes_on && self.position < end {
-            let length = PIECE_BYTES.min(end - self.position);
+            let length = PIECE_BYTES.get().min(end - self.position);
             self.copy_piece(length as usize)?;
             goes_on = pace.moved(length);
         }

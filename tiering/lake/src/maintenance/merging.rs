@@ -9,6 +9,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use klamm_model::Limit;
+
 use crate::format::schema::{OFFSET_ID, PARTITION_ID, TIMESTAMP_ID};
 use crate::version::LiveFile;
 
@@ -25,7 +27,7 @@ const DAY_ROWS_MIN: u64 = 100;
 /// clocks could otherwise cause a file for each record.
 const SPARSE_DAYS_MAX: usize = 1000;
 /// Files in one merge.
-const FILES_MAX: usize = 1024;
+const FILES_MAX: Limit<usize> = Limit::new(1024, 12);
 
 pub(super) struct Policy {
     /// The size of merged files.
@@ -60,7 +62,7 @@ impl Policy {
             bytes += bytes_of(&bin);
             files += bin.len();
             chosen.push(bin.into_iter().cloned().collect());
-            if bytes >= self.file_bytes || files >= FILES_MAX {
+            if bytes >= self.file_bytes || files >= FILES_MAX.get() {
                 break;
             }
         }
@@ -155,7 +157,7 @@ impl Policy {
     fn first_bin<'a>(&self, files: impl Iterator<Item = &'a LiveFile>) -> Vec<&'a LiveFile> {
         let mut bin = Vec::new();
         let mut bytes = 0;
-        for file in files.take(FILES_MAX) {
+        for file in files.take(FILES_MAX.get()) {
             bin.push(file);
             bytes += file.file().bytes;
             if bytes >= self.file_bytes {
@@ -243,7 +245,7 @@ mod tests {
             &[(63, 10, 3000, 9), (63, 10, MIB, 9), (63, 11, 3000, 9)],
             None,
         );
-        check(&[(5000, 10, 3000, 9)], Some(FILES_MAX));
+        check(&[(5000, 10, 3000, 9)], Some(FILES_MAX.get()));
         check(&[(5, 10, 40 * MIB, 9)], Some(4));
     }
 

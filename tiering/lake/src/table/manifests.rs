@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_model::Limit;
+
 use super::deletes::EntryId;
 use crate::error::LakeError;
 use crate::files::Files;
@@ -14,9 +16,9 @@ use crate::format::schema::Schema;
 use crate::version::Version;
 
 /// Files in a full manifest.
-const MANIFEST_FILES: usize = 1000;
+const MANIFEST_FILES: Limit<usize> = Limit::new(1000, 4);
 /// Manifests that are not full are joined when there are this many, because each query reads them all.
-const SMALL_MANIFESTS_MAX: usize = 8;
+const SMALL_MANIFESTS_MAX: Limit<usize> = Limit::new(8, 2);
 
 /// Collects the manifests of a snapshot.
 pub(super) struct ManifestWriter<'a> {
@@ -81,7 +83,7 @@ impl<'a> ManifestWriter<'a> {
             .cloned()
             .partition(|manifest| joined.contains(&*manifest.path) || is_changed(manifest));
         self.manifests.extend(unchanged);
-        for chunk in changed.chunks(SMALL_MANIFESTS_MAX) {
+        for chunk in changed.chunks(SMALL_MANIFESTS_MAX.get()) {
             let read = self
                 .files
                 .map_concurrently(chunk.to_vec(), |files, manifest| {
@@ -111,7 +113,7 @@ impl<'a> ManifestWriter<'a> {
     ) -> BTreeSet<&'m str> {
         let mut small: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for manifest in
-            manifests.filter(|manifest| manifest.live_files() < MANIFEST_FILES as i64 / 2)
+            manifests.filter(|manifest| manifest.live_files() < MANIFEST_FILES.get() as i64 / 2)
         {
             small
                 .entry(ManifestKind::of(manifest))
@@ -119,7 +121,7 @@ impl<'a> ManifestWriter<'a> {
                 .push(&*manifest.path);
         }
         small.retain(|kind, uris| {
-            uris.len() >= SMALL_MANIFESTS_MAX
+            uris.len() >= SMALL_MANIFESTS_MAX.get()
                 && self
                     .specs
                     .get(kind.spec_id)
@@ -161,7 +163,7 @@ impl<'a> ManifestWriter<'a> {
     async fn push(&mut self, kind: ManifestKind, entry: Entry) -> Result<(), LakeError> {
         let entries = self.pending.entry(kind).or_default();
         entries.push(entry);
-        match entries.len() < MANIFEST_FILES {
+        match entries.len() < MANIFEST_FILES.get() {
             true => Ok(()),
             false => self.flush(kind).await,
         }

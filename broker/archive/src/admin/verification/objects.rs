@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use klamm_model::Offset;
+use klamm_model::{Limit, Offset};
 use klamm_tiering::{
     ArchiveError, ArchiveOwner, ArchiveReadError, ArchiveReader, ObjectStore, PartitionArchive,
     StoreError,
@@ -14,7 +14,7 @@ use crate::objects::step_error::Difference;
 use crate::state::{ArchivedPartition, OpenArchive};
 
 /// Bytes of records to read at once.
-pub(super) const READ_BYTES: usize = 8 << 20;
+pub(super) const READ_BYTES: Limit<usize> = Limit::new(8 << 20, 500);
 
 #[derive(Default)]
 pub(super) struct ObjectFindings {
@@ -153,7 +153,9 @@ pub(super) async fn read_all(
                 continue;
             }
         };
-        let read = reader.read(objects.group(), &object, at, READ_BYTES).await;
+        let read = reader
+            .read(objects.group(), &object, at, READ_BYTES.get())
+            .await;
         if skip_deleted(objects, &mut at) {
             continue;
         }

@@ -197,7 +197,7 @@ async fn find_missing_row(
             continue;
         };
         let read = reader
-            .read(objects.group(), &object, at, READ_BYTES)
+            .read(objects.group(), &object, at, READ_BYTES.get())
             .await?;
         let batches = table::batches(read.records, at)?;
         if let Some(batch) = batches.into_iter().find(is_missing) {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use klamm_lake::{Lake, Progress};
 use klamm_model::archive::{ArchiveState, TablePart};
-use klamm_model::{Instant, LeaderEpoch, Offset};
+use klamm_model::{Instant, LeaderEpoch, Limit, Offset};
 use klamm_partition::{Outcome, PartitionDriver};
 use klamm_table::Audit;
 use klamm_tiering::ObjectName;
@@ -29,7 +29,7 @@ use crate::table::error::TableError;
 use crate::table::plans::plans_of;
 
 /// Files that one commit lists after a switch from folders.
-const IMPORTED_FILES: usize = 2000;
+const IMPORTED_FILES: Limit<usize> = Limit::new(2000, 2);
 
 /// Applies the first remedy that is needed. Returns `false` if it has to be tried again later.
 pub(in crate::table) async fn synchronize(
@@ -178,7 +178,7 @@ impl Synchronization<'_> {
         let mut keys = Vec::new();
         while let Some((plan, files)) = plans.pop_first() {
             keys.extend(files.into_all());
-            if keys.len() >= IMPORTED_FILES || plans.is_empty() {
+            if keys.len() >= IMPORTED_FILES.get() || plans.is_empty() {
                 let lake = self.lake.clone();
                 let keys = std::mem::take(&mut keys);
                 if !self

@@ -18,7 +18,7 @@ use klamm_data_plane::peer::socket::LinkError;
 use klamm_data_plane::peer::wire::{Address, Group};
 use klamm_data_plane::throttle::Throttle;
 use klamm_data_plane::workers::Workers;
-use klamm_model::TopicPartition;
+use klamm_model::{Limit, TopicPartition};
 use klamm_storage::{CopyError, LogCopy, LogDir, LogManifest, MalformedManifest, WantedPart};
 
 use super::wire::{CopyRequest, PART_BYTES, REPLY_BYTES_MAX, Reply};
@@ -29,7 +29,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// without this copy.
 const FORMER_LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The copy is finished if the source has added no more than this since the last manifest.
-const REMAINING_BYTES_MAX: u64 = 16 << 20;
+const REMAINING_BYTES_MAX: Limit<u64> = Limit::new(16 << 20, 2 << 10);
 /// Limit for the manifests of one copy, in case the source grows faster than it can be copied. The
 /// leader then sends the rest as single entries.
 const MANIFESTS_MAX: usize = 64;
@@ -169,7 +169,7 @@ async fn copy_all(
         let added = manifest
             .size_bytes()
             .saturating_sub(destination.copy().manifest().size_bytes());
-        if added <= REMAINING_BYTES_MAX || manifest_count == MANIFESTS_MAX {
+        if added <= REMAINING_BYTES_MAX.get() || manifest_count == MANIFESTS_MAX {
             break;
         }
         destination.step(move |copy| copy.renew(&manifest)).await?;

@@ -461,11 +461,11 @@ impl Model {
         })
     }
 
-    /// Whether any topic with this name has been deleted.
-    pub(super) fn has_deleted(&self, name: &str) -> bool {
-        self.topics
-            .values()
-            .any(|topic| topic.name == name && topic.is_deleted)
+    /// The deleted topics that have had this name.
+    pub(super) fn deleted_topics(&self, name: &str) -> Vec<TopicId> {
+        let all = self.topics.iter();
+        let deleted = all.filter(|(_, topic)| topic.name == name && topic.is_deleted);
+        deleted.map(|(id, _)| *id).collect()
     }
 
     pub(super) fn is_deleted(&self, id: TopicId) -> bool {

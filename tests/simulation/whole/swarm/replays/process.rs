@@ -90,12 +90,17 @@ impl Swarm {
         let request = &history.request;
         let begun = world.wall();
         let stable_ends = self.stable_ends(&request.topic);
+        let earlier_topics = world.model.borrow().deleted_topics(&request.topic);
         let source = ReplayClient::new(world, name, Isolation::Committed);
         let mut target = ReplayClient::new(world, name, Isolation::Uncommitted);
         let selection = request.selection();
         let replay = request.replay();
         let window = Window::find(&source, &request.topic, &selection).await?;
-        history.topic_id.set(source.first_topic_id.get().copied());
+        let described = source.first_topic_id.get().copied();
+        // No broker serves a deleted topic once its name is in use again, but one that is cut off still describes it.
+        let is_outdated = described.is_some_and(|id| earlier_topics.contains(&id));
+        let current = history.current_topic_id.filter(|_| is_outdated);
+        history.topic_id.set(current.or(described));
         let settings = source.first_settings.get().expect("it has asked");
         history
             .is_within_retention

@@ -124,13 +124,9 @@ impl Swarm {
     /// with the same name, which a lagging broker still describes.
     pub(super) fn check_refusal(&self, history: &History, reason: &str) {
         if LOSSES.iter().any(|part| reason.contains(part)) {
-            let is_deleted = self
-                .world
-                .model
-                .borrow()
-                .has_deleted(&history.request.topic);
+            let model = self.world.model.borrow();
             assert!(
-                is_deleted,
+                !model.deleted_topics(&history.request.topic).is_empty(),
                 "a replay reports a loss that has not happened: {reason}"
             );
             tracing::debug!("a replay notices that its source is gone");

@@ -11,6 +11,7 @@ use klamm_model::record_batch::BatchBuilder;
 use tokio::time::{Instant, sleep};
 
 use super::super::clients::Client;
+use super::super::links::TimedFault;
 use super::workload::{locate, produce};
 use super::{MEMORY_BYTES, Swarm};
 
@@ -108,6 +109,14 @@ impl Swarm {
                     || world.has_failed(place)
                 {
                     self.troubles.impaired[place].extend(Instant::now() + SAMPLE_INTERVAL);
+                }
+                // A slow call that begins now takes its time only after the disk has stopped hanging.
+                let hangs_until = host.disk_stalls_until.get();
+                if let Some(sync) = TimedFault::current(host.slow_sync.get())
+                    && hangs_until > Instant::now()
+                    && !is_broken
+                {
+                    self.troubles.impaired[place].extend(hangs_until + sync);
                 }
             }
             if !self.probes.are_stopped.get() {

@@ -37,7 +37,8 @@ pub(super) enum SearchResult {
     Intact {
         /// `Replica` if any piece came from one.
         source: Source,
-        /// The batches for a patch; `None` if they are too large, or the source can only send its whole log.
+        /// The batches for a patch. `None` if they are too large, if some are deleted, or if the source can only send its
+        /// whole log.
         batches: Option<Bytes>,
     },
     /// Every source has answered, and some of the records are intact in none of them.
@@ -70,7 +71,15 @@ pub(super) async fn find(
 ) -> SearchResult {
     let mut batches = BytesMut::new();
     let mut source = Source::Archive;
-    let mut remaining = damage.first_offset..damage.next_offset;
+    // The log may start in the middle of the damage. No source supplies the records before that.
+    let first_wanted = damage
+        .first_offset
+        .max(partition.driver().log_start_offset());
+    let has_deleted_records = first_wanted > damage.first_offset;
+    if has_deleted_records {
+        tracing::debug!(partition = %partition.id(), "damage begins below the start of the log");
+    }
+    let mut remaining = first_wanted..damage.next_offset;
     while !remaining.is_empty() {
         if batches.len() > BATCHES_BYTES_MAX {
             return SearchResult::Intact {
@@ -104,7 +113,7 @@ pub(super) async fn find(
     }
     SearchResult::Intact {
         source,
-        batches: Some(batches.freeze()),
+        batches: (!has_deleted_records).then(|| batches.freeze()),
     }
 }
 
@@ -199,6 +208,10 @@ pub fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> LocalBoxFu
         let Some(partition) = shard.hosted(group) else {
             return unavailable();
         };
+        // The asking replica is about to learn that these records are deleted. It must not report them as lost.
+        if offsets.start < partition.driver().earliest_offset() {
+            return unavailable();
+        }
         // In a compacted log, the next batch may begin beyond the range.
         let from_here = offsets.start..Offset::new(i64::MAX);
         match shard

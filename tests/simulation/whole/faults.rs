@@ -173,11 +173,16 @@ impl World {
     /// Otherwise only one broker at a time, which is a minority of every group. A broker that is gone
     /// with its replicas is such a minority already.
     pub(super) fn may_lose(&self, place: usize) -> bool {
+        self.rules.strict || self.may_be_damaged(place)
+    }
+
+    /// Whether the other brokers have every acknowledged record, or can get it from each other.
+    pub(super) fn may_be_damaged(&self, place: usize) -> bool {
         let mut others = self.hosts.iter().enumerate();
-        let is_alone = others.all(|(other, host)| other == place || !host.is_lossy.get());
+        let is_alone = others.all(|(other, host)| other == place || !host.needs_others());
         let needs_all =
             self.rules.has_single_replicas || self.has_broken_broker.get() || self.lacks_replicas();
-        self.rules.strict || is_alone && !needs_all
+        is_alone && !needs_all
     }
 
     /// Ends the process during one of its next disk operations.

@@ -53,6 +53,8 @@ pub(super) struct Host {
     pub(super) has_disk_fault: Cell<bool>,
     /// Whether its replicas may lack acknowledged records.
     pub(super) is_lossy: Cell<bool>,
+    /// Whether some of its files may be damaged, which the broker need not have noticed.
+    pub(super) is_damaged: Cell<bool>,
     pub(super) service: Cell<Service>,
 }
 
@@ -93,6 +95,7 @@ impl Host {
             cut_from_other_region_until: Cell::new(Instant::now()),
             has_disk_fault: Cell::new(false),
             is_lossy: Cell::new(false),
+            is_damaged: Cell::new(false),
             service: Cell::new(if is_founder {
                 Service::InUse
             } else {
@@ -103,6 +106,11 @@ impl Host {
 
     pub(super) fn runs(&self) -> bool {
         self.process.borrow().is_some()
+    }
+
+    /// Whether the other replicas have to make up for records that it has lost.
+    pub(super) fn needs_others(&self) -> bool {
+        self.is_lossy.get() || self.is_damaged.get()
     }
 
     pub(super) fn is_halted(&self) -> bool {

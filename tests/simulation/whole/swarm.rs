@@ -8,7 +8,7 @@
 //! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`], [`long_commands`], [`replays`] |
 //! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`], [`ownership`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
-//! | Work ends. | [`watch`], [`lone_faults`], [`ending`] |
+//! | Work ends. | [`watch`], [`lone_faults`], [`damage`], [`ending`] |
 //! | Health agrees with clients. | [`watch`], [`ending`] |
 //!
 //! A new feature adds its actions and its rules for the model, instead of a scenario.
@@ -16,6 +16,7 @@
 mod actions;
 mod archive;
 mod cluster;
+mod damage;
 pub(super) mod drawing;
 mod ending;
 mod faults;

@@ -89,6 +89,21 @@ const EFFECT: Argument = OneOf(
 );
 const INTERRUPTION: Argument = OneOf("by", &["kill", "kill", "kill-all", "lost-response"]);
 const KEY: Argument = OneOf("key", &["0", "1", "2", "3"]);
+/// The end of a file's name.
+const DAMAGED_FILE: Argument = OneOf(
+    "file",
+    &[
+        ".log",
+        ".log",
+        ".log",
+        ".log",
+        "index",
+        ".snapshot",
+        ".checksums",
+        "checkpoint",
+        ".metadata",
+    ],
+);
 const SYNC: Argument = OneOf("fsync", &["500", "1000", "2000", "2000", "5000"]);
 const BROKERS_REPLAY: Argument = OneOf("name", &["u", "v", "w"]);
 const TARGET: Argument = OneOf("to", &["p", "q"]);
@@ -185,6 +200,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "blackout", Fault 1, [], "" => blackout;
     "crash-in-write", Fault 3, [Broker], "" => crash_in_write;
     "fail-write", Fault 2, [Broker], "" => fail_write;
+    "damage", Fault 4, [Broker, DAMAGED_FILE, OneOf("how", &["flipped", "flipped", "flipped", "shortened", "deleted"])], "" => damage;
     "reset", Fault 3, [Broker], "" => reset;
     "hand-over", Fault 4, [Broker], "" => hand_over;
     "relay-store", Fault 3, [STORE_CONDITION], "" => disturb_relay_store;

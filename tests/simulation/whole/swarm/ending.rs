@@ -42,7 +42,7 @@ impl Swarm {
         result
     }
 
-    /// Waits until the clients, commands and drains have ended.
+    /// Waits until the clients, commands, repairs and drains have ended.
     pub(super) async fn end_faults(&self) {
         let world = &self.world;
         if let Some(broken) = self.troubles.broken.get() {
@@ -52,6 +52,7 @@ impl Swarm {
         world.heal().await;
         self.await_work().await;
         self.probes.are_stopped.set(true);
+        self.await_repairs().await;
         self.finish_drains().await;
     }
 

@@ -7,6 +7,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_storage::Crash;
 use tokio::time::{Instant, sleep_until};
 
+use super::super::host::Host;
 use super::super::links::TimedFault;
 use super::super::mounts;
 use super::super::relay_store::{self, Condition};
@@ -334,7 +335,7 @@ impl Swarm {
     pub(super) async fn break_for_good(&self, step: &Step) {
         let hosts = &self.world.hosts;
         // A broker that has lost records needs both other replicas to catch up.
-        if hosts.iter().any(|host| host.is_lossy.get()) || self.troubles.broken.get().is_some() {
+        if hosts.iter().any(Host::needs_others) || self.troubles.broken.get().is_some() {
             return;
         }
         let place = self.impair(step);

@@ -105,7 +105,7 @@ impl Swarm {
                 let is_broken = self.troubles.broken.get() == Some(place);
                 if is_broken
                     || host.broker().is_none()
-                    || host.is_lossy.get()
+                    || host.needs_others()
                     || world.has_failed(place)
                 {
                     self.troubles.impaired[place].extend(Instant::now() + SAMPLE_INTERVAL);

@@ -22,7 +22,7 @@ pub struct SharedPrefix {
     is_compacted: bool,
     /// The transactions that are open at `end`.
     undecided: OpenTransactions,
-    /// Those that are open after the last batch here, which the source may have compacted away.
+    /// The transactions that are open after the last batch here, which the source may have compacted away.
     open: OpenTransactions,
 }
 

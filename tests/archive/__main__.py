@@ -24,11 +24,14 @@ def main():
     arguments.add_argument("--full", action="store_true", help="run the checks in their full length and size")
     arguments.add_argument("--store", default="versitygw", choices=["versitygw", "minio"], help="the S3 server")
     arguments.add_argument("--write-release", metavar="NAME", help="write the data of this build to tests/released")
+    arguments.add_argument("--write-swarm-start", action="store_true", help="write this build's disks for the swarm")
     given = arguments.parse_args()
     definitions = suite.select(suite.discover(HERE), given)
     suite.prepare([HERE / "requirements.txt"], given)
     if given.write_release:
         write_release(given.write_release)
+    elif given.write_swarm_start:
+        write_swarm_start()
     else:
         suite.execute([as_test(definition, given) for definition in definitions], given)
 
@@ -51,6 +54,14 @@ def write_release(name):
 
     with World("versitygw", is_full=False) as world:
         release.write(world, name)
+
+
+def write_swarm_start():
+    from bed import swarm_start
+    from bed.world import World
+
+    with World("versitygw", is_full=False) as world:
+        swarm_start.write(world)
 
 
 main()

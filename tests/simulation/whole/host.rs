@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
+use std::io::ErrorKind;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use tokio::time::{Instant, sleep_until};
 use super::links::TimedFault;
 use super::network::{CLIENT_PORT, PEER_PORT};
 use super::observer::Observer;
+use super::regions::Region;
 use super::rules::{Sabotage, broker_id, place_at};
 use super::swarm::replays;
 use super::uncounted_disk::UncountedDisk;
@@ -335,9 +337,14 @@ impl SimulatedMachine for Machine {
     fn connect(&self, host: &str, port: u16) -> ConnectFuture {
         let world = self.world.clone();
         let to = place_at(host);
-        match world.rules.region.address_of(to).to_string() == host {
-            true => Box::pin(world.connect(self.place, to, port)),
-            false => Box::pin(world.connect_to_other_region(self.place, to, port)),
+        let is_in = |region: Region| region.address_of(to).to_string() == host;
+        if is_in(world.rules.region) {
+            Box::pin(world.connect(self.place, to, port))
+        } else if is_in(world.rules.region.other()) {
+            Box::pin(world.connect_to_other_region(self.place, to, port))
+        } else {
+            // The disks of a release know the addresses that its brokers had.
+            Box::pin(async { Err(ErrorKind::ConnectionRefused.into()) })
         }
     }
 

@@ -9,6 +9,7 @@ use klamm_broker::server::SimulatedBroker;
 use klamm_data_plane::partition::Partition;
 use klamm_data_plane::peer::Group;
 use klamm_data_plane::shard::Shard;
+use klamm_metadata::LOG_STARTS_LEVEL;
 use klamm_model::{LeaderEpoch, Offset, RecordBatch, Timestamp};
 use klamm_storage::{Log, ReadError};
 
@@ -135,10 +136,11 @@ impl Observer {
         let start = driver.log_start_offset();
         if std::mem::replace(&mut seen.start, start) != start {
             world.note(format!("{}: {id} starts at {start}", place + 1));
-            world
-                .model
-                .borrow_mut()
-                .check_local_start(group, start.get(), world.wall());
+            let mut model = world.model.borrow_mut();
+            model.check_local_start(group, start.get(), world.wall());
+            if shard.image().level() < LOG_STARTS_LEVEL {
+                model.note_unreplicated_start(group, start.get());
+            }
         }
         if std::mem::replace(&mut seen.end, end) > end {
             world.note(format!("{}: truncates {id} to {end}", place + 1));

@@ -4,7 +4,7 @@
 //!
 //! | check | where |
 //! |---|---|
-//! | Records vanish only with a permission, and never return. | [`model`], [`workload`], [`standby`] |
+//! | Records vanish only with a permission, and never return. | [`model`], [`workload`], [`standby`], [`released`] |
 //! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`], [`long_commands`], [`replays`] |
 //! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`], [`ownership`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
@@ -26,6 +26,7 @@ pub(super) mod long_commands;
 pub(super) mod model;
 mod ownership;
 pub(super) mod plan;
+mod released;
 pub(super) mod replays;
 mod schemas;
 pub(super) mod standby;
@@ -40,6 +41,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use klamm_model::with_tiny_limits;
 use klamm_simulation::{Random, Trace};
 use tokio::time::{Instant, sleep_until};
 
@@ -84,9 +86,15 @@ struct Swarm {
 /// Runs a plan. Panics if a check fails.
 pub(super) fn run(plan: &Plan, trace: &Trace) -> RunResult {
     let drawn = (rules_of(plan), pace_of(plan), Random::new(plan.timing));
-    World::run(drawn, trace, async |world| {
-        Swarm::found(world, plan.clone()).await.follow_plan().await
-    })
+    let simulation = || {
+        World::run(drawn, trace, async |world| {
+            Swarm::found(world, plan.clone()).await.follow_plan().await
+        })
+    };
+    match plan.has(Feature::TinyLimits) {
+        true => with_tiny_limits(simulation),
+        false => simulation(),
+    }
 }
 
 fn rules_of(plan: &Plan) -> Rules {
@@ -164,7 +172,13 @@ impl Swarm {
         let store_seed = world.below(u64::MAX);
         relay_store::reset(store_seed);
         mounts::reset(store_seed);
+        if plan.has(Feature::Released) {
+            world.install_released_disks();
+        }
         start_cluster(&world).await;
+        if plan.has(Feature::Released) {
+            world.check_released_logs();
+        }
         let standby = match plan.has(Feature::Standby) {
             true => Some(Rc::new(Standby::found(&world, &plan).await)),
             false => None,

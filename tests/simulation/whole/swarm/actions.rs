@@ -76,6 +76,7 @@ pub(super) enum Argument {
 pub(super) const CREATE: &str = "create";
 pub(super) const DAYS_PASS: &str = "days-pass";
 pub(super) const BREAK: &str = "break";
+pub(super) const FINALIZE: &str = "finalize";
 pub(super) const FLOOD: &str = "flood";
 
 const DRY_RUN: Argument = OneOf("dry", &["no", "no", "no", "no", "no", "no", "yes"]);
@@ -146,7 +147,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "balance", Command 1, [], "POST /cluster/balance" => give_order;
     "stop-balancing", Command 1, [], "DELETE /cluster/balance" => give_order;
     "check-logs", Command 1, [], "POST /cluster/log-check" => give_order;
-    "finalize", Command 1, [], "POST /cluster/version" => give_order;
+    FINALIZE, Command 1, [], "POST /cluster/version" => give_order;
     "reserve-stop", Command 1, [], "POST /cluster/stop-reservation" => give_order;
     "replay", Command 3, [Name, OneOf("name", &["x", "y", "z"]), TARGET, FROM, UNTIL, LATE_BY, FROM_OFFSET, KEYS, RATE, OneOf("kills", &["0", "1", "3"])], "" => replay;
     "create-replay", Command 2, [Name, BROKERS_REPLAY, TARGET, FROM, UNTIL, LATE_BY, FROM_OFFSET, KEYS, RATE], "POST /replays" => create_replay;

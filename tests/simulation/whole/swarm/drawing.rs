@@ -11,7 +11,7 @@ use klamm_simulation::Random;
 use super::super::regions::Region;
 use super::super::rules::{DATA, Rules};
 use super::NAMES;
-use super::actions::{ACTIONS, Action, Argument, BREAK, CREATE, DAYS_PASS, FLOOD, Kind};
+use super::actions::{ACTIONS, Action, Argument, BREAK, CREATE, DAYS_PASS, FINALIZE, FLOOD, Kind};
 use super::plan::{Feature, Plan, STANDBY_BROKERS, Step};
 
 /// The features and actions that a plan may use.
@@ -82,9 +82,11 @@ pub(in super::super) fn draw(seed: u64, selection: Selection) -> Plan {
     };
     draft.draw_features();
     draft.draw_steps();
-    if selection != Selection::Random {
-        draft.draw_standby();
+    match selection {
+        Selection::Random => draft.draw_upgrade(),
+        Selection::Standby | Selection::All => draft.draw_standby(),
     }
+    draft.draw_limits();
     draft.plan.steps.sort_by_key(|step| step.at);
     draft.plan
 }
@@ -197,6 +199,26 @@ impl Draft {
         if has_long_faults && self.plan.steps.iter().any(is_bottleneck) && self.random.one_in(4) {
             let at_ms = begin_ms + self.between(5_000, 15_000);
             self.add_named(at_ms, FLOOD);
+        }
+    }
+
+    /// Some clusters have just been upgraded. The plan may finalize that, and otherwise its ending does.
+    fn draw_upgrade(&mut self) {
+        if self.random.one_in(6) {
+            self.plan.features.insert(Feature::Released);
+            let length_ms = self.plan.length.as_millis() as u64;
+            let at_ms = self.between(0, length_ms + length_ms / 3);
+            if at_ms < length_ms {
+                self.add_named(at_ms, FINALIZE);
+            }
+        }
+    }
+
+    /// Megabytes in tiny pieces would take too long.
+    fn draw_limits(&mut self) {
+        let has_flood = self.plan.steps.iter().any(|step| step.action.name == FLOOD);
+        if !has_flood && self.random.one_in(3) {
+            self.plan.features.insert(Feature::TinyLimits);
         }
     }
 

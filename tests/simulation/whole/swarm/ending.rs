@@ -53,6 +53,7 @@ impl Swarm {
         self.await_work().await;
         self.probes.are_stopped.set(true);
         self.await_repairs().await;
+        world.finalize().await;
         self.finish_drains().await;
     }
 

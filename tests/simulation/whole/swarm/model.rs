@@ -70,6 +70,9 @@ struct Log {
     archived_end: i64,
     /// The highest start offset that clients have been told in each leader epoch.
     told_starts: BTreeMap<i32, i64>,
+    /// The highest start offset that a replica has had before the upgrade was finalized. Raft has not replicated it, so the
+    /// records before it can return, as in the release.
+    unreplicated_start: i64,
 }
 
 struct VisibleRecord {
@@ -225,6 +228,14 @@ impl Model {
         }
     }
 
+    /// Notes a start offset of a replica whose broker does not replicate these yet.
+    pub(in super::super) fn note_unreplicated_start(&mut self, group: Group, start: i64) {
+        if self.topics.contains_key(&group.topic_id) {
+            let log = self.log_mut(group);
+            log.unreplicated_start = start.max(log.unreplicated_start);
+        }
+    }
+
     /// Checks that a replica may have removed all records before `start` from its disk. Whether the archive really has
     /// them is for the scanners to find out.
     pub(in super::super) fn check_local_start(&mut self, group: Group, start: i64, now: Timestamp) {
@@ -311,8 +322,11 @@ impl Model {
 
     /// Notes that the leader of this epoch, or of an earlier one, has told a client its start offset.
     pub(super) fn tell_start(&mut self, group: Group, epoch: i32, start: i64) {
-        let told = self.log_mut(group).told_starts.entry(epoch).or_default();
-        *told = start.max(*told);
+        let log = self.log_mut(group);
+        if start > log.unreplicated_start {
+            let told = log.told_starts.entry(epoch).or_default();
+            *told = start.max(*told);
+        }
     }
 
     /// The offset before which the leader of an epoch must not return records.

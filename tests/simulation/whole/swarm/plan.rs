@@ -50,10 +50,14 @@ pub(super) enum Feature {
     FastClock,
     /// A second cluster in another region mirrors some topics.
     Standby,
+    /// Pages, pieces and steps of work are so small that there are several of them.
+    TinyLimits,
+    /// The first three brokers start with the disks of a release.
+    Released,
 }
 
 impl Feature {
-    const NAMES: [(Self, &str); 14] = [
+    const NAMES: [(Self, &str); 16] = [
         (Self::Producers, "producers"),
         (Self::Transactions, "transactions"),
         (Self::Groups, "groups"),
@@ -68,6 +72,8 @@ impl Feature {
         (Self::HardDisks, "hard-disks"),
         (Self::FastClock, "fast-clock"),
         (Self::Standby, "standby"),
+        (Self::TinyLimits, "tiny-limits"),
+        (Self::Released, "released"),
     ];
 }
 

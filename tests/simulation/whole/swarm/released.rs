@@ -86,6 +86,11 @@ impl World {
         }
     }
 
+    pub(super) fn is_finalized_at(&self, place: usize) -> bool {
+        let broker = self.hosts[place].broker();
+        broker.is_some_and(|broker| broker.shard().image().level() == KLAMM_VERSION_LEVEL)
+    }
+
     fn is_finalized(&self) -> bool {
         self.operator.image().level() == KLAMM_VERSION_LEVEL
     }

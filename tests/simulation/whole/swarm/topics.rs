@@ -247,14 +247,20 @@ impl Swarm {
             .borrow_mut()
             .begin_deletion(name, Target::Records { partition, before });
         let begun = Instant::now();
+        // Before an upgrade is finalized, it has to reach each follower that still counts as in sync.
+        let needs_only_majority = self.world.is_finalized_at(leader.place);
         let response = self.ask(leader.place, 2, &request).await;
         let result = response.map(|mut response| response.topics.remove(0).partitions.remove(0));
         let error = result.as_ref().map(|result| error(result.error_code));
         self.end_deletion(deletion, error);
         self.world.note(format!("operator: {step}: {error:?}"));
         let has_waited = begun.elapsed() >= Duration::from_millis(TIMEOUT_MS as u64);
+        let could_succeed = match needs_only_majority {
+            true => self.troubles.works_with_majority_since(leader.place, begun),
+            false => self.troubles.is_calm_since(begun),
+        };
         assert!(
-            !has_waited || !self.troubles.works_with_majority_since(leader.place, begun),
+            !has_waited || !could_succeed,
             "DeleteRecords times out although a majority works: {step}"
         );
         // The request names the topic, so it may have reached a later one with that name.

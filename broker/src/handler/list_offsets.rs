@@ -297,6 +297,11 @@ fn find(
         return Err(ErrorCode::NotLeaderOrFollower.into());
     }
     leader_epoch::check(wanted.current_leader_epoch, driver.leader_epoch())?;
+    // A newer leader may have more records. A client that reads up to this end would miss them.
+    if driver.may_be_replaced(shard.clock.now()) {
+        tracing::debug!(partition = %partition.id(), "a leader that may be replaced reports no offsets");
+        return Err(ErrorCode::NotLeaderOrFollower.into());
+    }
     let upper = if read_committed {
         driver.last_stable_offset()
     } else {

@@ -58,10 +58,14 @@ impl Swarm {
         let world = &self.world;
         let name = fault.step.action.name;
         let has_begun_clients = self.begun.elapsed() > PERIOD;
-        let outdated = match name {
+        let find_outdated = || match name {
             "isolate" => outdated::consumers_of(world, fault.step.place("broker"), PROBE),
             _ => Vec::new(),
         };
+        for consumer in find_outdated() {
+            world.spawn(consumer.ask_for_end());
+        }
+        let outdated = find_outdated();
         sleep(WITHDRAWAL).await;
         if !self.is_alone(&fault) {
             return;

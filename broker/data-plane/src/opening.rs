@@ -214,8 +214,10 @@ impl Opener<'_> {
         });
         let mut outcomes = Vec::new();
         driver.start(self.clock.now(), &mut outcomes);
-        if driver.is_recovering() {
-            self.dirs.note_recovering(&wanted.id);
+        match driver.is_recovering() {
+            true => self.dirs.note_recovering(&wanted.id),
+            // This log may be a copy that has replaced one that was recovering.
+            false => self.dirs.note_recovered(&wanted.id),
         }
         let writer = self.dirs.writer_of(&wanted.id);
         let traffic = self.counters.traffic.of(&wanted.id.topic);

@@ -101,7 +101,9 @@ impl Repairs {
             {
                 continue;
             }
-            let is_damaged = !partition.driver().log().damages().is_empty();
+            // If its damaged records were deleted meanwhile, a replica still waits for the end of their repair.
+            let is_damaged =
+                !partition.driver().log().damages().is_empty() || partition.driver().needs_copy();
             let suspected = checking::take_suspected_offsets(&partition);
             if !is_damaged && suspected.is_none() {
                 continue;

@@ -52,8 +52,8 @@ pub(super) enum SearchResult {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum SourceError {
     NoIntactCopy,
-    /// The source runs an older version, which can only supply its whole log.
-    UnsupportedVersion,
+    /// The source can only supply its whole log: it runs an older version, or has deleted the records.
+    OnlyWholeLog,
     NoAnswer,
 }
 
@@ -74,7 +74,7 @@ pub(super) async fn find(
     // The log may start in the middle of the damage. No source supplies the records before that.
     let first_wanted = damage
         .first_offset
-        .max(partition.driver().log_start_offset());
+        .max(partition.driver().earliest_offset());
     let has_deleted_records = first_wanted > damage.first_offset;
     if has_deleted_records {
         tracing::debug!(partition = %partition.id(), "damage begins below the start of the log");
@@ -99,7 +99,7 @@ pub(super) async fn find(
                 }
                 // Try a copy of that replica's whole log. It is verified, and discarded if it is damaged,
                 // too.
-                Err(_) if replica_error == SourceError::UnsupportedVersion => {
+                Err(_) if replica_error == SourceError::OnlyWholeLog => {
                     return SearchResult::Intact {
                         source: Source::Replica,
                         batches: None,
@@ -135,7 +135,7 @@ async fn from_replicas(
                 }
             }
             Some(answer) if answer.is_unsupported() => {
-                error = error.max(SourceError::UnsupportedVersion);
+                error = error.max(SourceError::OnlyWholeLog);
             }
             _ => error = SourceError::NoAnswer,
         }
@@ -208,9 +208,13 @@ pub fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> LocalBoxFu
         let Some(partition) = shard.hosted(group) else {
             return unavailable();
         };
-        // The asking replica is about to learn that these records are deleted. It must not report them as lost.
+        // These records are not lost. The asking replica may never learn of their deletion, because it takes no entries
+        // while it needs a copy. This code makes every version copy the whole log.
         if offsets.start < partition.driver().earliest_offset() {
-            return unavailable();
+            return Answer::Refused {
+                code: ErrorCode::UnsupportedVersion.code(),
+                reason: "the records are deleted".to_owned(),
+            };
         }
         // In a compacted log, the next batch may begin beyond the range.
         let from_here = offsets.start..Offset::new(i64::MAX);

@@ -123,7 +123,13 @@ async fn delete(
             offset => Offset::checked(offset).ok_or(ErrorCode::OffsetOutOfRange)?,
         };
         if before > high_watermark {
-            return Err(ErrorCode::OffsetOutOfRange);
+            // Another leader may have shown this offset. Clients do not repeat a request that is out of range.
+            let may_exist = driver.is_high_watermark_behind()
+                || driver.may_be_replaced(broker.shard.clock.now());
+            return Err(match may_exist {
+                true => ErrorCode::NotLeaderOrFollower,
+                false => ErrorCode::OffsetOutOfRange,
+            });
         }
         before
     };

@@ -165,10 +165,8 @@ pub(super) async fn read(
 /// A log that was compacted before the topic got its table may lack records that the archive still has. These need rows,
 /// too.
 fn is_read_from_archive(driver: &PartitionDriver, offset: Offset) -> bool {
-    let is_compacted_in_log = driver
-        .log()
-        .cleaned_to()
-        .is_some_and(|cleaned_to| offset < cleaned_to);
+    // Not the cleaner's checkpoint, which a copy of a log does not have.
+    let is_compacted_in_log = offset < driver.log().whole_from();
     let is_archived = driver
         .archive()
         .is_some_and(|archive| archive.contains(offset));

@@ -1,10 +1,13 @@
 //! The checkpoints of the logs in a log directory, in four of Kafka's files. Thanks to them, a start
 //! only has to read the ends of the logs.
+//!
+//! Kafka's format has no checksum, but one changed digit could hide records. So each file has one more row, with the
+//! CRC-32 of its text without that row. Kafka and earlier releases take it for a partition that is gone.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use klamm_model::{Offset, TopicPartition};
+use klamm_model::{Offset, PartitionIndex, TopicName, TopicPartition};
 use parking_lot::MutexGuard;
 
 use super::{LogDir, SMALL_FILE_BYTES_MAX};
@@ -93,7 +96,7 @@ impl LogDir {
                     Some((topic_partition.clone(), offset(checkpoint)?))
                 })
                 .collect();
-            let text = checkpoint::encode_offsets(&offsets);
+            let text = encode_with_checksum(offsets);
             disk::replace_small(&*self.disk, &self.path.join(name), text.as_bytes())
         };
         write(RECOVERY_POINTS_FILE, |checkpoint| {
@@ -136,6 +139,57 @@ impl LogDir {
     }
 }
 
+/// The content of one of the four files.
+#[derive(Default)]
+struct CheckpointFile {
+    offsets: Offsets,
+    has_checksum: bool,
+}
+
+/// The name of the row with the checksum. No topic has that many partitions.
+fn checksum_row() -> TopicPartition {
+    let name = TopicName::new("klamm-checksum").expect("a valid name");
+    TopicPartition::new(name, PartitionIndex(i32::MAX))
+}
+
+fn checksum_of(offsets: &Offsets) -> Offset {
+    let text = checkpoint::encode_offsets(offsets);
+    Offset::new(crc32fast::hash(text.as_bytes()).into())
+}
+
+fn encode_with_checksum(mut offsets: Offsets) -> String {
+    offsets.insert(checksum_row(), checksum_of(&offsets));
+    checkpoint::encode_offsets(&offsets)
+}
+
+/// The error describes what is wrong with the bytes.
+fn decode_with_checksum(bytes: &[u8]) -> Result<CheckpointFile, String> {
+    let text = str::from_utf8(bytes).map_err(|_| "it is not text")?;
+    let mut offsets = checkpoint::decode_offsets(text)?;
+    let checksum = offsets.remove(&checksum_row());
+    if checksum.is_some_and(|checksum| checksum != checksum_of(&offsets)) {
+        return Err("its checksum is wrong".to_owned());
+    }
+    Ok(CheckpointFile {
+        offsets,
+        has_checksum: checksum.is_some(),
+    })
+}
+
+/// A missing or damaged file counts as empty.
+fn read_file(disk: &dyn Disk, path: &Path) -> Result<CheckpointFile, DiskError> {
+    let read = disk::read_small(disk, path, SMALL_FILE_BYTES_MAX);
+    let Some(bytes) = disk::if_exists(read)? else {
+        return Ok(CheckpointFile::default());
+    };
+    // Checkpoints only save time, and the journal has the log start offsets too.
+    Ok(decode_with_checksum(&bytes).unwrap_or_else(|reason| {
+        tracing::error!(path = %path.display(), reason,
+            "a checkpoint is damaged; all logs are read from their start");
+        CheckpointFile::default()
+    }))
+}
+
 /// The checkpoints as last read or written.
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
@@ -151,28 +205,20 @@ pub(super) struct Checkpoints {
 }
 
 impl Checkpoints {
-    /// Reads the four checkpoint files. Missing and damaged ones count as empty.
+    /// Reads the four checkpoint files.
     pub(super) fn read(disk: &dyn Disk, root: &Path) -> Result<Self, DiskError> {
-        let read = |name: &str| -> Result<Offsets, DiskError> {
-            let path = root.join(name);
-            let read = disk::read_small(disk, &path, SMALL_FILE_BYTES_MAX);
-            let Some(bytes) = disk::if_exists(read)? else {
-                return Ok(Offsets::new());
-            };
-            let text = String::from_utf8(bytes).map_err(|_| "it is not text".to_owned());
-            let decoded = text.and_then(|text| checkpoint::decode_offsets(&text));
-            // Checkpoints only save time, and the journal has the log start offsets too.
-            Ok(decoded.unwrap_or_else(|reason| {
-                tracing::error!(path = %path.display(), reason,
-                    "a checkpoint is damaged; all logs are read from their start");
-                Offsets::new()
-            }))
-        };
+        let read = |name: &str| read_file(disk, &root.join(name));
+        let cleaned = read(CLEANED_FILE)?;
         Ok(Self {
-            recovery_points: read(RECOVERY_POINTS_FILE)?,
-            high_watermarks: read(HIGH_WATERMARKS_FILE)?,
-            log_starts: read(LOG_STARTS_FILE)?,
-            cleaned: read(CLEANED_FILE)?,
+            recovery_points: read(RECOVERY_POINTS_FILE)?.offsets,
+            high_watermarks: read(HIGH_WATERMARKS_FILE)?.offsets,
+            log_starts: read(LOG_STARTS_FILE)?.offsets,
+            // The releases that wrote no checksum could leave old values in the compacted part of a log with aborted
+            // transactions. Only a compaction from its start removes these.
+            cleaned: match cleaned.has_checksum {
+                true => cleaned.offsets,
+                false => Offsets::new(),
+            },
             replaced: BTreeSet::new(),
             forgotten: BTreeSet::new(),
         })

@@ -174,7 +174,8 @@ fn checkpoints_are_read_back_at_the_next_start() {
         )
         .unwrap(),
     );
-    assert_eq!(text.unwrap(), "0\n1\norders 0 5\n");
+    let expected = "0\n2\nklamm-checksum 2147483647 3968723402\norders 0 5\n";
+    assert_eq!(text.unwrap(), expected);
     world.disk.restart(Crash::Kill);
     let dir = open_dir(&world.disk).unwrap();
     let checkpoint = dir.checkpoint(&partition()).unwrap();
@@ -194,6 +195,38 @@ fn checkpoints_are_read_back_at_the_next_start() {
         "read from the start"
     );
     assert_eq!(checkpoint.high_watermark, Offset::new(5));
+}
+
+#[test]
+fn no_flipped_bit_changes_a_checkpointed_log_start() {
+    let mut world = World::new(LogConfig::default());
+    append_many(&mut world.log, 5);
+    world.log.sync().unwrap();
+    world.write_checkpoints();
+    world.disk.restart(Crash::Kill);
+    let path = Path::new("/data/log-start-offset-checkpoint");
+    let length = disk::read_small(&world.disk, path, 99).unwrap().len() as u64;
+    for position in 0..length {
+        for bit in 0..8 {
+            let disk = world.disk.fork();
+            assert!(disk.damage(path, position, 1 << bit));
+            let checkpoint = open_dir(&disk).unwrap().checkpoint(&partition()).unwrap();
+            assert_eq!(checkpoint.log_start_offset, Offset::ZERO, "at {position}");
+        }
+    }
+}
+
+#[test]
+fn the_checkpoints_of_a_release_apply_but_its_logs_are_compacted_again() {
+    let world = World::new(LogConfig::default());
+    world.disk.restart(Crash::Kill);
+    for file in ["log-start-offset-checkpoint", "cleaner-offset-checkpoint"] {
+        write(&world.disk, &format!("/data/{file}"), "0\n1\norders 0 3\n");
+    }
+    let dir = open_dir(&world.disk).unwrap();
+    let checkpoint = dir.checkpoint(&partition()).unwrap();
+    assert_eq!(checkpoint.log_start_offset, Offset::new(3));
+    assert_eq!(checkpoint.cleaned_to, None);
 }
 
 #[test]

@@ -99,7 +99,7 @@ impl Log {
                 || next_base.is_some_and(|base| base < recovery_point);
             if let (Some(next_base), true) = (next_base, synced) {
                 self.segments[at].set_end_offset(next_base);
-                self.accept_synced(at, found)?;
+                self.accept_synced(at, found, boot)?;
             } else {
                 let check = SegmentCheck {
                     recovery_point,
@@ -212,6 +212,7 @@ impl Log {
         &mut self,
         at: usize,
         found: &BTreeMap<Offset, FoundFiles>,
+        boot: BootKind,
     ) -> Result<(), OpenLogError> {
         let disk = self.disk();
         let base = self.segments[at].base_offset();
@@ -220,8 +221,11 @@ impl Log {
         match segment.compare_closed(&*disk, files)? {
             Comparison::Matches => {}
             Comparison::Differs(file) => self.reindex(at, &file)?,
-            // Rebuilding would make the first start after an upgrade read the whole disk.
-            Comparison::NoChecksums if segment.indexes_look_right(&*disk, files)? => {
+            // Rebuilding would make the first start after an upgrade read the whole disk. After a power loss, only the newest
+            // segments lack their checksums, and a wrong `.raftindex` would make a truncation remove committed records.
+            Comparison::NoChecksums
+                if boot != BootKind::Lossy && segment.indexes_look_right(&*disk, files)? =>
+            {
                 segment.adopt_indexes(&*disk)?;
                 self.save_checksums(at)?;
             }

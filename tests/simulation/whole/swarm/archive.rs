@@ -173,8 +173,10 @@ impl Swarm {
             let may_be_raised = world.model.borrow().has_had_other_limits(id);
             // DeleteRecords begins with the archive. Until it has ended, its records really are only on the disks.
             let are_being_deleted = world.model.borrow().was_deleting_records(name, begun);
+            // The archive is compacted at other times than the log, so it may exceed a size that the log does not.
+            let may_differ_in_size = world.model.borrow().compacts_within_size(id);
             assert!(
-                may_be_raised || are_being_deleted,
+                may_be_raised || are_being_deleted || may_differ_in_size,
                 "expired records block an erasure: {reason}"
             );
         }

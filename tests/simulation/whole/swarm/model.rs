@@ -466,6 +466,15 @@ impl Model {
         self.topics[&id].policies.len() > 1
     }
 
+    /// Whether the topic is compacted, and has a limit for its size.
+    pub(super) fn compacts_within_size(&self, id: TopicId) -> bool {
+        let mut limits = self.topics[&id]
+            .policies
+            .iter()
+            .map(|policy| &policy.limits);
+        limits.any(|limits| limits.compacts && limits.retention_bytes.is_some())
+    }
+
     /// Whether a DeleteRecords request for this name may have been at work at some time after `since`.
     pub(super) fn was_deleting_records(&self, name: &str, since: Timestamp) -> bool {
         self.deletions.iter().any(|deletion| {

@@ -263,6 +263,7 @@ async fn write(mut client: Client, name: &str, mut numbers: RangeFrom<u64>, has_
         // The observer cannot read a broken disk, or a replica that was closed right away.
         let is_observable = host.life.get() == life
             && !host.has_disk_fault.get()
+            && !host.is_damaged.get()
             && host
                 .broker()
                 .is_some_and(|broker| broker.shard().hosted(leader.group).is_some());

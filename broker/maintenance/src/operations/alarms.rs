@@ -194,7 +194,8 @@ fn damage(shard: &Shard, state: DamageState) -> Option<Alarm> {
     for partition in shard.all_partitions() {
         let mut damages = partition.driver().log().damages();
         damages.retain(|damage| partition.is_open_damage(damage) == is_open);
-        let is_compacted = partition.driver().log().cleaned_to().is_some();
+        let is_compacted = partition.config().cleanup_policy.compact
+            || partition.driver().log().cleaned_to().is_some();
         may_exist_elsewhere |= !damages.is_empty() && is_compacted && partition.holder_count() > 1;
         ranges.extend(damages.iter().map(|damage| {
             let last_offset = damage.next_offset.get() - 1;

@@ -52,9 +52,10 @@ pub(super) enum SearchResult {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum SourceError {
     NoIntactCopy,
-    /// The source can only supply its whole log: it runs an older version, or has deleted the records.
-    OnlyWholeLog,
     NoAnswer,
+    /// The source can only supply its whole log: it runs an older version, or has deleted the records. That is better than
+    /// waiting for another source, which may leave the partition without a majority.
+    OnlyWholeLog,
 }
 
 /// Valid batches from the beginning of a range.
@@ -137,7 +138,7 @@ async fn from_replicas(
             Some(answer) if answer.is_unsupported() => {
                 error = error.max(SourceError::OnlyWholeLog);
             }
-            _ => error = SourceError::NoAnswer,
+            _ => error = error.max(SourceError::NoAnswer),
         }
     }
     Err(error)
@@ -208,12 +209,12 @@ pub fn answer(shard: &Shard, group: Group, offsets: Range<Offset>) -> LocalBoxFu
         let Some(partition) = shard.hosted(group) else {
             return unavailable();
         };
-        // These records are not lost. The asking replica may never learn of their deletion, because it takes no entries
-        // while it needs a copy. This code makes every version copy the whole log.
-        if offsets.start < partition.driver().earliest_offset() {
+        // These records are deleted or archived, not lost. The asking replica may never learn of that, because it takes no
+        // entries while it needs a copy. This code makes every version copy the whole log.
+        if offsets.start < partition.driver().log_start_offset() {
             return Answer::Refused {
                 code: ErrorCode::UnsupportedVersion.code(),
-                reason: "the records are deleted".to_owned(),
+                reason: "the records have left this log".to_owned(),
             };
         }
         // In a compacted log, the next batch may begin beyond the range.

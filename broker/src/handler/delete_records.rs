@@ -122,14 +122,16 @@ async fn delete(
             HIGH_WATERMARK => high_watermark,
             offset => Offset::checked(offset).ok_or(ErrorCode::OffsetOutOfRange)?,
         };
+        // Another leader may have shown more records. A success would leave them, and an offset that is out of range is
+        // final for clients.
+        let needs_true_end = wanted.offset == HIGH_WATERMARK || before > high_watermark;
+        let may_lack_records =
+            driver.is_high_watermark_behind() || driver.may_be_replaced(broker.shard.clock.now());
+        if needs_true_end && may_lack_records {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         if before > high_watermark {
-            // Another leader may have shown this offset. Clients do not repeat a request that is out of range.
-            let may_exist = driver.is_high_watermark_behind()
-                || driver.may_be_replaced(broker.shard.clock.now());
-            return Err(match may_exist {
-                true => ErrorCode::NotLeaderOrFollower,
-                false => ErrorCode::OffsetOutOfRange,
-            });
+            return Err(ErrorCode::OffsetOutOfRange);
         }
         before
     };

@@ -61,6 +61,8 @@ struct Log {
     records: BTreeMap<i64, VisibleRecord>,
     /// The offset after the last batch that was ever visible.
     end: i64,
+    /// The offset after the first record of the last batch that a writer has seen acknowledged.
+    acknowledged_end: i64,
     bytes: i64,
     /// The offsets of the records in each producer's open transaction.
     open_transactions: BTreeMap<ProducerId, Vec<i64>>,
@@ -296,20 +298,20 @@ impl Model {
 
     /// Checks an acknowledgement. Returns whether a replica has shown the record.
     pub(super) fn check_acknowledged(
-        &self,
+        &mut self,
         partition: i32,
         offset: i64,
         content: Content,
         sent_at: Timestamp,
     ) -> bool {
-        let has_it = |topic: &&Topic| {
+        let has_it = |topic: &&mut Topic| {
             let record = topic
                 .logs
                 .get(&partition)
                 .and_then(|log| log.records.get(&offset));
             record.is_some_and(|record| record.content == content)
         };
-        let Some(topic) = self.topics.values().find(has_it) else {
+        let Some(topic) = self.topics.values_mut().find(has_it) else {
             return false;
         };
         assert!(
@@ -317,6 +319,8 @@ impl Model {
             "a write to a deleted topic is acknowledged: {}-{partition} at {offset}",
             topic.name
         );
+        let log = topic.logs.get_mut(&partition).expect("it has the record");
+        log.acknowledged_end = log.acknowledged_end.max(offset + 1);
         true
     }
 
@@ -426,6 +430,11 @@ impl Model {
     /// The offset after the last batch that was ever visible.
     pub(super) fn end_of(&self, group: Group) -> i64 {
         self.log(group).map_or(0, |log| log.end)
+    }
+
+    /// An offset that the high watermark of each later leader has to reach.
+    pub(super) fn acknowledged_end(&self, group: Group) -> i64 {
+        self.log(group).map_or(0, |log| log.acknowledged_end)
     }
 
     /// For each partition that has had this topic name, the offset before which all transactions have ended.

@@ -231,6 +231,7 @@ impl Swarm {
         };
         let model = &self.world.model;
         let end = model.borrow().end_of(leader.group);
+        let acknowledged_end = model.borrow().acknowledged_end(leader.group);
         let offset =
             (!step.is("percent", "all")).then(|| end * step.number::<i64>("percent") / 100);
         let wanted = DeleteRecordsPartition::default()
@@ -270,7 +271,7 @@ impl Swarm {
         if let (Some(result), Some(ErrorCode::None), true) = (result, error, is_same_topic) {
             let start = result.low_watermark;
             assert!(
-                start >= offset.unwrap_or(0),
+                start >= offset.unwrap_or(acknowledged_end),
                 "DeleteRecords succeeds without its effect: {step}"
             );
             let epoch = self.world.oracle.borrow().latest_epoch(leader.group);

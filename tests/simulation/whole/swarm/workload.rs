@@ -258,7 +258,7 @@ async fn write(mut client: Client, name: &str, mut numbers: RangeFrom<u64>, has_
         ));
         let is_shown = world
             .model
-            .borrow()
+            .borrow_mut()
             .check_acknowledged(partition, offset, records[0], sent_at);
         // The observer cannot read a broken disk, or a replica that was closed right away.
         let is_observable = host.life.get() == life

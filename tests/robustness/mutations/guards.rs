@@ -794,6 +794,38 @@ pub(crate) const GUARDS: &[Guard] = &[
         without: "leaders.iter().any(has_diverged) || true",
         noticed_by: Simulation::Swarm,
     },
+    Guard {
+        name: "lease-behind-firewall",
+        loses: "a broker behind a firewall acknowledges writes to a deleted topic",
+        file: "broker/data-plane/src/shard/links.rs",
+        guard: "have_all_answered && neighbours.values().all(|reached| !reached.contains(broker))",
+        without: "have_all_answered || !neighbours.contains_key(broker)",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "end-of-replaced-leader",
+        loses: "a replay takes the end of a replaced leader for that of the partition",
+        file: "broker/src/handler/list_offsets.rs",
+        guard: "if driver.may_be_replaced(shard.clock.now()) {",
+        without: "if driver.may_be_replaced(shard.clock.now()) && false {",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "repair-of-deleted-records",
+        loses: "a replica takes no entries after its damaged records were deleted",
+        file: "broker/maintenance/src/repairs.rs",
+        guard: " || partition.driver().needs_copy();",
+        without: ";",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "indexes-after-power-loss",
+        loses: "a truncation follows a damaged index, and removes committed records",
+        file: "storage/src/log/recover.rs",
+        guard: "boot != BootKind::Lossy",
+        without: "(boot != BootKind::Lossy || true)",
+        noticed_by: Simulation::Swarm,
+    },
 ];
 
 #[cfg(test)]

@@ -158,7 +158,7 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(60, 80).reads(&["tests/robustness"]),
     step("simulation-short", Quick, Tests(Development, SHORT_SIMULATION))
         .what("the simulations with fewer seeds, and without planted faults")
-        .takes(170, 320).reads(SIMULATION_FILES),
+        .takes(480, 560).reads(SIMULATION_FILES),
     step("process", Quick, Tests(Development, "process --skip s3_bucket"))
         .what("the binary from outside: settings, signals, kills, full disks, Kafka's quirks")
         .takes(380, 580).reads(PROCESS_FILES)

@@ -42,7 +42,13 @@ class Duck:
         # A broker opens its archive after it accepts connections.
         eventually("the archive is open", lambda: self._cluster.try_klamm(*words).returncode == 0)
         definition = self._cluster.klamm(*words)
-        self._database.execute(definition)
+        try:
+            self._database.execute(definition)
+        except duckdb.Error as error:
+            # DuckDB reads a table as it was when the statement began. A broker may have created it a moment later.
+            if "does not contain a metadata-log" not in str(error):
+                raise
+            self._database.execute(definition)
         return definition.split(" VIEW ")[1].split()[0]
 
     def ask(self, query):

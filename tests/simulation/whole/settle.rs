@@ -90,14 +90,7 @@ impl World {
             self.start_client(&format!("drain {isolation:?}"), drain);
         }
         self.await_clients().await;
-        let is_moved = self
-            .wait_for(REASSIGNMENT, |world| !world.reassigns())
-            .await;
-        assert!(is_moved, "a reassignment does not end");
-        self.wait_for(REST, |world| world.check_rest().is_ok())
-            .await;
-        self.check_rest()
-            .unwrap_or_else(|problem| panic!("{problem}"));
+        self.await_rest().await;
         self.groups()
             .into_iter()
             .for_each(|group| self.check_logs(group));
@@ -106,6 +99,24 @@ impl World {
             self.check_relay_is_empty().await;
         }
         self.check_history()
+    }
+
+    /// Waits until no partition moves and all replicas are up to date.
+    async fn await_rest(&self) {
+        let deadline = Instant::now() + REASSIGNMENT;
+        loop {
+            let limit = deadline.saturating_duration_since(Instant::now());
+            let is_moved = self.wait_for(limit, |world| !world.reassigns()).await;
+            assert!(is_moved, "a reassignment does not end");
+            self.wait_for(REST, |world| world.check_rest().is_ok())
+                .await;
+            match self.check_rest() {
+                Ok(()) => return,
+                // The balancer pauses between its moves, and has begun another.
+                Err(_) if self.reassigns() => {}
+                Err(problem) => panic!("{problem}"),
+            }
+        }
     }
 
     pub(super) async fn await_clients(&self) {

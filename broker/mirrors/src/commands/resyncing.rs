@@ -140,15 +140,25 @@ fn check_source(
         tracing::debug!("a resync is refused, because the source is being resynced");
         return Err("the source is being resynced, so this is the copy that stays");
     }
-    let has_acl_fence = image.link_of(name).is_some_and(|link| {
-        link.mirror == mirror.name
-            && link.fence == Fence::Acl
-            && link.fence_state != FenceState::Absent
-    });
+    let link = image
+        .link_of(name)
+        .filter(|link| link.mirror == mirror.name);
+    let has_acl_fence =
+        link.is_some_and(|link| link.fence == Fence::Acl && link.fence_state != FenceState::Absent);
     if settings.has_size_fence() || has_acl_fence {
         return Err(
             "the source is fenced, so the newest records are here: use `revert`, or `unfence` first",
         );
+    }
+    // The request for this fence may be on its way. The mirror would then refuse to copy the topic that it has deleted.
+    let is_fencing = link.is_some_and(|link| {
+        link.phase == MirrorPhase::Promoted
+            && link.fence == Fence::Size
+            && link.fence_state == FenceState::Unknown
+    });
+    if is_fencing {
+        tracing::debug!("a resync is refused, because the source is being fenced");
+        return Err("this cluster is fencing the source: use `revert`, or `unfence` first");
     }
     if !mirror.shard().config().topics.delete_enabled {
         return Err("the topic is copied again, which needs delete.topic.enable");

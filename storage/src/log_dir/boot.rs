@@ -161,7 +161,8 @@ fn read(disk: &dyn Disk, root: &Path) -> Result<Record, LogDirError> {
     let read = || {
         (get("version=")? == "1").then_some(())?;
         Some(Record {
-            unsynced: get("unsynced=").is_some_and(|value| value.trim() == "true"),
+            // If this line is damaged, the logs are written again, which does no harm.
+            unsynced: get("unsynced=").is_none_or(|value| value != "false"),
             boot_id: get("boot.id=").filter(|id| !id.is_empty()),
             incarnation: get("incarnation=")?.parse().ok()?,
             recovering: get("recovering=")?.parse().ok()?,
@@ -171,4 +172,31 @@ fn read(disk: &dyn Disk, root: &Path) -> Result<Record, LogDirError> {
         path,
         reason: "it does not say which boot wrote it".to_owned(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::MemDisk;
+
+    #[test]
+    fn no_flipped_bit_hides_a_failed_fsync() {
+        let disk = MemDisk::new(1);
+        let root = Path::new("/logs");
+        disk.create_dir_all(root).unwrap();
+        let record = Record {
+            unsynced: true,
+            ..Record::default()
+        };
+        write(&disk, root, &record).unwrap();
+        let path = root.join(BOOT_FILE);
+        let intact = disk::read_small(&disk, &path, BYTES_MAX).unwrap();
+        for bit in 0..intact.len() * 8 {
+            let mut damaged = intact.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            disk::replace_small(&disk, &path, &damaged).unwrap();
+            let found = read(&disk, root).ok();
+            assert!(found.is_none_or(|record| record.unsynced), "{bit}");
+        }
+    }
 }

@@ -4,6 +4,9 @@
 //! The replica of such a log must not vote until it has caught up. Opening the log removes the evidence
 //! of the loss, so the list is a file, `klamm.incomplete`. Each line has a topic id in hexadecimal and a
 //! partition number. The file exists only while the list is not empty.
+//!
+//! One changed digit would let a replica vote, so the last line has a checksum in place of the topic id. Releases that
+//! wrote none take that line for a log that is no longer needed.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -18,6 +21,9 @@ use crate::disk::{self, Disk, DiskError};
 use crate::journal::{GroupId, Journal};
 
 const FILE: &str = "klamm.incomplete";
+
+/// The partition in the line with the checksum. No topic has that many.
+const CHECKSUM_PARTITION: PartitionIndex = PartitionIndex(i32::MAX);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -111,6 +117,10 @@ impl LogDir {
 }
 
 fn encode(groups: &BTreeSet<GroupId>) -> String {
+    encode_lines(groups.iter().chain([&checksum_line(groups)]))
+}
+
+fn encode_lines<'a>(groups: impl Iterator<Item = &'a GroupId>) -> String {
     let mut text = String::new();
     for group in groups {
         let topic_id = u128::from_be_bytes(*group.topic_id.as_bytes());
@@ -119,7 +129,15 @@ fn encode(groups: &BTreeSet<GroupId>) -> String {
     text
 }
 
-/// `None` if the bytes are not a list with at least one log.
+fn checksum_line(groups: &BTreeSet<GroupId>) -> GroupId {
+    let checksum = crc32fast::hash(encode_lines(groups.iter()).as_bytes());
+    GroupId {
+        topic_id: TopicId::from_bytes(u128::from(checksum).to_be_bytes()),
+        partition: CHECKSUM_PARTITION,
+    }
+}
+
+/// `None` if the bytes are not a list, or if its checksum is wrong.
 fn decode(bytes: &[u8]) -> Option<BTreeSet<GroupId>> {
     let text = std::str::from_utf8(bytes).ok()?.strip_suffix('\n')?;
     let decode_line = |line: &str| {
@@ -130,7 +148,12 @@ fn decode(bytes: &[u8]) -> Option<BTreeSet<GroupId>> {
             partition: PartitionIndex(partition.parse().ok()?),
         })
     };
-    text.split('\n').map(decode_line).collect()
+    let lines: Option<BTreeSet<_>> = text.split('\n').map(decode_line).collect();
+    let mut groups = lines?;
+    let is_checksum = |group: &GroupId| group.partition == CHECKSUM_PARTITION;
+    let checksums = Vec::from_iter(groups.extract_if(.., is_checksum));
+    let is_intact = checksums.iter().all(|line| *line == checksum_line(&groups));
+    is_intact.then_some(groups)
 }
 
 #[cfg(test)]
@@ -210,6 +233,25 @@ mod tests {
         for text in ["", "07 0", "rubbish\n"] {
             check(|disk| disk::replace_small(disk, &path(FILE), text.as_bytes()).unwrap());
         }
+    }
+
+    #[test]
+    fn no_flipped_bit_takes_a_log_off_the_list() {
+        let group = World::new(small_config()).log.group();
+        let list = encode(&BTreeSet::from([group])).into_bytes();
+        for bit in 0..list.len() * 8 {
+            let mut damaged = list.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            let groups = decode(&damaged);
+            assert!(groups.is_none_or(|groups| groups.contains(&group)), "{bit}");
+        }
+    }
+
+    #[test]
+    fn a_list_without_a_checksum_is_read() {
+        let groups = decode(b"00000000000000000000000000000007 2\n").unwrap();
+        let partitions = Vec::from_iter(groups.iter().map(|group| group.partition));
+        assert_eq!(partitions, [PartitionIndex(2)]);
     }
 
     #[test]

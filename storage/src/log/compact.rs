@@ -74,6 +74,11 @@ impl Log {
         self.segments[self.first_whole()].base_offset()
     }
 
+    /// Whether the log begins with compacted segments. Unlike [`cleaned_to`](Self::cleaned_to), this also holds for a copy.
+    pub fn has_compacted_part(&self) -> bool {
+        self.first_whole() > 0
+    }
+
     /// The first offset of the oldest segment, whose file may have records below the log start offset.
     pub fn stored_from(&self) -> Offset {
         self.segments[0].base_offset()

@@ -195,7 +195,7 @@ fn damage(shard: &Shard, state: DamageState) -> Option<Alarm> {
         let mut damages = partition.driver().log().damages();
         damages.retain(|damage| partition.is_open_damage(damage) == is_open);
         let is_compacted = partition.config().cleanup_policy.compact
-            || partition.driver().log().cleaned_to().is_some();
+            || partition.driver().log().has_compacted_part();
         may_exist_elsewhere |= !damages.is_empty() && is_compacted && partition.holder_count() > 1;
         ranges.extend(damages.iter().map(|damage| {
             let last_offset = damage.next_offset.get() - 1;

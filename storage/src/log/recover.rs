@@ -221,8 +221,8 @@ impl Log {
         match segment.compare_closed(&*disk, files)? {
             Comparison::Matches => {}
             Comparison::Differs(file) => self.reindex(at, &file)?,
-            // Rebuilding would make the first start after an upgrade read the whole disk. After a power loss, only the newest
-            // segments lack their checksums, and a wrong `.raftindex` would make a truncation remove committed records.
+            // Rebuilding would make the first start after an upgrade read the whole disk. After a power loss it is worth
+            // that, because a wrong `.raftindex` would make a truncation remove committed records.
             Comparison::NoChecksums
                 if boot != BootKind::Lossy && segment.indexes_look_right(&*disk, files)? =>
             {

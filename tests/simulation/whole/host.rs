@@ -110,7 +110,7 @@ impl Host {
         self.process.borrow().is_some()
     }
 
-    /// Whether the other replicas have to make up for records that it has lost.
+    /// Whether it has lost records, which only the other replicas still have.
     pub(super) fn needs_others(&self) -> bool {
         self.is_lossy.get() || self.is_damaged.get()
     }

@@ -475,7 +475,7 @@ impl Model {
         self.topics[&id].policies.len() > 1
     }
 
-    /// Whether the topic is compacted, and has a limit for its size.
+    /// Whether the topic has ever had compaction and `retention.bytes` at the same time.
     pub(super) fn compacts_within_size(&self, id: TopicId) -> bool {
         let mut limits = self.topics[&id]
             .policies

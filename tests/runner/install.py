@@ -23,7 +23,8 @@ def python(*requirements: Path) -> Path:
     """Returns the interpreter of an environment with the packages of these files.
 
     Each set of packages has its own environment, so that a short suite does not install those of a long one."""
-    packages = sorted({line for file in requirements for line in file.read_text().split()})
+    lines = (line for file in requirements for line in file.read_text().splitlines())
+    packages = sorted({line for line in lines if line and not line.startswith("#")})
 
     def create(folder: Path) -> None:
         run("python3", "-m", "venv", "--clear", folder)

@@ -53,7 +53,13 @@ class Duck:
 
     def ask(self, query):
         """Runs a query with tables that are already defined."""
-        return self._database.execute(query).fetchall()
+        while True:
+            try:
+                return self._database.execute(query).fetchall()
+            except duckdb.HTTPException as error:
+                # DuckDB reads this object with two requests, and each commit replaces it.
+                if 'version-hint.text" changed after it was opened' not in str(error):
+                    raise
 
     def one(self, query, errors=False):
         """Returns the only row of a query."""

@@ -1,5 +1,6 @@
 """After a part of `_schemas` is lost, records may still have its ids. No other schema gets them."""
 
+import re
 import shutil
 
 from confluent_kafka import OFFSET_END, TopicPartition
@@ -115,7 +116,8 @@ def test_an_unclean_election_skips_ids():
         new = check_skipped(site, kept, lost, "new")
 
         # The next leader does not skip again.
-        site.wait_for_replicas()
+        for broker in site.wait_for_replicas():
+            eventually("the replica knows that all three vote", lambda broker=broker: knows_three_voters(broker))
         site.leader(SCHEMAS).kill()
         assert when_available(site.endpoints()[0].register, "events", "next") == new + 1
 
@@ -143,6 +145,12 @@ def test_deleting_the_start_of_the_log_skips_ids_once():
             site.stop()
             site.brokers[0].start()
             assert when_available(site.endpoint().register, "events", str(number)) == lost + SKIPPED_IDS + number
+
+
+def knows_three_voters(broker):
+    """A follower learns this a moment after the leader. Until then, it cannot be elected without the earlier voters."""
+    pattern = rf'partition={SCHEMAS}-0 brokers="\d,\d,\d after unclean elections'
+    return re.search(pattern, broker.process.log.read_text())
 
 
 def lose_a_schema(site):

@@ -271,6 +271,7 @@ export interface Subscription {
   name: string;
   state: string;
   reason: string | null;
+  paused_by: string | null;
   options: { topic: string; to: string; dead_letters: string | null };
   progress: { delivered: number; dead: number; oldest_ms: number };
   delay_p99_ms: number | null;

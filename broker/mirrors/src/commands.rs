@@ -14,7 +14,7 @@ use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::mirror::{MirrorChange, MirrorCommand};
 use klamm_control_plane::controller::internal_topics::ensure_offsets_topic;
 use klamm_data_plane::entropy;
-use klamm_metadata::{MirrorLink, MirrorPhase};
+use klamm_metadata::{LinkNote, MirrorLink, MirrorPhase};
 use klamm_model::Timestamp;
 
 use super::{LinkedTopic, Mirror, MirrorError, Mirrors, groups, topic_names};
@@ -135,7 +135,7 @@ impl CommandHandler<'_> {
             .context
             .update_links(topics, |linked, link| {
                 link.operation = operation;
-                link.note.clear();
+                link.note = LinkNote::default();
                 edit(linked, link);
             })
             .await

@@ -34,7 +34,6 @@ mod fetching;
 mod forwarding;
 mod groups;
 mod leading;
-mod notes;
 mod phases;
 mod reading;
 mod reports;

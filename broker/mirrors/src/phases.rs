@@ -36,7 +36,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_data_plane::tasks;
-use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_metadata::{CommandOutcome, Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::first_names;
 use klamm_mirror::promotion::StepError;
 use klamm_mirror::report::{ReportKind, Reports};
@@ -45,7 +45,6 @@ use klamm_model::Instant;
 
 pub(super) use self::group_offsets::revert_group;
 pub(super) use self::yielding::adopt_topic;
-use super::notes::{PROMOTE, REVERT};
 use super::{LinkedTopic, Mirror, MirrorError, reports, topic_names, wait_for_wakeup};
 
 /// The pause between two attempts.
@@ -249,10 +248,18 @@ impl Step<'_> {
         let must_cancel = matches!(error, StepError::Abort(_)) || self.is_past_deadline();
         match self.link.phase {
             MirrorPhase::Promoting if must_cancel => {
-                self.cancel(PROMOTE, MirrorPhase::Following, error).await;
+                self.cancel("promote", error, |link| {
+                    link.phase = MirrorPhase::Following;
+                    link.note = CommandOutcome::PromotionFailed(error.to_string()).into();
+                })
+                .await;
             }
             MirrorPhase::CopyingBack | MirrorPhase::Reverting if must_cancel => {
-                self.cancel(REVERT, MirrorPhase::Promoted, error).await;
+                self.cancel("revert", error, |link| {
+                    link.phase = MirrorPhase::Promoted;
+                    link.note_unfinished_revert(CommandOutcome::RevertFailed(error.to_string()));
+                })
+                .await;
             }
             MirrorPhase::Yielding if must_cancel => {
                 let note = format!("the switch has failed: {error}");
@@ -270,11 +277,11 @@ impl Step<'_> {
         }
     }
 
-    /// Returns the topics to the phase that they had before the command.
+    /// Ends a command. `restore` returns a link to the phase that it had before.
     ///
     /// This does not touch the source, which may be unreachable. If the fence does not fit the restored phase,
     /// [`pending_steps`] finds that, and a new step corrects it.
-    async fn cancel(&self, command: &str, previous_phase: MirrorPhase, error: &StepError) {
+    async fn cancel(&self, command: &str, error: &StepError, restore: impl Fn(&mut MirrorLink)) {
         tracing::warn!(
             mirror = self.mirror.name,
             topics = first_names(topic_names(self.topics)),
@@ -282,13 +289,7 @@ impl Step<'_> {
             reason = %error,
             "a command has failed"
         );
-        let restored = self.update_links(|_, link| {
-            link.phase = previous_phase;
-            link.note = format!("{command} has failed: {error}");
-            if command == REVERT {
-                note_missing_fence(link);
-            }
-        });
+        let restored = self.update_links(|_, link| restore(link));
         if restored.await.is_err() {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -301,15 +302,6 @@ impl Step<'_> {
             .filter(|linked| condition(&linked.link))
             .cloned()
             .collect()
-    }
-}
-
-/// Completes the note of a revert that has not finished. No later step would say this, for example if an earlier revert
-/// has already given up the fence.
-pub(crate) fn note_missing_fence(link: &mut MirrorLink) {
-    if link.fence == Fence::None {
-        link.note
-            .push_str("; the source has no fence, and stays open");
     }
 }
 

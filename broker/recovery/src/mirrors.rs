@@ -7,7 +7,8 @@ use std::sync::Arc;
 use klamm_control_plane::controller;
 use klamm_metadata::controller::Decision;
 use klamm_metadata::{
-    Controller as Decider, LinkedPartition, MetadataImage, MetadataRecord, MirrorLink, MirrorPhase,
+    Controller as Decider, LinkNote, LinkedPartition, MetadataImage, MetadataRecord, MirrorLink,
+    MirrorPhase,
 };
 use klamm_model::{Offset, Term, Timestamp, TopicId};
 use klamm_protocol::ErrorCode;
@@ -63,7 +64,7 @@ pub(super) fn link_to_json(link: &MirrorLink) -> Option<Value> {
             "name": link.mirror,
             "source_id": link.source_id.to_string(),
             "origin": link.origin,
-            "stopped": (link.phase == MirrorPhase::Stopped).then_some(&link.note),
+            "stopped": (link.phase == MirrorPhase::Stopped).then(|| link.note.to_string()),
             "complete_at": link.complete_at.millis(),
             "partitions": partitions,
         })
@@ -81,7 +82,7 @@ pub(super) fn parse_link(saved: &Value) -> Option<MirrorLink> {
     );
     if let Some(note) = saved["stopped"].as_str() {
         link.phase = MirrorPhase::Stopped;
-        link.note = note.to_owned();
+        link.note = LinkNote::from_stored(note);
     }
     let partitions = saved["partitions"].as_array()?.iter();
     let partitions = partitions.map(|partition| {

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use klamm_control_plane::controller;
 use klamm_data_plane::entropy;
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::{Decision, PushImage};
+use klamm_metadata::{Decision, PushImage, PushPause};
 use klamm_model::Principal;
 use klamm_protocol::ErrorCode;
 use klamm_push::{
@@ -41,7 +41,7 @@ pub(super) fn to_json(shard: &Shard) -> Value {
     let pushes = image.pushes().map(|(name, push)| {
         let archived = ArchivedPush {
             user: push.user.to_string(),
-            pause: push.pause.clone(),
+            pause: push.pause.as_ref().map(PushPause::to_string),
             sealed: shard
                 .config()
                 .identity
@@ -136,6 +136,7 @@ pub(super) async fn restore(recovery: &Rc<Recovery>, saved: &Value) -> Result<()
 fn read(shard: &Shard, saved: &Value) -> Option<PushImage> {
     let archived = ArchivedPush::deserialize(saved).ok()?;
     let user = Principal::parse(&archived.user)?;
+    let saved_pause = archived.pause.as_deref().map(PushPause::from_stored);
     let complete = archived
         .sealed
         .and_then(|sealed| shard.config().identity.secrets.as_ref()?.unseal(&sealed));
@@ -143,18 +144,18 @@ fn read(shard: &Shard, saved: &Value) -> Option<PushImage> {
         return Some(PushImage {
             definition: String::from_utf8(definition).ok()?,
             user,
-            pause: archived.pause,
+            pause: saved_pause,
         });
     }
     let mut definition = archived.without_secrets?;
     definition.secret = new_secret(entropy::random_bytes());
     let pause = match definition.options.to.parse().ok()? {
         // The calls of a function are signed with the brokers' own credentials.
-        Destination::Lambda { .. } => archived.pause,
+        Destination::Lambda { .. } => saved_pause,
         _ if definition.credentials.is_some() || definition.options.to.contains(MASK) => {
-            Some(NEEDS_CREDENTIALS.to_owned())
+            Some(PushPause::LacksSecrets(NEEDS_CREDENTIALS.to_owned()))
         }
-        Destination::Http { .. } => Some(NEEDS_SECRET.to_owned()),
+        Destination::Http { .. } => Some(PushPause::LacksSecrets(NEEDS_SECRET.to_owned())),
     };
     Some(PushImage {
         definition: json!(definition).to_string(),

@@ -8,13 +8,13 @@ use klamm_admin_api::push::{Push, PushProgress, PushState, Pushes};
 use klamm_admin_api::to_json;
 use klamm_client::Pool;
 use klamm_data_plane::peer::wire::ForwardedClient;
-use klamm_metadata::PushImage;
 use klamm_metadata::acl::Operation;
+use klamm_metadata::{PushImage, PushPause};
 use klamm_model::TopicName;
 use klamm_protocol::OffsetSpec;
 use klamm_push::{GROUP_PREFIX, Options, check_name, masked};
 use klamm_supervisor::push::changes::{self, NewPush, PushError, definition_of};
-use klamm_supervisor::push::{GONE, secrets, sharing};
+use klamm_supervisor::push::{secrets, sharing};
 use serde_json::{Map, Value};
 
 use super::access_check::Client;
@@ -144,9 +144,9 @@ pub(super) async fn change(call: Call<'_>) -> Outcome {
     let (name, action) = call.name.rsplit_once('/').unwrap_or_default();
     let user = &call.client.principal;
     let reason = if user.is_broker() {
-        GONE.to_owned()
+        PushPause::EndpointGone
     } else {
-        format!("paused by {user}")
+        PushPause::ByUser(user.to_string())
     };
     let ends = match action {
         "redrive" => dead_letter_ends(&call, name).await?,
@@ -279,7 +279,7 @@ fn describe(broker: &Broker, name: &str, push: &PushImage, progress: PushProgres
     let dead_letters = options.dead_letters.as_ref();
     let (state, reason) = match partitions {
         _ if unreadable.is_some() => (PushState::Failing, unreadable),
-        _ if push.pause.is_some() => (PushState::Paused, push.pause.clone()),
+        _ if let Some(pause) = &push.pause => (PushState::Paused, Some(pause.to_string())),
         // Nobody has checked a copy's destination against this cluster's settings.
         _ if stands_by => (PushState::Standby, denial),
         _ if let Err(error) = &credentials => (PushState::Failing, Some(error.to_string())),
@@ -308,6 +308,10 @@ fn describe(broker: &Broker, name: &str, push: &PushImage, progress: PushProgres
         user: push.user.to_string(),
         state,
         reason,
+        paused_by: match &push.pause {
+            Some(PushPause::ByUser(user)) => Some(user.clone()),
+            _ => None,
+        },
         options: to_json(&options),
         credentials: credentials.unwrap_or_default().names(),
         delay_mean_ms: progress.recent_delays.mean_ms(),

@@ -18,6 +18,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::process;
 use klamm_maintenance::operations::CertificateState;
 use klamm_maintenance::operations::lag::{self, GroupLags};
+use klamm_metadata::PushPause;
 use klamm_mirror_service::MirrorSurvey;
 use klamm_storage::Space;
 
@@ -147,7 +148,7 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
     survey.pushes.extend(image.pushes().map(|(name, push)| {
         let mut progress = reports.remove(name).unwrap_or_default();
         // Nobody has decided on such a pause, so it has to raise an alert.
-        progress.is_failing |= klamm_supervisor::push::is_gone(push);
+        progress.is_failing |= push.pause == Some(PushPause::EndpointGone);
         (name.to_owned(), push.pause.is_some(), progress)
     }));
     survey.mirrors = broker.mirrors.survey();

@@ -24,7 +24,7 @@ use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::peer::wire::ForwardedClient;
 use klamm_data_plane::peer::{AdminRequest, Request};
 use klamm_data_plane::tasks;
-use klamm_metadata::PushImage;
+use klamm_metadata::PushPause;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -39,13 +39,6 @@ const CONFIG_PAUSE: Duration = Duration::from_millis(20);
 const WAIT_TIME: Duration = Duration::from_secs(3);
 /// How soon secrets are encrypted again after the cluster's secret or the controller has changed.
 const SEALING_INTERVAL: Duration = Duration::from_secs(2);
-/// Why a subscription is paused when its endpoint has answered with 410.
-pub const GONE: &str = "the endpoint has answered 410 Gone";
-
-/// Whether a subscription is paused because of its endpoint, and not by an operator.
-pub fn is_gone(push: &PushImage) -> bool {
-    push.pause.as_deref() == Some(GONE)
-}
 
 /// The last progress of each subscription on one broker.
 pub type Reports = BTreeMap<String, PushProgress>;
@@ -217,7 +210,8 @@ impl PushSupervisor {
                 // Logged first, because the pause can end the process, and with it this task.
                 tracing::warn!(
                     subscription = name,
-                    "push delivery is paused until `klamm push resume`: {GONE}"
+                    "push delivery is paused until `klamm push resume`: {}",
+                    PushPause::EndpointGone
                 );
                 // If this fails, the next report causes another attempt.
                 timeout(WAIT_TIME, self.pause_gone(&name)).await.ok();
@@ -238,7 +232,9 @@ impl PushSupervisor {
                 }));
                 shard.peers.ask(controller, &request, WAIT_TIME).await.ok();
             }
-            _ => drop(changes::set_pause(&self.controller, name, Some(GONE.to_owned())).await),
+            _ => drop(
+                changes::set_pause(&self.controller, name, Some(PushPause::EndpointGone)).await,
+            ),
         }
     }
 

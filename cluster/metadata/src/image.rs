@@ -20,18 +20,22 @@ use crate::user::UserImage;
 
 mod duties;
 mod levels;
+mod link_note;
 mod mirrors;
 mod partition;
+mod push;
 mod snapshot;
 
 pub use duties::{BalanceMode, Duty, DutyOrder};
 pub use levels::*;
+pub use link_note::{CommandOutcome, LinkNote, OpenSource};
 use mirrors::MirrorImage;
 pub use mirrors::{
     COPIED_SETTINGS, Fence, FenceState, GroupHome, IDENTITY_SETTING, LinkedPartition, MirrorLink,
     MirrorPhase, ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, RESYNC_SETTING, SUCCESSOR_SETTING,
 };
 pub use partition::{LogEnd, Loss, PartitionImage, ReplicaImage, UncleanElection};
+pub use push::{PushImage, PushPause};
 
 /// The metadata at one position of the metadata log. Cloning is cheap, since clones share their
 /// data.
@@ -97,27 +101,6 @@ pub struct TopicImage {
     pub id: TopicId,
     /// The partitions, in the order of their numbers.
     pub partitions: Vec<PartitionImage>,
-}
-
-/// A push subscription.
-#[derive(Clone, PartialEq, Eq)]
-pub struct PushImage {
-    /// A `klamm_push::Definition`, in JSON. It contains secrets.
-    pub definition: String,
-    /// The principal whose permissions are used to read the records.
-    pub user: Principal,
-    /// Why it is paused; `None` if it runs.
-    pub pause: Option<String>,
-}
-
-impl std::fmt::Debug for PushImage {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut fields = f.debug_struct("PushImage");
-        fields
-            .field("user", &self.user)
-            .field("pause", &self.pause)
-            .finish_non_exhaustive()
-    }
 }
 
 /// A current or finished replay of the brokers.

@@ -41,11 +41,14 @@ pub use image::{
     BalanceMode, BrokerImage, ConfigResource, DUTIES_LEVEL, Duty, DutyOrder, EXACT_FOLDERS_LEVEL,
     FIELD_COLUMNS_LEVEL, IDENTITIES_LEVEL, KLAMM_VERSION, KLAMM_VERSION_LEVEL, LAKE_LEVEL,
     LOG_STARTS_LEVEL, LogEnd, Loss, MetadataImage, MisplacedRecord, PUSH_OPTIONS_LEVEL,
-    PartitionImage, PushImage, ROW_RULES_LEVEL, ReplayImage, ReplayState, ReplicaImage,
+    PartitionImage, PushImage, PushPause, ROW_RULES_LEVEL, ReplayImage, ReplayState, ReplicaImage,
     ResourceKind, SCHEMAS_LEVEL, SNAPSHOTS_LEVEL, TABLE_PARTITIONS_LEVEL, TopicImage,
     UncleanElection,
 };
-pub use image::{Fence, FenceState, GroupHome, LinkedPartition, MirrorLink, MirrorPhase};
+pub use image::{
+    CommandOutcome, Fence, FenceState, GroupHome, LinkNote, LinkedPartition, MirrorLink,
+    MirrorPhase, OpenSource,
+};
 pub use layers::{BrokerLayers, ConfigSource, ConfigSynonym};
 pub use record::{CorruptRecord, ListenerAddress, MetadataRecord, PeerAddress};
 pub use refusal::Refusal;

@@ -134,7 +134,7 @@ impl StatusInputs<'_> {
                 obstacles.extend(unread_before_start(topic, link, self.reports));
                 obstacles
             }
-            MirrorPhase::Stopped => vec![link.note.clone()],
+            MirrorPhase::Stopped => vec![link.note.to_string()],
             _ => Vec::new(),
         }
     }
@@ -147,7 +147,7 @@ impl StatusInputs<'_> {
         reports: &[Option<&PartitionReport>],
     ) -> Option<String> {
         if !link.note.is_empty() {
-            return Some(link.note.clone());
+            return Some(link.note.to_string());
         }
         let failing = reports
             .iter()

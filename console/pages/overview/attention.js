@@ -105,7 +105,7 @@ function mirrorProblems({ mirrors }) {
 function pushProblems({ subscriptions }) {
   // A user pauses a subscription on purpose. Brokers pause it when its endpoint is gone.
   return subscriptions
-    .filter(({ state, reason }) => state === 'failing' || (state === 'paused' && !reason?.startsWith('paused by')))
+    .filter(({ state, paused_by }) => state === 'failing' || (state === 'paused' && !paused_by))
     .map((stopped) => `Subscription ${stateOf(stopped)}`);
 }
 

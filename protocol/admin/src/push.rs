@@ -26,6 +26,8 @@ pub struct Push {
     pub state: PushState,
     /// Why it is paused, or what has gone wrong last.
     pub reason: Option<String>,
+    /// The user who has paused it; `None` if it runs, or if the brokers have paused it.
+    pub paused_by: Option<String>,
     /// The options of `klamm push create`, with their defaults. Secrets in `to` are masked.
     pub options: Value,
     /// The names of its own headers, and `oauth`.

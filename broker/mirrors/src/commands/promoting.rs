@@ -6,14 +6,13 @@
 
 use std::time::Duration;
 
-use klamm_metadata::{Fence, FenceState, MirrorPhase};
+use klamm_metadata::{CommandOutcome, Fence, FenceState, MirrorPhase};
 use klamm_mirror::promotion::{Conditions, QUIET_TIME_DEFAULT};
 use klamm_mirror::report::ReportKind;
 use klamm_mirror::status::{FENCES, StatusInputs};
 
 use super::{CommandHandler, LINES_MAX, SOURCE_TIMEOUT, busy_error, conflict};
-use crate::notes::REVERT;
-use crate::phases::{HOLD_MS_MAX, note_missing_fence};
+use crate::phases::HOLD_MS_MAX;
 use crate::{LinkedTopic, MirrorError, fences, reports, rules, topic_names, with_timeout};
 
 /// How long a promotion may hold producers back, by default.
@@ -78,8 +77,7 @@ impl CommandHandler<'_> {
     async fn cancel_revert(&mut self, topics: &[LinkedTopic]) -> Result<(), MirrorError> {
         self.start_operation(topics, |link| {
             link.phase = MirrorPhase::Promoted;
-            link.note = format!("{REVERT} was given up");
-            note_missing_fence(link);
+            link.note_unfinished_revert(CommandOutcome::RevertGivenUp);
         })
         .await
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_metadata::{CommandOutcome, Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::RecordedFence;
@@ -12,7 +12,6 @@ use klamm_mirror_client::{SizeLimits, Source, SourceError};
 use tokio::sync::MutexGuard;
 
 use super::{CommandHandler, SOURCE_TIMEOUT};
-use crate::notes::{PROMOTE, set_fence_state};
 use crate::{LinkedTopic, MirrorError, fences, with_timeout};
 
 impl CommandHandler<'_> {
@@ -59,7 +58,8 @@ impl CommandHandler<'_> {
             .update_links(&pending, |_, link| {
                 if link.phase == MirrorPhase::Promoting {
                     link.phase = MirrorPhase::Following;
-                    link.note = format!("{PROMOTE} has failed: `unfence` has cancelled it");
+                    let reason = "`unfence` has cancelled it".to_owned();
+                    link.note = CommandOutcome::PromotionFailed(reason).into();
                 } else {
                     drop_fence(link);
                 }
@@ -183,5 +183,5 @@ fn is_pending(link: &MirrorLink) -> bool {
 
 fn drop_fence(link: &mut MirrorLink) {
     link.fence = Fence::None;
-    set_fence_state(link, FenceState::Absent);
+    link.set_fence_state(FenceState::Absent);
 }

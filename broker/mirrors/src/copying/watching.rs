@@ -11,7 +11,6 @@ use klamm_model::{Offset, PartitionIndex, Timestamp};
 use klamm_protocol::OffsetSpec;
 
 use super::{Round, SourceTopics};
-use crate::notes::has_failed_revert;
 use crate::reading::first_record_at_source;
 use crate::{LinkedTopic, MirrorError, reports};
 
@@ -146,7 +145,7 @@ fn promotion_offsets(
         let link = &linked.link;
         // After a switch or a failed revert, the source's newer records come from this cluster.
         if link.phase != MirrorPhase::Promoted
-            || has_failed_revert(link)
+            || link.note.has_failed_revert()
             || link.fence == Fence::Switch
         {
             continue;

@@ -4,7 +4,6 @@ use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror_client::Source;
 
 use super::confirm_at_all_brokers;
-use crate::notes::has_failed_promotion;
 use crate::{LinkedTopic, Mirror, MirrorError, topic_names};
 
 /// How long after its deadline the request of a failed promotion may still reach the source.
@@ -25,7 +24,7 @@ pub(crate) async fn reconcile(
     let context = &mirror.context;
     let now = context.shard.clock.wall();
     let has_just_failed = |link: &MirrorLink| {
-        has_failed_promotion(link) && now < link.deadline.plus_millis(LATE_FENCE_MS)
+        link.note.has_failed_promotion() && now < link.deadline.plus_millis(LATE_FENCE_MS)
     };
     let mut lifted = Vec::new();
     let mut late = Vec::new();

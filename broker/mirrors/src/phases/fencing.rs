@@ -12,7 +12,6 @@ use klamm_mirror::promotion::StepError;
 use klamm_mirror_client::Source;
 
 use super::{NO_ANSWER, SOURCE_TIMEOUT, Step};
-use crate::notes::{has_failed_revert, has_fence_problem, set_fence_problem, set_fence_state};
 use crate::{LinkedTopic, fences, topic_names};
 
 /// While a fence cannot be changed, the reason in the note is updated once in this many failures.
@@ -74,7 +73,7 @@ impl Step<'_> {
         };
         let lifted = tokio::time::timeout(SOURCE_TIMEOUT, lifting).await;
         lifted.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))?;
-        self.update_links(|_, link| set_fence_state(link, FenceState::Absent))
+        self.update_links(|_, link| link.set_fence_state(FenceState::Absent))
             .await
     }
 
@@ -82,10 +81,10 @@ impl Step<'_> {
     pub(super) async fn note_fence_problem(&self, error: &StepError, failures: u32) {
         let reason = error.to_string();
         // The reason may name another broker each time, and must not fill the metadata's log.
-        let is_update_due =
-            failures.is_multiple_of(FAILURES_PER_NOTE) && !self.link.note.ends_with(&reason);
-        if !has_fence_problem(self.link) || is_update_due {
-            self.update_links(|_, link| set_fence_problem(link, &reason))
+        let noted = self.link.note.fence_problem.as_ref();
+        let is_update_due = failures.is_multiple_of(FAILURES_PER_NOTE);
+        if noted.is_none_or(|noted| is_update_due && *noted != reason) {
+            self.update_links(|_, link| link.note.fence_problem = Some(reason.clone()))
                 .await
                 .ok();
         }
@@ -100,7 +99,7 @@ impl Step<'_> {
                 .with_topics(&candidates.replaced)
                 .update_links(|_, link| {
                     link.fence = Fence::None;
-                    set_fence_state(link, FenceState::Absent);
+                    link.set_fence_state(FenceState::Absent);
                 })
                 .await;
         }
@@ -159,7 +158,7 @@ impl Step<'_> {
         if !recorded.is_empty() {
             return self.with_topics(&recorded).set_and_confirm_fence().await;
         }
-        if has_failed_revert(self.link) && self.leave_open_if_used().await? {
+        if self.link.note.has_failed_revert() && self.leave_open_if_used().await? {
             return Ok(());
         }
         let mut result = self.record_fence().await;
@@ -179,7 +178,7 @@ impl Step<'_> {
             fences::confirm_at_all_brokers(source, &cluster_id, self.topics, FenceState::Set).await
         })
         .await?;
-        self.update_links(|_, link| set_fence_state(link, FenceState::Set))
+        self.update_links(|_, link| link.set_fence_state(FenceState::Set))
             .await?;
         self.log("the source is fenced");
         Ok(())

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_data_plane::peer::Group;
-use klamm_metadata::{GroupHome, MirrorPhase};
+use klamm_metadata::{CommandOutcome, GroupHome, MirrorPhase};
 use klamm_mirror::promotion::StepError;
 use klamm_mirror::report::{GroupOffsets, Question};
 use klamm_mirror_client::{Source, SourceError};
@@ -15,7 +15,6 @@ use klamm_model::PartitionIndex;
 use klamm_protocol::ErrorCode;
 
 use super::{RETRY_PAUSE, SOURCE_TIMEOUT, Step};
-use crate::notes::OFFSETS_NOT_COPIED;
 use crate::{LinkedTopic, Mirror, fences, groups, reports, topic_names, with_timeout};
 
 /// How long a coordinator may take to list the offsets of its groups.
@@ -93,7 +92,7 @@ fn keep_if_valid_at_source(offsets: &mut GroupOffsets, linked: &LinkedTopic) -> 
             "{group} reads {topic}, which does not follow the source: revert the topic first"
         ));
     }
-    if link.note.contains(OFFSETS_NOT_COPIED) {
+    if let Some(CommandOutcome::OffsetsRefused { .. }) = link.note.outcome {
         return Err(format!(
             "{group} reads {topic}; check its offsets at the source, because {}",
             link.note

@@ -11,7 +11,8 @@ use std::slice;
 use futures_util::future::join_all;
 use klamm_metadata::controller::{Decision, DeletionRights, TopicRef};
 use klamm_metadata::{
-    Configs, Controller as Decider, MetadataImage, MirrorPhase, Refusal, ResourceKind,
+    CommandOutcome, Configs, Controller as Decider, LinkNote, MetadataImage, MirrorPhase, Refusal,
+    ResourceKind,
 };
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
 use klamm_mirror::first_names;
@@ -129,7 +130,8 @@ impl Step<'_> {
         let StepError::Abort(obstacle) = error else {
             return Ok(());
         };
-        let note = format!("the resync waits, because {obstacle}");
+        let advice = format!("the resync waits, because {obstacle}");
+        let note = LinkNote::from(CommandOutcome::Advice(advice));
         if linked.link.note == note {
             return Ok(());
         }

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use klamm_metadata::{Fence, FenceState, MirrorPhase};
+use klamm_metadata::{CommandOutcome, Fence, FenceState, LinkNote, MirrorPhase, OpenSource};
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::first_names;
 use klamm_mirror::promotion::{
@@ -22,7 +22,6 @@ use klamm_protocol::OffsetSpec;
 
 use super::Step;
 use super::group_offsets::RefusedGroup;
-use crate::notes::OFFSETS_NOT_COPIED;
 use crate::{LinkedTopic, fences};
 
 /// Producers are held back only when at most this many offsets are left to export.
@@ -152,16 +151,15 @@ impl Step<'_> {
     }
 
     /// The note for the operator after a revert; empty if nothing needs attention.
-    fn final_note(&self, refused: &[RefusedGroup]) -> String {
-        let refusal = refused.first().map(|first| {
-            let ids = first_names(refused.iter().map(|group| &group.id));
-            format!("the offsets of {ids} {OFFSETS_NOT_COPIED}: {}", first.error)
-        });
-        match refusal {
-            Some(refusal) if self.link.translates => format!("{TRANSLATED_AND}{refusal}"),
-            Some(refusal) => refusal,
-            None if self.link.translates => TRANSLATED.to_owned(),
-            None => String::new(),
+    fn final_note(&self, refused: &[RefusedGroup]) -> LinkNote {
+        match refused.first() {
+            Some(first) => LinkNote::from(CommandOutcome::OffsetsRefused {
+                is_translated: self.link.translates,
+                groups: first_names(refused.iter().map(|group| &group.id)),
+                reason: first.error.to_string(),
+            }),
+            None if self.link.translates => CommandOutcome::Translated.into(),
+            None => LinkNote::default(),
         }
     }
 
@@ -173,8 +171,7 @@ impl Step<'_> {
         used.retain(|linked| written.contains(&linked.name()));
         let opened = self.mirror.context.update_links(&used, |_, link| {
             link.fence = Fence::None;
-            link.note
-                .push_str("; the source has producers, and stays open");
+            link.note.open_source = Some(OpenSource::HasProducers);
         });
         opened.await?;
         Ok(!used.is_empty())
@@ -214,7 +211,3 @@ impl Step<'_> {
         Ok(written)
     }
 }
-
-const TRANSLATED: &str = "the records have other offsets at the source now: restart the clients there, and delete \
-    or `resync` this topic";
-const TRANSLATED_AND: &str = "the records have other offsets at the source now, and ";

@@ -20,8 +20,8 @@ use klamm_data_plane::entropy;
 use klamm_metadata::controller::LinkChange;
 use klamm_metadata::image::SUCCESSOR_SETTING;
 use klamm_metadata::{
-    Fence, FenceState, LinkedPartition, MetadataImage, MirrorLink, MirrorPhase, ResourceKind,
-    TopicImage,
+    CommandOutcome, Fence, FenceState, LinkedPartition, MetadataImage, MirrorLink, MirrorPhase,
+    ResourceKind, TopicImage,
 };
 use klamm_mirror::promotion::{StepError, check_ready_to_yield};
 use klamm_mirror::report::ReportKind;
@@ -238,7 +238,7 @@ impl Step<'_> {
 
 fn make_writable_again(link: &mut MirrorLink, note: &str) {
     link.phase = MirrorPhase::Promoted;
-    link.note = note.to_owned();
+    link.note = CommandOutcome::Advice(note.to_owned()).into();
     // The other cluster still follows this one, just as after a switch to this cluster.
     link.fence = Fence::Switch;
     link.fence_state = FenceState::Set;

@@ -7,7 +7,9 @@ use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::entropy;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::controller::Decision;
-use klamm_metadata::{IDENTITIES_LEVEL, MetadataImage, PUSH_OPTIONS_LEVEL, PushImage, Refusal};
+use klamm_metadata::{
+    IDENTITIES_LEVEL, MetadataImage, PUSH_OPTIONS_LEVEL, PushImage, PushPause, Refusal,
+};
 use klamm_model::Principal;
 use klamm_protocol::ErrorCode;
 use klamm_push::{
@@ -261,7 +263,7 @@ pub(super) async fn reseal_secrets(controller: &Rc<Controller>) {
 pub fn set_pause<'a>(
     controller: &'a Rc<Controller>,
     name: &'a str,
-    pause: Option<String>,
+    pause: Option<PushPause>,
 ) -> LocalBoxFuture<'a, Result<PushImage, PushError>> {
     Box::pin(async move {
         let old = find(controller, name)?;

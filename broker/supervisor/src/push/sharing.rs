@@ -13,7 +13,7 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 use klamm_control_plane::controller::Controller;
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::{IDENTITIES_LEVEL, MetadataImage, MirrorPhase, PushImage};
+use klamm_metadata::{IDENTITIES_LEVEL, MetadataImage, MirrorPhase, PushImage, PushPause};
 use klamm_model::Principal;
 use klamm_push::{Definition, StoredCredentials};
 use serde::{Deserialize, Serialize};
@@ -100,7 +100,7 @@ fn seal(shard: &Shard, push: &PushImage, mut definition: Definition) -> Option<S
     let contents = Contents {
         definition,
         user: push.user.to_string(),
-        pause: push.pause.clone(),
+        pause: push.pause.as_ref().map(PushPause::to_string),
     };
     secrets::encrypt(shard, &contents)
 }
@@ -205,6 +205,6 @@ fn copy(
     Ok(PushImage {
         definition: to_stored(shard, definition),
         user: user.ok_or_else(|| PushError::Request("its user is invalid".to_owned()))?,
-        pause: contents.pause,
+        pause: contents.pause.as_deref().map(PushPause::from_stored),
     })
 }

@@ -7,7 +7,7 @@ use klamm_model::{
 };
 use rpds::RedBlackTreeMapSync;
 
-use super::MetadataImage;
+use super::{CommandOutcome, LinkNote, MetadataImage, OpenSource};
 use crate::acl::{Acl, Host, Operation, PatternType, Permission, ResourceType};
 use crate::record::MetadataRecord;
 
@@ -64,7 +64,7 @@ pub struct MirrorLink {
     /// When the command times out, in phases that make producers wait.
     pub deadline: Timestamp,
     /// Why the topic is stopped, or why the last command has failed.
-    pub note: String,
+    pub note: LinkNote,
     /// How the source is closed to producers.
     pub fence: Fence,
     /// Whether the source has the fence.
@@ -212,7 +212,7 @@ impl MirrorLink {
             phase: MirrorPhase::Following,
             operation: 0,
             deadline: now,
-            note: String::new(),
+            note: LinkNote::default(),
             fence: Fence::None,
             fence_state: FenceState::Absent,
             size_before: None,
@@ -223,6 +223,19 @@ impl MirrorLink {
             shared_ids_end: ProducerId(0),
             partitions: Vec::new(),
         }
+    }
+
+    /// Records that the fence has reached `state`, which ends any problem with it.
+    pub fn set_fence_state(&mut self, state: FenceState) {
+        self.fence_state = state;
+        self.note.fence_problem = None;
+    }
+
+    /// Records how a revert has ended without finishing. If there is no fence, no later step would say that the source
+    /// stays open.
+    pub fn note_unfinished_revert(&mut self, outcome: CommandOutcome) {
+        self.note = outcome.into();
+        self.note.open_source = (self.fence == Fence::None).then_some(OpenSource::HasNoFence);
     }
 
     /// `None` for a partition that was added after the promotion.

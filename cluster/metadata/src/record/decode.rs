@@ -14,8 +14,8 @@ use klamm_model::{
 use super::{ListenerAddress, MetadataRecord, PeerAddress, format};
 use crate::client_quota::{EntityName, QuotaEntity, QuotaKey, QuotaLimit};
 use crate::image::{
-    ConfigResource, Duty, DutyOrder, GroupHome, LogEnd, PartitionImage, PushImage, ReplayImage,
-    ReplayState, ReplicaImage, ResourceKind, UncleanElection,
+    ConfigResource, Duty, DutyOrder, GroupHome, LogEnd, PartitionImage, PushImage, PushPause,
+    ReplayImage, ReplayState, ReplicaImage, ResourceKind, UncleanElection,
 };
 
 /// The reason why bytes are not a valid record.
@@ -421,7 +421,7 @@ impl Input<'_> {
             return Ok(MetadataRecord::Push { name, push: None });
         };
         let user = self.principal()?;
-        let pause = self.optional()?;
+        let pause = self.optional()?.as_deref().map(PushPause::from_stored);
         let push = Some(PushImage {
             definition,
             user,

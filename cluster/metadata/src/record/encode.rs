@@ -176,7 +176,8 @@ impl MetadataRecord {
                 output.optional(push.as_ref().map(|push| push.definition.as_str()));
                 if let Some(push) = push {
                     output.text(&push.user.to_string());
-                    output.optional(push.pause.as_deref());
+                    let pause = push.pause.as_ref().map(ToString::to_string);
+                    output.optional(pause.as_deref());
                 }
             }
             Self::Mirror { name, definition } => {

@@ -88,7 +88,7 @@ fn link() -> MirrorLink {
         phase: MirrorPhase::Reverting,
         operation: u64::MAX,
         deadline: klamm_model::Timestamp(8),
-        note: "a note".into(),
+        note: crate::LinkNote::from_stored("a note"),
         fence: Fence::Acl,
         fence_state: FenceState::Unknown,
         size_before: Some("5".into()),
@@ -111,7 +111,7 @@ fn link() -> MirrorLink {
 fn push() -> MetadataRecord {
     let definition = "{}".into();
     let user = Principal::user("a");
-    let pause = Some("no".into());
+    let pause = Some(crate::PushPause::from_stored("no"));
     MetadataRecord::Push {
         name: "x".into(),
         push: Some(PushImage {

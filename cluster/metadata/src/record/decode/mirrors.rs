@@ -3,7 +3,7 @@
 use klamm_model::{Offset, Term};
 
 use super::{CorruptRecord, Input};
-use crate::image::{Fence, FenceState, LinkedPartition, MirrorLink, MirrorPhase};
+use crate::image::{Fence, FenceState, LinkNote, LinkedPartition, MirrorLink, MirrorPhase};
 
 impl Input<'_> {
     pub(super) fn link(&mut self) -> Result<Option<MirrorLink>, CorruptRecord> {
@@ -18,7 +18,7 @@ impl Input<'_> {
             phase: self.one_of("phase", MirrorPhase::ALL)?,
             operation: self.long()?,
             deadline: self.timestamp()?,
-            note: self.text()?,
+            note: LinkNote::from_stored(&self.text()?),
             fence: self.one_of(
                 "fence",
                 [Fence::None, Fence::Size, Fence::Acl, Fence::Switch],

@@ -16,7 +16,7 @@ impl Output {
         self.byte(link.phase as u8);
         self.array(link.operation.to_be_bytes());
         self.array(link.deadline.millis().to_be_bytes());
-        self.text(&link.note);
+        self.text(&link.note.to_string());
         self.array([link.fence as u8, link.fence_state as u8]);
         self.optional(link.size_before.as_deref());
         self.array([link.is_forced, link.translates, link.accepts_gap].map(u8::from));

@@ -141,12 +141,13 @@ impl Standby {
         let Some(link) = self.link(region, topic) else {
             return;
         };
-        if link.note.contains("move them to the source") {
+        let advice = link.note.to_string();
+        if advice.contains("move them to the source") {
             self.placement.set(Placement {
                 region: region.other(),
                 kills: false,
             });
-        } else if link.note.contains("`promote --force --fence none` cancels") {
+        } else if advice.contains("`promote --force --fence none` cancels") {
             self.ledger.borrow_mut().has_override = true;
             let options = json!({"topics": [topic], "force": true, "fence": "none"});
             self.command(region, "promote", options).await;

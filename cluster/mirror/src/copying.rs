@@ -42,6 +42,12 @@ impl SourceSettings {
             .is_some_and(|ids| ids.split(',').any(|id| id == cluster_id))
     }
 
+    /// Whether the source compacts the topic.
+    pub fn is_compacted(&self) -> bool {
+        self.get("cleanup.policy")
+            .is_some_and(|policy| policy.contains("compact"))
+    }
+
     /// Whether a `resync` at the source is about to delete the topic there.
     pub fn is_being_resynced(&self) -> bool {
         self.get(RESYNC_SETTING).is_some()

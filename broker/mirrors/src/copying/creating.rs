@@ -139,10 +139,7 @@ impl Round<'_> {
             settings,
         } = described;
         // A compacted topic ignores `--since`. It would lack the keys that were last written before that time.
-        let is_compacted = settings
-            .get("cleanup.policy")
-            .is_some_and(|policy| policy.contains("compact"));
-        let copy_start = copy_start.filter(|_| !is_compacted);
+        let copy_start = copy_start.filter(|_| !settings.is_compacted());
         let partitions = self.linked_partitions(name, topic, 0, copy_start).await?;
         let origin = settings.origin(&self.compiled.definition.cluster_id);
         Ok(MirrorLink {

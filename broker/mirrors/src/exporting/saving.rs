@@ -8,6 +8,7 @@ use klamm_metadata::image::RELAY_LEVEL;
 use klamm_metadata::topic_config::RELAY_SETTING;
 use klamm_metadata::{NewTopic, RelayMode};
 use klamm_mirror::comparison::OffsetHeader;
+use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::shared_prefix::SharedPrefix;
 use klamm_model::{PartitionIndex, RecordBatch};
 use klamm_protocol::OffsetSpec;
@@ -78,11 +79,11 @@ impl Export<'_> {
     async fn shared_prefix(&self) -> Result<SharedPrefix, CopyError> {
         let key = &self.led.key;
         let partition = &self.led.partition;
-        let is_compacted = partition.config().cleanup_policy.compact;
         if self.is_missing_at_source().await? {
             let earliest = partition.driver().earliest_offset();
-            return Ok(SharedPrefix::new(earliest, is_compacted));
+            return Ok(SharedPrefix::new(earliest, false));
         }
+        let is_compacted = self.is_compacted_on_a_side().await?;
         // Batches that became visible only after the comparison would be saved, although the source may have them.
         let own_end = partition.driver().staged_offset();
         if partition.driver().high_watermark() < own_end {
@@ -115,6 +116,20 @@ impl Export<'_> {
             }
         }
         Ok(shared)
+    }
+
+    /// A topic that is being resynced no longer takes the source's settings, so the two policies may differ.
+    async fn is_compacted_on_a_side(&self) -> Result<bool, CopyError> {
+        if self.led.partition.config().cleanup_policy.compact {
+            return Ok(true);
+        }
+        let names = [self.led.topic().to_owned()];
+        let settings = self.source.existing_settings(&names).await?;
+        let is_compacted = settings.values().any(SourceSettings::is_compacted);
+        if is_compacted {
+            tracing::debug!("a resync compares a topic that only the source compacts");
+        }
+        Ok(is_compacted)
     }
 
     /// Whether the source's topic has too few partitions to contain this one.

@@ -11,6 +11,7 @@ use klamm_metadata::image::COPIED_SETTINGS;
 use klamm_metadata::setting::SupportLevel;
 
 use super::{Findings, Survey, TopicSurvey};
+use crate::copying::SourceSettings;
 
 /// The default of `klamm.mirror.bytes.per.second`, for three brokers.
 const COPY_BYTES_PER_SECOND: u64 = 3 * (64 << 20);
@@ -31,7 +32,10 @@ fn setting<'a>(topic: &'a TopicSurvey, name: &str) -> Option<&'a str> {
 }
 
 fn is_compacted(topic: &TopicSurvey) -> bool {
-    setting(topic, "cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    topic
+        .settings
+        .as_ref()
+        .is_ok_and(SourceSettings::is_compacted)
 }
 
 /// Adds one finding for each distinct reason why a part of the topics' surveys could not be read.

@@ -165,7 +165,8 @@ def test_a_consumer_ahead_of_the_mirror_waits_and_sees_higher_epochs():
             consumer.assign([TopicPartition("a", 0, 15, leader_epoch=epoch(source))])
 
             def has_fetched():
-                assert consumer.poll(0.1) is None
+                message = consumer.poll(0.1)
+                assert message is None, message.error() or message.offset()
                 return any('"fetch_state":"active"' in one for one in statistics[:-3])
 
             eventually("the consumer fetches", has_fetched)

@@ -115,10 +115,7 @@ impl Fetcher {
             self.has_new_partitions = !self.inbox.partitions.borrow().is_empty();
             self.followed
                 .append(&mut self.inbox.partitions.borrow_mut());
-            let is_current = self
-                .mirror
-                .source()
-                .is_ok_and(|source| Rc::ptr_eq(&source, &self.source));
+            let is_current = self.is_current();
             for ended in self
                 .followed
                 .extract_if(.., |followed| !is_current || !followed.is_wanted())
@@ -130,6 +127,12 @@ impl Fetcher {
             }
             wait_for_wakeup(&self.inbox.filled, LINGER_TIME).await;
         }
+    }
+
+    /// Whether the mirror is not paused, and still uses this client for its source.
+    fn is_current(&self) -> bool {
+        let source = self.mirror.source();
+        source.is_ok_and(|source| Rc::ptr_eq(&source, &self.source))
     }
 
     fn release_with_error(&self, followed: &FollowedPartition, error: CopyError) {
@@ -154,6 +157,11 @@ impl Fetcher {
         }
         let asked_at = clock.now();
         let reply = self.fetch(&spec).await?;
+        // The request has waited at the source, so it may bring records that were written after a pause.
+        if !self.is_current() {
+            tracing::debug!("a response is dropped, because the mirror is paused or has changed");
+            return Ok(Duration::ZERO);
+        }
         if reply.is_throttled() {
             for followed in &self.followed {
                 followed.led.state.borrow_mut().stall = StallCause::Quota;

@@ -260,13 +260,18 @@ async fn write(mut client: Client, name: &str, mut numbers: RangeFrom<u64>, has_
             .model
             .borrow_mut()
             .check_acknowledged(partition, offset, records[0], sent_at);
-        // The observer cannot read a broken disk, or a replica that was closed right away.
+        let replica = host
+            .broker()
+            .and_then(|broker| broker.shard().hosted(leader.group));
+        let was_deleting = world.model.borrow().was_deleting_records(name, sent_at);
+        // The observer cannot read a broken disk, a replica that was closed right away, or records that DeleteRecords
+        // has removed in the moment in which they became visible.
         let is_observable = host.life.get() == life
             && !host.has_disk_fault.get()
             && !host.is_damaged.get()
-            && host
-                .broker()
-                .is_some_and(|broker| broker.shard().hosted(leader.group).is_some());
+            && replica.is_some_and(|replica| {
+                !was_deleting || replica.driver().log_start_offset().get() <= offset
+            });
         assert!(
             is_shown || !is_observable,
             "an acknowledged record is not in the log: {name}-{partition} at {offset}"

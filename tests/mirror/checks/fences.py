@@ -59,6 +59,8 @@ def test_unfence_restores_the_source_while_klamm_is_down():
         # The fence of format version 11.
         kafka.configure("large", "max.message.bytes", "0")
         eventually("it is replaced", lambda: kafka.settings("large")["max.message.bytes"] == "78")
+        # A fence that is not confirmed yet would be set again after the restart.
+        klamm.wait_for_topic("large", fence="size")
         klamm.cluster.kill()
         kafka.configure("earlier", "max.message.bytes", "0")
 

@@ -87,15 +87,17 @@ impl Findings {
                 true => "--all-features".to_owned(),
                 false => format!("--scenario {}", report.scenario),
             };
-            let failed = self.failures.entry(failure.assertion).or_insert_with(|| {
-                let command = format!("cargo simulate {selection} --seed {seed}");
-                let beginning = Vec::from_iter(failure.output.lines().take(2)).join("\n");
-                println!("\n{beginning}\n    {command}\n");
-                FailedSeeds {
+            // Each failure is printed at once, because a long search may be stopped before its summary.
+            let command = format!("cargo simulate {selection} --seed {seed}");
+            let beginning = Vec::from_iter(failure.output.lines().take(2)).join("\n");
+            println!("\n{beginning}\n    {command}\n");
+            let failed = self
+                .failures
+                .entry(failure.assertion)
+                .or_insert(FailedSeeds {
                     command,
                     seeds: Vec::new(),
-                }
-            });
+                });
             failed.seeds.push(seed);
         }
         *self.runs.entry(report.scenario).or_default() += 1;

@@ -25,11 +25,12 @@ use self::client::Failure;
 use self::process::History;
 use self::request::Request;
 use super::Swarm;
-use super::ending::PATIENCE;
 use super::plan::Step;
 
 /// How long an operator waits for a replay during the faults.
 const RUN_TIME_MAX: Duration = Duration::from_secs(40);
+/// How long the replays may take after the faults. At the lowest rate, an old topic needs several minutes.
+const FINISHING_TIME_MAX: Duration = Duration::from_secs(600);
 /// As in `klamm replay run --led`.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -117,10 +118,10 @@ impl Swarm {
             let continuing = async {
                 while let Err(Failure::Interrupted) = self.run_replay(&request, &progress).await {}
             };
-            let ended = timeout(PATIENCE, continuing).await;
+            let ended = timeout(FINISHING_TIME_MAX, continuing).await;
             assert!(ended.is_ok(), "a replay cannot be continued: {request:?}");
         }
-        let have_ended = world.wait_for(PATIENCE, |world| {
+        let have_ended = world.wait_for(FINISHING_TIME_MAX, |world| {
             let image = world.operator.image();
             let mut replays = image.replays();
             replays.all(|(_, replay)| replay.state != ReplayState::Running)

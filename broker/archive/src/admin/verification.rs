@@ -13,8 +13,10 @@ use std::sync::Arc;
 
 use klamm_admin_api::job::Verification;
 use klamm_admin_api::to_json;
-use klamm_data_plane::shard::confirmation::confirm_leadership;
-use klamm_model::{Offset, PartitionIndex};
+use klamm_data_plane::partition::Partition;
+use klamm_data_plane::shard::Shard;
+use klamm_data_plane::shard::confirmation::{confirm_leadership, confirm_metadata};
+use klamm_model::{LeaderEpoch, Offset, PartitionIndex};
 use klamm_tiering::{ArchiveReader, ArchiveReaderConfig, ChunkCacheConfig, ReadAheadLimits};
 use serde_json::Value;
 
@@ -105,15 +107,30 @@ async fn verify_partitions(
         let table = tables.remove(&partition.id().partition);
         let epoch = partition.driver().leader_epoch();
         let result = verify_partition(archive, reader, &partition, table).await?;
-        // A former leader would mistake the new leader's changes to the archive for damage.
-        if !result.damages.is_empty()
-            && !confirm_leadership(&archiver.shard, &partition, epoch).await
-        {
-            return Err(VerificationError::NotLeader(partition.id().to_string()));
+        if !result.damages.is_empty() {
+            confirm_view(&archiver.shard, &partition, epoch).await?;
         }
         rows.push((partition.id().partition, result));
     }
     Ok(rows)
+}
+
+/// Checks that nobody else may have changed the partition's archive, which would look like damage.
+async fn confirm_view(
+    shard: &Shard,
+    partition: &Partition,
+    epoch: LeaderEpoch,
+) -> Result<(), VerificationError> {
+    if !confirm_leadership(shard, partition, epoch).await {
+        return Err(VerificationError::NotLeader(partition.id().to_string()));
+    }
+    // A broker that is cut off still leads its only replica of a topic that was deleted, and perhaps erased.
+    let topic_id = partition.group().topic_id;
+    if !confirm_metadata(shard).await || shard.image().topic_by_id(topic_id).is_none() {
+        tracing::debug!("a verification reports no damage of a topic that may be deleted");
+        return Err(VerificationError::MayBeDeleted(partition.id().to_string()));
+    }
+    Ok(())
 }
 
 /// Lists or reads the table's files for each partition that is led here.

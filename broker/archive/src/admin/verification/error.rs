@@ -23,6 +23,10 @@ pub(super) enum VerificationError {
     TableBehind(String),
     #[error("the leader of {0} has changed, or cannot reach its followers: run the command again")]
     NotLeader(String),
+    #[error(
+        "{0} has been deleted, or its leader cannot reach the other brokers: see `klamm cluster status`, and run the command again"
+    )]
+    MayBeDeleted(String),
     #[error(transparent)]
     Records(#[from] ArchiveReadError),
     #[error(transparent)]

@@ -83,13 +83,13 @@ impl Export<'_> {
             let earliest = partition.driver().earliest_offset();
             return Ok(SharedPrefix::new(earliest, false));
         }
-        let is_compacted = self.is_compacted_on_a_side().await?;
         // Batches that became visible only after the comparison would be saved, although the source may have them.
         let own_end = partition.driver().staged_offset();
         if partition.driver().high_watermark() < own_end {
             tracing::debug!("a resync waits until the last batches are replicated");
             return Err(CopyError::local("the last records are not replicated yet"));
         }
+        let is_compacted = self.is_compacted_on_a_side().await?;
         let start = self.source.offset(key, OffsetSpec::LogStart).await?;
         let end = self.source.offset(key, OffsetSpec::HighWatermark).await?;
         let earliest = partition.driver().earliest_offset();

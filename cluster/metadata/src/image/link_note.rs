@@ -40,7 +40,7 @@ pub enum CommandOutcome {
     Translated,
     /// A revert has finished, but the source has refused the offsets of some groups.
     OffsetsRefused {
-        /// Whether the revert has also given the records other offsets.
+        /// True if the revert used `--translate`.
         is_translated: bool,
         /// The names of the first groups.
         groups: String,
@@ -72,17 +72,17 @@ impl OpenSource {
 }
 
 impl LinkNote {
-    /// Whether there is nothing to tell.
+    /// Returns true if the note has no text.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Whether the last command was a promotion that has not finished.
+    /// Returns true after a promotion has failed.
     pub fn has_failed_promotion(&self) -> bool {
         matches!(self.outcome, Some(CommandOutcome::PromotionFailed(_)))
     }
 
-    /// Whether the last command was a revert that has not finished.
+    /// Returns true after a revert has failed or was cancelled.
     pub fn has_failed_revert(&self) -> bool {
         use CommandOutcome::{RevertFailed, RevertGivenUp};
         matches!(self.outcome, Some(RevertFailed(_) | RevertGivenUp))
@@ -97,10 +97,9 @@ impl LinkNote {
             _ => (text, None),
         };
         let mut reasons = OpenSource::ALL.into_iter();
-        let open_source = reasons.find(|reason| earlier.ends_with(reason.text()));
-        let outcome = open_source
-            .and_then(|reason| earlier.strip_suffix(reason.text()))
-            .unwrap_or(earlier);
+        let (outcome, open_source) = reasons
+            .find_map(|reason| Some((earlier.strip_suffix(reason.text())?, Some(reason))))
+            .unwrap_or((earlier, None));
         Self {
             outcome: (!outcome.is_empty()).then(|| CommandOutcome::from_stored(outcome)),
             open_source,

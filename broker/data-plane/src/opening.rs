@@ -200,11 +200,10 @@ impl Opener<'_> {
                 "records of this replica may be missing, because its files were deleted, shortened or replaced; \
                  it does not vote until it has caught up with the other replicas, if there are any");
         }
-        let recovering = self.dirs.is_recovering(&wanted.id) && !syncs_before_ack(&wanted.config);
         let params = DriverParams {
             members: wanted.members,
             preferred: wanted.is_preferred,
-            recovering,
+            recovering: self.dirs.is_recovering(&wanted.id),
             ..driver_params(&wanted.id, wanted.replica)
         };
         let mut driver = PartitionDriver::open(params, log)?;
@@ -385,11 +384,6 @@ pub(crate) fn holders(partition: &PartitionImage) -> Holders {
     let listed = partition.replicas.iter();
     let listed = listed.filter_map(|replica| Some((ReplicaId::new(replica.id)?, replica.broker)));
     Holders::Listed(listed.collect())
-}
-
-/// Whether records are always synced before they are acknowledged, so that none can be missing.
-fn syncs_before_ack(config: &TopicConfig) -> bool {
-    config.flush_messages == Some(1)
 }
 
 /// Derives the log's configuration from the topic's and the broker's settings.

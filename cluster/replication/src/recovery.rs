@@ -3,8 +3,13 @@
 
 use klamm_model::{LogIndex, Term};
 
+use crate::election::ELECTION_TICKS;
 use crate::envelope::{Configuration, EntryId};
 use crate::{Members, ReplicaId};
+
+/// How long a replica that syncs before it acknowledges stays barred while the group has no leader. Running voters
+/// answer long before that.
+const SYNCED_TICKS_MAX: usize = 5 * ELECTION_TICKS;
 
 /// The progress of a replica that must not vote yet.
 #[derive(Debug)]
@@ -20,6 +25,8 @@ pub(crate) struct Recovery {
     term_at_start: Term,
     /// A present or former leader whose log contains everything that this replica may have lost.
     guarantor: Option<ReplicaId>,
+    /// The ticks without a leader after which the replica relies on its log; `None` if it never does.
+    ticks_left: Option<usize>,
 }
 
 impl Recovery {
@@ -28,6 +35,7 @@ impl Recovery {
             life,
             term_at_start,
             guarantor: None,
+            ticks_left: None,
             target: None,
             others: Vec::new(),
             configuration: Configuration::default(),
@@ -59,6 +67,15 @@ impl Recovery {
         self.term_at_start = Term::ZERO;
     }
 
+    pub(crate) fn trust_fsyncs(&mut self) {
+        self.ticks_left = Some(SYNCED_TICKS_MAX);
+    }
+
+    /// Counts a tick without a leader.
+    pub(crate) fn tick(&mut self) {
+        self.ticks_left = self.ticks_left.map(|ticks| ticks.saturating_sub(1));
+    }
+
     /// Called when another replica may have restarted, and lost entries itself.
     pub(crate) fn peer_restarted(&mut self, peer: ReplicaId) {
         self.guarantor.take_if(|guarantor| *guarantor == peer);
@@ -67,6 +84,11 @@ impl Recovery {
     /// Whether a candidate is known to have everything that this replica may have lost.
     pub(crate) fn is_guarantor(&self, candidate: ReplicaId) -> bool {
         self.guarantor == Some(candidate)
+    }
+
+    /// Returns true if the replica has waited long enough for the other voters, and relies on its fsyncs.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.ticks_left == Some(0)
     }
 
     /// Whether the recovery is finished, if the log agrees with the leader of `term` up to

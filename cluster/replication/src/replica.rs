@@ -398,6 +398,7 @@ impl Replica {
             *ticks = ticks.saturating_add(1);
             self.begin_to_lead(effects);
         }
+        self.tick_recovery();
         self.announce_recovery(effects);
         self.count_idle_ticks();
     }

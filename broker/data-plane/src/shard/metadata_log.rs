@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use klamm_model::{BrokerId, Offset};
-use klamm_partition::{PartitionDriver, unclean};
+use klamm_partition::{DriverParams, PartitionDriver, unclean};
 use klamm_storage::{CopyError, Log, LogManifest};
 
 use super::Shard;
@@ -101,7 +101,11 @@ impl Shard {
             .opening(partition.id(), partition.topic_id(), config);
         let mut log = open_log(opening, self.clock.wall())?;
         prepare(&mut log)?;
-        let params = driver_params(partition.id(), metadata_replica(self.node_id));
+        let params = DriverParams {
+            // A copy ends at the leader's commit, and this replica may have acknowledged more before its power loss.
+            recovering: self.log_dirs.is_recovering(partition.id()),
+            ..driver_params(partition.id(), metadata_replica(self.node_id))
+        };
         *partition.driver_mut() = PartitionDriver::open(params, log)?;
         partition.drive(|driver, outcomes| driver.start(self.clock.now(), outcomes));
         self.handle_pending(partition);

@@ -87,6 +87,8 @@ impl PartitionDriver {
         // The journal may come from a backup, too.
         if log.is_incomplete() {
             replica.doubt_term();
+        } else if !is_damaged && visible_when(log.config()) == VisibleWhen::Synced {
+            replica.trust_fsyncs();
         }
         let mut sending = SendQueue::new(params.message_bytes, params.copy_from);
         sending.members_changed(params.replica, replica.members());

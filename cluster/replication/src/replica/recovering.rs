@@ -17,6 +17,10 @@
 //! ones vote for the one with the most up-to-date log. The list of voters may be lost too. So every
 //! answer contains the configuration, and the newest one determines which voters to ask. A voter
 //! that answers with an older one is told the commit, because it may not know that it is a voter.
+//!
+//! A replica that syncs before it acknowledges loses nothing in a power failure, unless its disk has also damaged the end
+//! of its log. That looks like an unfinished write. So it is barred too, but only for five seconds without a leader: the
+//! group must not depend on a voter that stays away.
 
 use klamm_model::LogIndex;
 
@@ -40,6 +44,22 @@ impl Replica {
     pub fn doubt_term(&mut self) {
         if let Some(recovery) = &mut self.recovery {
             recovery.doubt_term();
+        }
+    }
+
+    /// Call before the first event if the replica has synced all that it acknowledged, and its files show no damage.
+    pub fn trust_fsyncs(&mut self) {
+        if let Some(recovery) = &mut self.recovery {
+            recovery.trust_fsyncs();
+        }
+    }
+
+    /// Counts a tick of the recovery.
+    pub(super) fn tick_recovery(&mut self) {
+        if let Some(recovery) = &mut self.recovery
+            && self.consensus.leader().is_none()
+        {
+            recovery.tick();
         }
     }
 
@@ -173,7 +193,7 @@ impl Replica {
     pub(super) fn notice_recovery(&mut self, effects: &mut Vec<Effect>) {
         let term = self.consensus.term();
         let agreed = self.outbox.agreed(term).min(self.written.reached());
-        let over = |recovery: &Recovery| recovery.is_over(term, agreed);
+        let over = |recovery: &Recovery| recovery.is_over(term, agreed) || recovery.has_timed_out();
         if self.recovery.as_ref().is_some_and(over) || self.is_leading() && self.is_recovering() {
             self.recovery = None;
             effects.push(Effect::Recovered);

@@ -235,6 +235,14 @@ impl World {
                 self.replica.as_mut().unwrap().doubt_term();
                 String::new()
             }
+            "trust-fsyncs" => {
+                self.replica.as_mut().unwrap().trust_fsyncs();
+                String::new()
+            }
+            "unseen-ticks" => {
+                (0..number(arguments[0])).for_each(|_| drop(self.tick()));
+                String::new()
+            }
             "wants-copy" => {
                 let replica = self.replica.as_ref().unwrap();
                 let end = LogIndex(number(arguments[0]));

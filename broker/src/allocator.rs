@@ -23,15 +23,20 @@ unsafe extern "C" {
 
 /// `mi_option_purge_delay`: the milliseconds for which freed pages are kept for reuse.
 const PURGE_DELAY: c_int = 15;
+/// `mi_option_arena_purge_mult`: the factor by which that time is longer for whole pages.
+const PURGE_DELAY_FACTOR: c_int = 24;
 /// With less memory, the pages that background work frees within a second can exceed the budget.
 const DELAYING_BYTES_MIN: usize = 512 << 20;
 
-/// With a small budget, makes the allocator return freed pages at once. That costs system calls and page
-/// faults for each large buffer. Call it before the first thread is started.
+/// Makes the allocator return freed pages after a second, or at once if the budget is small. The latter costs system
+/// calls and page faults for each large buffer. Call it before the first thread is started.
 pub(crate) fn fit_to(memory: MemoryBudget) {
-    if memory.total_bytes() < DELAYING_BYTES_MIN {
-        // SAFETY: Options have no lock, but no other thread exists yet that could read them.
-        unsafe { mi_option_set(PURGE_DELAY, 0) };
+    let is_small = memory.total_bytes() < DELAYING_BYTES_MIN;
+    let delay_ms = if is_small { 0 } else { 1_000 };
+    // SAFETY: Options have no lock, but no other thread exists yet that could read them.
+    unsafe {
+        mi_option_set(PURGE_DELAY, delay_ms);
+        mi_option_set(PURGE_DELAY_FACTOR, 1);
     }
 }
 

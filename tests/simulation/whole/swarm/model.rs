@@ -493,6 +493,12 @@ impl Model {
         })
     }
 
+    /// The most offsets that any topic has had, in all its partitions.
+    pub(super) fn topic_length_max(&self) -> u64 {
+        let length = |topic: &Topic| topic.logs.values().map(|log| log.end.unsigned_abs()).sum();
+        self.topics.values().map(length).max().unwrap_or(0)
+    }
+
     /// The deleted topics that have had this name.
     pub(super) fn deleted_topics(&self, name: &str) -> Vec<TopicId> {
         let all = self.topics.iter();

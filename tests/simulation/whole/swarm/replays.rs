@@ -25,12 +25,13 @@ use self::client::Failure;
 use self::process::History;
 use self::request::Request;
 use super::Swarm;
+use super::ending::PATIENCE;
 use super::plan::Step;
 
 /// How long an operator waits for a replay during the faults.
 const RUN_TIME_MAX: Duration = Duration::from_secs(40);
-/// How long the replays may take after the faults. At the lowest rate, an old topic needs several minutes.
-const FINISHING_TIME_MAX: Duration = Duration::from_secs(600);
+/// The lowest rate that a plan gives a replay, in records a second.
+const RATE_MIN: u64 = 30;
 /// As in `klamm replay run --led`.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -113,15 +114,17 @@ impl Swarm {
     /// Checks that all replays end after the faults, and judges their copies.
     pub(super) async fn finish_replays(self: &Rc<Self>) {
         let world = &self.world;
+        let records_max = world.model.borrow().topic_length_max();
+        let time_max = PATIENCE + Duration::from_secs(records_max / RATE_MIN);
         for request in self.replays.unfinished.take() {
             let progress = watch::Sender::default();
             let continuing = async {
                 while let Err(Failure::Interrupted) = self.run_replay(&request, &progress).await {}
             };
-            let ended = timeout(FINISHING_TIME_MAX, continuing).await;
+            let ended = timeout(time_max, continuing).await;
             assert!(ended.is_ok(), "a replay cannot be continued: {request:?}");
         }
-        let have_ended = world.wait_for(FINISHING_TIME_MAX, |world| {
+        let have_ended = world.wait_for(time_max, |world| {
             let image = world.operator.image();
             let mut replays = image.replays();
             replays.all(|(_, replay)| replay.state != ReplayState::Running)

@@ -8,6 +8,14 @@ from runner.programs import eventually
 
 from .store import ACCESS_KEY, SECRET_KEY
 
+# DuckDB's errors if a broker commits during a statement.
+RACES = [
+    # It reads a table as it was when the statement began, and the table may be a moment newer.
+    "does not contain a metadata-log",
+    # It reads this object with two requests, and each commit replaces it.
+    'version-hint.text" changed after it was opened',
+]
+
 
 class Duck:
     """Queries a topic's table, as defined by the statement from `klamm table ddl`."""
@@ -42,24 +50,21 @@ class Duck:
         # A broker opens its archive after it accepts connections.
         eventually("the archive is open", lambda: self._cluster.try_klamm(*words).returncode == 0)
         definition = self._cluster.klamm(*words)
-        try:
-            self._database.execute(definition)
-        except duckdb.Error as error:
-            # DuckDB reads a table as it was when the statement began. A broker may have created it a moment later.
-            if "does not contain a metadata-log" not in str(error):
-                raise
-            self._database.execute(definition)
+        self.ask(definition)
         return definition.split(" VIEW ")[1].split()[0]
 
     def ask(self, query):
         """Runs a query with tables that are already defined."""
-        while True:
+
+        def attempt():
             try:
-                return self._database.execute(query).fetchall()
-            except duckdb.HTTPException as error:
-                # DuckDB reads this object with two requests, and each commit replaces it.
-                if 'version-hint.text" changed after it was opened' not in str(error):
+                return self._database.execute(query)
+            except duckdb.Error as error:
+                if not any(text in str(error) for text in RACES):
                     raise
+                return None
+
+        return eventually("no commit disturbs the query", attempt).fetchall()
 
     def one(self, query, errors=False):
         """Returns the only row of a query."""

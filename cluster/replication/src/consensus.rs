@@ -162,6 +162,12 @@ impl Consensus {
         *elapsed = ELECTION_TICKS.min(*elapsed + 1);
     }
 
+    /// Whether a leader has sent something within an election timeout. A replica that may not stand goes on naming a
+    /// leader that has resigned.
+    pub(crate) fn hears_leader(&self) -> bool {
+        self.leader().is_some() && self.node.raft.election_elapsed < ELECTION_TICKS
+    }
+
     /// Replaces the random election timeout that raft-rs draws whenever its role or term changes. A
     /// new timeout is drawn then, and for each election.
     fn draw_election_timeout(&mut self, stood: bool) {

@@ -7,8 +7,8 @@ use crate::election::ELECTION_TICKS;
 use crate::envelope::{Configuration, EntryId};
 use crate::{Members, ReplicaId};
 
-/// How long a replica that syncs before it acknowledges stays barred while the group has no leader. Running voters
-/// answer long before that.
+/// How long a replica that syncs before it acknowledges stays barred while a majority of the voters has no leader. Running
+/// voters answer long before that.
 const SYNCED_TICKS_MAX: usize = 5 * ELECTION_TICKS;
 
 /// The progress of a replica that must not vote yet.
@@ -25,8 +25,10 @@ pub(crate) struct Recovery {
     term_at_start: Term,
     /// A present or former leader whose log contains everything that this replica may have lost.
     guarantor: Option<ReplicaId>,
-    /// The ticks without a leader after which the replica relies on its log; `None` if it never does.
-    ticks_left: Option<usize>,
+    /// Whether the replica has synced all that it acknowledged, so that the bar has a time limit.
+    trusts_fsyncs: bool,
+    /// The ticks in a row in which only the bar may have prevented an election.
+    waited_ticks: usize,
 }
 
 impl Recovery {
@@ -35,7 +37,8 @@ impl Recovery {
             life,
             term_at_start,
             guarantor: None,
-            ticks_left: None,
+            trusts_fsyncs: false,
+            waited_ticks: 0,
             target: None,
             others: Vec::new(),
             configuration: Configuration::default(),
@@ -68,12 +71,19 @@ impl Recovery {
     }
 
     pub(crate) fn trust_fsyncs(&mut self) {
-        self.ticks_left = Some(SYNCED_TICKS_MAX);
+        self.trusts_fsyncs = true;
     }
 
-    /// Counts a tick without a leader.
-    pub(crate) fn tick(&mut self) {
-        self.ticks_left = self.ticks_left.map(|ticks| ticks.saturating_sub(1));
+    pub(crate) fn tick(&mut self, is_election_due: bool) {
+        self.waited_ticks = match is_election_due {
+            true => self.waited_ticks.saturating_add(1),
+            false => 0,
+        };
+    }
+
+    /// Whether another replica has reported its last entry in this life.
+    pub(crate) fn has_report_of(&self, peer: ReplicaId) -> bool {
+        self.others.iter().any(|(known, _)| *known == peer)
     }
 
     /// Called when another replica may have restarted, and lost entries itself.
@@ -88,7 +98,7 @@ impl Recovery {
 
     /// Returns true if the replica has waited long enough for the other voters, and relies on its fsyncs.
     pub(crate) fn has_timed_out(&self) -> bool {
-        self.ticks_left == Some(0)
+        self.trusts_fsyncs && self.waited_ticks >= SYNCED_TICKS_MAX
     }
 
     /// Whether the recovery is finished, if the log agrees with the leader of `term` up to

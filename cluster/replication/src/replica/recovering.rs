@@ -19,8 +19,8 @@
 //! that answers with an older one is told the commit, because it may not know that it is a voter.
 //!
 //! A replica that syncs before it acknowledges loses nothing in a power failure, unless its disk has also damaged the end
-//! of its log. That looks like an unfinished write. So it is barred too, but only for five seconds without a leader: the
-//! group must not depend on a voter that stays away.
+//! of its log. That looks like an unfinished write. So it is barred too, but only until a majority has been without a
+//! leader for five seconds: the group must not depend on a voter that stays away.
 
 use klamm_model::LogIndex;
 
@@ -56,10 +56,16 @@ impl Replica {
 
     /// Counts a tick of the recovery.
     pub(super) fn tick_recovery(&mut self) {
-        if let Some(recovery) = &mut self.recovery
-            && self.consensus.leader().is_none()
-        {
-            recovery.tick();
+        let Some(recovery) = &self.recovery else {
+            return;
+        };
+        // Otherwise the first broker to start after a power failure would be free before any other could answer.
+        let has_majority = self
+            .known_members(recovery)
+            .have_majority(|voter| voter == self.id || recovery.has_report_of(voter));
+        let is_election_due = has_majority && !self.consensus.hears_leader();
+        if let Some(recovery) = &mut self.recovery {
+            recovery.tick(is_election_due);
         }
     }
 

@@ -31,12 +31,12 @@ const DELAYING_BYTES_MIN: usize = 512 << 20;
 /// Makes the allocator return freed pages after a second, or at once if the budget is small. The latter costs system
 /// calls and page faults for each large buffer. Call it before the first thread is started.
 pub(crate) fn fit_to(memory: MemoryBudget) {
-    let is_small = memory.total_bytes() < DELAYING_BYTES_MIN;
-    let delay_ms = if is_small { 0 } else { 1_000 };
     // SAFETY: Options have no lock, but no other thread exists yet that could read them.
     unsafe {
-        mi_option_set(PURGE_DELAY, delay_ms);
         mi_option_set(PURGE_DELAY_FACTOR, 1);
+        if memory.total_bytes() < DELAYING_BYTES_MIN {
+            mi_option_set(PURGE_DELAY, 0);
+        }
     }
 }
 

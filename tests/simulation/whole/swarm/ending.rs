@@ -27,6 +27,8 @@ const TASKS_MAX: usize = 56;
 const TASKS_PER_PEER_MAX: usize = 2;
 /// Each topic with an Iceberg table has a task that forwards its commits.
 const TASKS_OF_TABLES_MAX: usize = NAMES.len();
+/// The leader of such a topic's partition has timers for its rounds in the next two seconds.
+const TASKS_PER_ICEBERG_LEADER_MAX: usize = 2;
 
 impl Swarm {
     pub(super) async fn finish(self: &Rc<Self>) -> RunResult {
@@ -219,7 +221,13 @@ impl Swarm {
             }
             let tasks = world.hosts[place].tasks();
             let of_tables = TASKS_OF_TABLES_MAX * usize::from(self.plan.has(Feature::Archive));
-            (tasks > TASKS_MAX + TASKS_PER_PEER_MAX * peers + of_tables)
+            let iceberg_leaders = world.replicas().filter(|(holder, replica)| {
+                *holder == place
+                    && replica.config().table.is_iceberg
+                    && replica.driver().is_leader()
+            });
+            let of_rounds = TASKS_PER_ICEBERG_LEADER_MAX * iceberg_leaders.count();
+            (tasks > TASKS_MAX + TASKS_PER_PEER_MAX * peers + of_tables + of_rounds)
                 .then(|| format!("tasks are left: {tasks} at {}", place + 1))
         })
     }

@@ -9,7 +9,7 @@ use crate::{Members, ReplicaId};
 
 /// How long a replica that syncs before it acknowledges stays barred while a majority of the voters has no leader. Running
 /// voters answer long before that.
-const SYNCED_TICKS_MAX: usize = 5 * ELECTION_TICKS;
+const SYNCED_TICKS_MAX: usize = 3 * ELECTION_TICKS;
 
 /// The progress of a replica that must not vote yet.
 #[derive(Debug)]

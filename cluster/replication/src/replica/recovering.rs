@@ -20,7 +20,7 @@
 //!
 //! A replica that syncs before it acknowledges loses nothing in a power failure, unless its disk has also damaged the end
 //! of its log. That looks like an unfinished write. So it is barred too, but only until a majority has been without a
-//! leader for five seconds: the group must not depend on a voter that stays away.
+//! leader for three seconds: the group must not depend on a voter that stays away.
 
 use klamm_model::LogIndex;
 

@@ -193,6 +193,23 @@ impl Log {
         target: LogIndex,
         wanted_bytes: Option<usize>,
     ) -> Result<Option<(LogIndex, LocatedBatch)>, TryReadError> {
+        let is_batch = |content: &Content| matches!(content, Content::Batch(_));
+        let found = self.seek_content(at, written, target, wanted_bytes, is_batch)?;
+        Ok(found.and_then(|(index, content)| match content {
+            Content::Batch(found) => Some((index, found)),
+            Content::Hole(_) | Content::End => None,
+        }))
+    }
+
+    /// The first batch or hole of a segment, at or after a log index, that the caller wants.
+    pub(super) fn seek_content(
+        &mut self,
+        at: usize,
+        written: &WrittenBytes,
+        target: LogIndex,
+        wanted_bytes: Option<usize>,
+        is_wanted: impl Fn(&Content) -> bool,
+    ) -> Result<Option<(LogIndex, Content)>, TryReadError> {
         let disk = self.disk();
         let entry = self
             .indexed(at)
@@ -220,7 +237,10 @@ impl Log {
         };
         loop {
             match self.content_at(at, written, position, expected)? {
-                Content::Batch(found) if index >= target => return Ok(Some((index, found))),
+                Content::End => return Ok(None),
+                content if index >= target && is_wanted(&content) => {
+                    return Ok(Some((index, content)));
+                }
                 Content::Batch(found) => {
                     position = found.end_position();
                     expected = found.next_offset();
@@ -232,7 +252,6 @@ impl Log {
                     expected = hole.next_offset;
                     index = self.next_data_index(index);
                 }
-                Content::End => return Ok(None),
             }
         }
     }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use klamm_model::raft::MetaEntry;
 use klamm_model::{LogIndex, Offset, Term, Timestamp};
 
+use super::read::Content;
 use super::{AppendError, Log, LogLocation, ReadError, SyncedEnd, is_noop, snapshots};
 use crate::EpochEntry;
 use crate::disk::DiskError;
@@ -42,18 +43,21 @@ impl Log {
         cut.map_err(|error| self.go_offline(error).into())
     }
 
-    /// The place of the first batch at or after a log index: segment, position, offset.
+    /// The place of the first batch or hole at or after a log index: segment, position, offset.
     fn place_of(&mut self, index: LogIndex) -> Result<(usize, u64, Offset), AppendError> {
         for at in self.segment_of_index(index)..self.segments.len() {
             let written = self.written(at, WaitPolicy::Here)?;
             match self
-                .seek_index(at, &written, index, None)
+                .seek_content(at, &written, index, None, |_| true)
                 .map_err(ReadError::from)
             {
-                Ok(Some((_, found))) => {
+                Ok(Some((_, Content::Batch(found)))) => {
                     return Ok((at, found.position, found.header.base_offset()));
                 }
-                Ok(None) => {}
+                Ok(Some((_, Content::Hole(hole)))) => {
+                    return Ok((at, hole.position, hole.first_offset));
+                }
+                Ok(Some((_, Content::End)) | None) => {}
                 Err(ReadError::Offline(offline)) => return Err(offline.into()),
                 Err(ReadError::Unreadable(error)) => return Err(self.go_offline(error).into()),
                 // A lookup by log index skips damage, and has no offset range.
@@ -92,7 +96,8 @@ impl Log {
         self.tail.truncate();
         self.truncations += 1;
         let active = self.active_mut();
-        if position < active.length() {
+        // The hole at the end of a shortened file may have no bytes.
+        if position < active.length() || offset < active.end_offset() {
             active.truncate(&*place.disk, position, offset)?;
             active.unmap(&place.mappings);
             active.assign_generation(&place.mappings);

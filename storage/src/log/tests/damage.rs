@@ -145,6 +145,25 @@ fn a_file_that_became_shorter_is_damaged_not_unfinished() {
 }
 
 #[test]
+fn a_truncation_removes_a_damaged_last_entry() {
+    let world = synced();
+    let last_index = world.log.last_index();
+    let (path, length) = log_files(&world).pop().unwrap();
+    let batch_bytes = batch(0, &[&value(0), &value(1)]).header().size_bytes() as u64;
+    for cut in [1, batch_bytes] {
+        let disk = world.disk.fork();
+        disk.restart(Crash::Kill);
+        let file = disk.open(&path, disk::OpenMode::Existing).unwrap();
+        file.truncate(length - cut).unwrap();
+        let mut world = World::open(disk, small_config());
+        assert_eq!(world.log.damages().len(), 1);
+        world.log.truncate_from(last_index).unwrap();
+        assert_eq!(world.log.log_end_offset(), Offset::new(22), "cut {cut}");
+        assert!(world.log.damages().is_empty());
+    }
+}
+
+#[test]
 fn a_missing_index_is_rebuilt() {
     let world = synced();
     let directory = Path::new(ROOT).join("orders-0");

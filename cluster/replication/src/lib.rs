@@ -40,6 +40,7 @@ pub use event::{Event, VisibleWhen};
 pub use log_starts::LogStart;
 pub use members::{Members, MembersError};
 pub use position::Position;
+pub use recovery::SyncedLog;
 pub use replica::{Replica, ReplicaSettings};
 pub use restored::{RestoreError, RestoredState};
 pub use unclean::{ForcedRecords, LogFate, UncleanElection};

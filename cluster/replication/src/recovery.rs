@@ -10,6 +10,17 @@ use crate::{Members, ReplicaId};
 /// How long a replica that syncs before it acknowledges stays barred while a majority of the voters has no leader. Running
 /// voters answer long before that.
 const SYNCED_TICKS_MAX: usize = 3 * ELECTION_TICKS;
+/// How long a replica with damaged records lets the others go first: their time limit, and two elections.
+const DAMAGED_TICKS: usize = SYNCED_TICKS_MAX + 4 * ELECTION_TICKS;
+
+/// The state of a log that was synced before each acknowledgement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncedLog {
+    /// Its files show no damage, so the bar has a time limit.
+    LooksIntact,
+    /// It has records that it cannot read. As a leader, it could never replicate those that no other replica has.
+    Damaged,
+}
 
 /// The progress of a replica that must not vote yet.
 #[derive(Debug)]
@@ -25,9 +36,9 @@ pub(crate) struct Recovery {
     term_at_start: Term,
     /// A present or former leader whose log contains everything that this replica may have lost.
     guarantor: Option<ReplicaId>,
-    /// Whether the replica has synced all that it acknowledged, so that the bar has a time limit.
-    trusts_fsyncs: bool,
-    /// The ticks in a row in which only the bar may have prevented an election.
+    /// `None` unless the replica has synced all that it acknowledged.
+    synced_log: Option<SyncedLog>,
+    /// The ticks in a row for which the replica has held up an election.
     waited_ticks: usize,
 }
 
@@ -37,7 +48,7 @@ impl Recovery {
             life,
             term_at_start,
             guarantor: None,
-            trusts_fsyncs: false,
+            synced_log: None,
             waited_ticks: 0,
             target: None,
             others: Vec::new(),
@@ -70,8 +81,17 @@ impl Recovery {
         self.term_at_start = Term::ZERO;
     }
 
-    pub(crate) fn trust_fsyncs(&mut self) {
-        self.trusts_fsyncs = true;
+    pub(crate) fn set_synced_log(&mut self, log: SyncedLog) {
+        self.synced_log = Some(log);
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.synced_log == Some(SyncedLog::Damaged)
+    }
+
+    /// Returns true while the other voters may still elect a leader without this damaged replica.
+    pub(crate) fn lets_others_go_first(&self) -> bool {
+        self.is_damaged() && self.waited_ticks < DAMAGED_TICKS
     }
 
     pub(crate) fn tick(&mut self, is_election_due: bool) {
@@ -98,7 +118,7 @@ impl Recovery {
 
     /// Returns true if the replica has waited long enough for the other voters, and relies on its fsyncs.
     pub(crate) fn has_timed_out(&self) -> bool {
-        self.trusts_fsyncs && self.waited_ticks >= SYNCED_TICKS_MAX
+        self.synced_log == Some(SyncedLog::LooksIntact) && self.waited_ticks >= SYNCED_TICKS_MAX
     }
 
     /// Whether the recovery is finished, if the log agrees with the leader of `term` up to

@@ -3,7 +3,8 @@
 use klamm_model::raft::MetaKind;
 use klamm_model::{LeaderEpoch, LogIndex, Offset, Timestamp};
 use klamm_replication::{
-    LogStart, Members, Position, Replica, ReplicaId, ReplicaSettings, RestoredState, VisibleWhen,
+    LogStart, Members, Position, Replica, ReplicaId, ReplicaSettings, RestoredState, SyncedLog,
+    VisibleWhen,
 };
 use klamm_storage::{AppendError, Log, LogConfig};
 
@@ -87,8 +88,11 @@ impl PartitionDriver {
         // The journal may come from a backup, too.
         if log.is_incomplete() {
             replica.doubt_term();
-        } else if !is_damaged && visible_when(log.config()) == VisibleWhen::Synced {
-            replica.trust_fsyncs();
+        } else if visible_when(log.config()) == VisibleWhen::Synced {
+            replica.set_synced_log(match is_damaged {
+                true => SyncedLog::Damaged,
+                false => SyncedLog::LooksIntact,
+            });
         }
         let mut sending = SendQueue::new(params.message_bytes, params.copy_from);
         sending.members_changed(params.replica, replica.members());

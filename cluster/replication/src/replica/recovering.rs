@@ -20,13 +20,14 @@
 //!
 //! A replica that syncs before it acknowledges loses nothing in a power failure, unless its disk has also damaged the end
 //! of its log. That looks like an unfinished write. So it is barred too, but only until a majority has been without a
-//! leader for three seconds: the group must not depend on a voter that stays away.
+//! leader for three seconds: the group must not depend on a voter that stays away. A replica with damaged records
+//! stands only after that time, because its log may be the longest just by records that nobody has acknowledged.
 
 use klamm_model::LogIndex;
 
 use super::Replica;
 use crate::envelope::{Configuration, EntryId, Envelope, PeerMessage};
-use crate::recovery::Recovery;
+use crate::recovery::{Recovery, SyncedLog};
 use crate::{Effect, Members, ReplicaId};
 
 /// The `life` of a [`PeerMessage::Holds`] that answers no question. Only its commit counts.
@@ -47,10 +48,10 @@ impl Replica {
         }
     }
 
-    /// Call before the first event if the replica has synced all that it acknowledged, and its files show no damage.
-    pub fn trust_fsyncs(&mut self) {
+    /// Call before the first event if the replica has synced all that it acknowledged, and has lost no files.
+    pub fn set_synced_log(&mut self, log: SyncedLog) {
         if let Some(recovery) = &mut self.recovery {
-            recovery.trust_fsyncs();
+            recovery.set_synced_log(log);
         }
     }
 
@@ -59,11 +60,14 @@ impl Replica {
         let Some(recovery) = &self.recovery else {
             return;
         };
-        // Otherwise the first broker to start after a power failure would be free before any other could answer.
-        let has_majority = self
-            .known_members(recovery)
-            .have_majority(|voter| voter == self.id || recovery.has_report_of(voter));
-        let is_election_due = has_majority && !self.consensus.hears_leader();
+        // Otherwise the time of the first broker to start after a power failure would be over before any other answers.
+        let has_reports = match recovery.is_damaged() {
+            true => self.chosen().is_some(),
+            false => self
+                .known_members(recovery)
+                .have_majority(|voter| voter == self.id || recovery.has_report_of(voter)),
+        };
+        let is_election_due = has_reports && !self.consensus.hears_leader();
         if let Some(recovery) = &mut self.recovery {
             recovery.tick(is_election_due);
         }
@@ -71,7 +75,11 @@ impl Replica {
 
     /// Whether this replica may stand for election.
     pub(super) fn may_stand(&self) -> bool {
-        self.recovery.is_none() || self.chosen() == Some(self.id)
+        self.recovery.as_ref().is_none_or(|recovery| {
+            let mut voters = self.known_members(recovery).all_voters();
+            let waits = recovery.lets_others_go_first() && voters.any(|voter| voter != self.id);
+            self.chosen() == Some(self.id) && !waits
+        })
     }
 
     /// Whether a message may be passed to raft-rs.

@@ -8,7 +8,7 @@ use klamm_model::raft::{DataEntry, HardState, LogEntry, MetaEntry, MetaKind, Pla
 use klamm_model::{Instant, LogIndex, Offset, Term};
 use klamm_replication::{
     Configuration, Effect, EntryId, Envelope, Event, JournalTicket, Members, PeerMessage, Position,
-    Replica, ReplicaId, ReplicaSettings, RestoredState, VisibleWhen,
+    Replica, ReplicaId, ReplicaSettings, RestoredState, SyncedLog, VisibleWhen,
 };
 
 use crate::batch;
@@ -235,8 +235,12 @@ impl World {
                 self.replica.as_mut().unwrap().doubt_term();
                 String::new()
             }
-            "trust-fsyncs" => {
-                self.replica.as_mut().unwrap().trust_fsyncs();
+            "synced-log" => {
+                let log = match arguments[0] {
+                    "damaged" => SyncedLog::Damaged,
+                    _ => SyncedLog::LooksIntact,
+                };
+                self.replica.as_mut().unwrap().set_synced_log(log);
                 String::new()
             }
             "unseen-ticks" => {

@@ -54,8 +54,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "vote-bar-candidate",
         loses: "a replica becomes a candidate although it may have lost entries that it acknowledged",
         file: "cluster/replication/src/replica/recovering.rs",
-        guard: "self.recovery.is_none() || self.chosen() == Some(self.id)",
-        without: "true",
+        guard: "self.chosen() == Some(self.id) && !waits",
+        without: "waits || true",
         noticed_by: Simulation::Replicas,
     },
     Guard {

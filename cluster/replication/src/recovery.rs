@@ -18,7 +18,7 @@ const DAMAGED_TICKS: usize = SYNCED_TICKS_MAX + 4 * ELECTION_TICKS;
 pub enum SyncedLog {
     /// Its files show no damage, so the bar has a time limit.
     LooksIntact,
-    /// It has records that it cannot read. As a leader, it could never replicate those that no other replica has.
+    /// It cannot read records that may not be committed. As a leader, it could never replicate those that no other replica has.
     Damaged,
 }
 

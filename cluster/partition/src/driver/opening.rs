@@ -75,7 +75,8 @@ impl PartitionDriver {
             log.sync()?;
         }
         let restored = restored(&mut log, params.members)?;
-        let is_damaged = !log.damages().is_empty();
+        let damages = log.damages();
+        let is_damaged = !damages.is_empty();
         let settings = ReplicaSettings {
             id: params.replica,
             seed: params.seed,
@@ -89,10 +90,13 @@ impl PartitionDriver {
         if log.is_incomplete() {
             replica.doubt_term();
         } else if visible_when(log.config()) == VisibleWhen::Synced {
-            replica.set_synced_log(match is_damaged {
-                true => SyncedLog::Damaged,
-                false => SyncedLog::LooksIntact,
-            });
+            let committed = replica.commit().offset;
+            // Other replicas can supply committed records, so damage among these does not hinder a leader.
+            if damages.iter().any(|damage| damage.next_offset > committed) {
+                replica.set_synced_log(SyncedLog::Damaged);
+            } else if !is_damaged {
+                replica.set_synced_log(SyncedLog::LooksIntact);
+            }
         }
         let mut sending = SendQueue::new(params.message_bytes, params.copy_from);
         sending.members_changed(params.replica, replica.members());

@@ -60,12 +60,15 @@ impl Replica {
         let Some(recovery) = &self.recovery else {
             return;
         };
+        let members = self.known_members(recovery);
         // Otherwise the time of the first broker to start after a power failure would be over before any other answers.
         let has_reports = match recovery.is_damaged() {
             true => self.chosen().is_some(),
-            false => self
-                .known_members(recovery)
-                .have_majority(|voter| voter == self.id || recovery.has_report_of(voter)),
+            false => {
+                !members.voters.is_empty()
+                    && members
+                        .have_majority(|voter| voter == self.id || recovery.has_report_of(voter))
+            }
         };
         let is_election_due = has_reports && !self.consensus.hears_leader();
         if let Some(recovery) = &mut self.recovery {
@@ -77,7 +80,10 @@ impl Replica {
     pub(super) fn may_stand(&self) -> bool {
         self.recovery.as_ref().is_none_or(|recovery| {
             let mut voters = self.known_members(recovery).all_voters();
-            let waits = recovery.lets_others_go_first() && voters.any(|voter| voter != self.id);
+            // A replica that has won must go on sending heartbeats.
+            let waits = recovery.lets_others_go_first()
+                && !self.consensus.is_leader()
+                && voters.any(|voter| voter != self.id);
             self.chosen() == Some(self.id) && !waits
         })
     }

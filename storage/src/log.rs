@@ -59,6 +59,7 @@ use klamm_model::{
 
 use crate::disk::{self, Disk, DiskCalls, DiskError};
 use crate::journal::{GroupId, GroupState, Journal};
+use crate::log_dir::IncompleteLogs;
 use crate::segment::mappings::Mappings;
 use crate::segment::{Segment, Spare};
 use crate::{LeaderEpochs, ProducerState};
@@ -178,6 +179,7 @@ pub(crate) struct LogLocation {
     pub(crate) directory: Arc<Path>,
     pub(crate) group: GroupId,
     pub(crate) journal: Arc<Journal>,
+    pub(crate) incomplete: Arc<IncompleteLogs>,
     pub(crate) mappings: Arc<Mappings>,
     pub(crate) appended: AppendedBytes,
 }

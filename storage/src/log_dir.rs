@@ -62,7 +62,7 @@ pub use checkpoints::LogCheckpoint;
 pub use error::LogDirError;
 pub use first_log::FirstLog;
 pub use identity::LogDirIdentity;
-use incomplete::IncompleteLogs;
+pub(crate) use incomplete::IncompleteLogs;
 use partitions::Partitions;
 pub(crate) use partitions::write_metadata;
 pub use partitions::{DeleteLogTicket, FoundPartition};
@@ -100,7 +100,7 @@ pub struct LogDir {
     appended: AppendedBytes,
     partitions: Partitions,
     fences: fence::Fences,
-    incomplete: IncompleteLogs,
+    incomplete: Arc<IncompleteLogs>,
     checkpoints: Mutex<Checkpoints>,
     /// The partitions that are being copied.
     copies: Turns,
@@ -209,7 +209,7 @@ impl LogDir {
             appended: AppendedBytes::default(),
             partitions,
             fences: fence::Fences::default(),
-            incomplete,
+            incomplete: Arc::new(incomplete),
             checkpoints: Mutex::new(checkpoints),
             copies: Turns::default(),
             copies_placed: AtomicU64::new(boot.incarnation << 32),

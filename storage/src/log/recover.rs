@@ -15,7 +15,8 @@
 //!
 //! 1. Below the recovery point, anything that is missing is damage.
 //! 2. Above it, if the page cache was not lost, only the very last write can be unfinished. So a
-//!    bad batch followed by a good one is damage.
+//!    bad batch followed by a good one is damage. A bad last batch is truncated, but marks the log as
+//!    incomplete unless its end is missing.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -298,6 +299,16 @@ impl Log {
             }
             let hole = self.hole(&written, position, expected, check, must_reach, end)?;
             let Some(hole) = hole else {
+                // A kill between a truncation's record and its cut leaves whole batches that no longer count.
+                let may_be_cut = check.lossy || self.raft.cut_to.is_some();
+                if !may_be_cut
+                    && !written
+                        .is_unfinished(position, expected)
+                        .map_err(DiskError::from)?
+                {
+                    // Before the truncation, which removes the evidence.
+                    self.place.incomplete.add(&[self.place.group])?;
+                }
                 break Outcome::Truncated;
             };
             self.report(at, &hole);

@@ -27,7 +27,7 @@ const CHECKSUM_PARTITION: PartitionIndex = PartitionIndex(i32::MAX);
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct IncompleteLogs {
+pub(crate) struct IncompleteLogs {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     /// Never locked during a call to the disk, because the data plane reads it.
@@ -65,7 +65,7 @@ impl IncompleteLogs {
     }
 
     /// Adds logs to the list, durably.
-    pub(super) fn add(&self, added: &[GroupId]) -> Result<(), DiskError> {
+    pub(crate) fn add(&self, added: &[GroupId]) -> Result<(), DiskError> {
         self.change(|groups| groups.extend(added))
     }
 
@@ -158,6 +158,8 @@ fn decode(bytes: &[u8]) -> Option<BTreeSet<GroupId>> {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use klamm_model::Term;
     use klamm_model::raft::HardState;
 
@@ -165,6 +167,7 @@ mod tests {
     use crate::testing::{ROOT, TOPIC_ID, World, append_many, lead, partition, small_config};
     use crate::{Crash, MemDisk, disk::OpenMode};
 
+    const SEGMENT: &str = "00000000000000000000.log";
     const VOTE: HardState = HardState {
         term: Term::new(2),
         vote: 3,
@@ -226,6 +229,40 @@ mod tests {
     fn a_log_that_ends_before_an_entry_of_the_journal_is_incomplete() {
         let segment = path("orders-0/00000000000000000000.log");
         check(|disk| drop(disk.open(&segment, OpenMode::Truncate).unwrap()));
+    }
+
+    /// The disk of a killed broker, and the bytes of its log's last batch, which no other entry follows.
+    fn killed_after_a_batch() -> (MemDisk, Range<u64>) {
+        let mut world = World::new(small_config());
+        append_many(&mut world.log, 2);
+        let length = world.bytes_of(SEGMENT).len() as u64;
+        let disk = world.disk.fork();
+        disk.restart(Crash::Kill);
+        (disk, length / 2..length)
+    }
+
+    #[test]
+    fn a_log_whose_last_batch_is_damaged_is_incomplete() {
+        let (killed, last_batch) = killed_after_a_batch();
+        for position in last_batch {
+            let disk = killed.fork();
+            assert!(disk.damage(&path("orders-0").join(SEGMENT), position, 1));
+            let world = World::open(disk, small_config());
+            assert!(world.log.is_incomplete(), "{position}");
+            assert!(world.reopen_after(Crash::Kill).log.is_incomplete());
+        }
+    }
+
+    #[test]
+    fn a_log_whose_last_write_is_unfinished_is_complete() {
+        let (killed, last_batch) = killed_after_a_batch();
+        for length in last_batch {
+            let disk = killed.fork();
+            let file = disk.open(&path("orders-0").join(SEGMENT), OpenMode::Existing);
+            file.unwrap().truncate(length).unwrap();
+            let world = World::open(disk, small_config());
+            assert!(!world.log.is_incomplete(), "{length}");
+        }
     }
 
     #[test]

@@ -328,6 +328,7 @@ impl LogDir {
                 directory: directory.into(),
                 group,
                 journal: Arc::clone(&self.journal),
+                incomplete: Arc::clone(&self.incomplete),
                 mappings: Arc::clone(&self.mappings),
                 appended: self.appended.clone(),
             },

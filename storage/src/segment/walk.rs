@@ -232,6 +232,26 @@ impl WrittenBytes {
         Ok(RecordBatch::parse(&mut bytes).ok())
     }
 
+    /// Returns true if the bytes from `position` on are only the beginning of a batch, as an interrupted write leaves them.
+    pub(crate) fn is_unfinished(
+        &self,
+        position: u64,
+        expected: Offset,
+    ) -> Result<bool, TryLoadError> {
+        /// Where the bytes begin that a batch's checksum covers.
+        const CHECKED_FROM: usize = 21;
+        let tail = self.slice(position, self.extent.length)?;
+        if tail.len() < BatchHeader::SIZE_BYTES {
+            return Ok(true);
+        }
+        Ok(BatchHeader::peek(&tail).is_ok_and(|header| {
+            // No checksum covers the length. If it is damaged, the bytes are a whole batch.
+            header.base_offset() == expected
+                && header.size_bytes() > tail.len()
+                && header.checksum() != crc32c::crc32c(&tail[CHECKED_FROM..])
+        }))
+    }
+
     /// The first valid batch after `position` that starts after `expected` and ends before `end`.
     /// `valid` checks the header.
     pub(crate) fn resync(

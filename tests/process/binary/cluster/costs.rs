@@ -29,6 +29,9 @@ const RECORDS_OF_CALLGRIND: u32 = 300;
 /// Number of measurements that may exceed the limits. Requests that arrive together cost one wake-up
 /// instead of two, so the counts of the same broker differ between measurements.
 const MEASUREMENTS_MAX: u32 = 3;
+/// Callgrind and strace make writes so slow that the broker may hand them to another thread, which costs a third more
+/// instructions and six more system calls. The other counts are measured with the default, and would show that.
+const INLINE_WRITES: &[(&str, &str)] = &[("klamm.log.writer", "inline")];
 const VALUE: [u8; 200] = [b'x'; 200];
 
 /// Counts per message, summed over all brokers.
@@ -74,6 +77,7 @@ fn check(brokers: usize, most: Cost) {
     for _ in 0..MEASUREMENTS_MAX {
         let cost = Cost {
             instructions: instructions(brokers),
+            system_calls: system_calls(brokers),
             ..kernel_counts(brokers)
         };
         eprintln!("brokers={brokers}: {cost}");
@@ -118,6 +122,7 @@ fn instructions(brokers: usize) -> f64 {
     let total = |records| {
         let mut cluster = Cluster::of(brokers);
         cluster.wrap = under_callgrind;
+        cluster.settings = INLINE_WRITES;
         let leader = start(&mut cluster);
         Load::new(cluster.broker(leader)).run(records);
         let brokers = cluster.slots.iter_mut().map(|slot| slot.broker.take());
@@ -143,9 +148,6 @@ fn under_callgrind(command: Command) -> Command {
     callgrind
         .arg(command.get_program())
         .args(command.get_args());
-    // Callgrind makes writes so slow that the broker may hand them to another thread, which costs a third
-    // more instructions. The other counts are measured with the default.
-    callgrind.args(["--set", "klamm.log.writer=inline"]);
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => callgrind.env(name, value),
@@ -158,7 +160,21 @@ fn under_callgrind(command: Command) -> Command {
     callgrind
 }
 
-/// Measures all counts except the instructions.
+/// Counts system calls with strace. That makes threads wait more often, so it needs a run of its own.
+fn system_calls(brokers: usize) -> f64 {
+    let mut cluster = Cluster::of(brokers);
+    cluster.settings = INLINE_WRITES;
+    let leader = start(&mut cluster);
+    let mut load = Load::new(cluster.broker(leader));
+    load.run(RECORDS);
+    let ids = cluster.running().map(|at| cluster.broker(at).process.id());
+    let tracers = Vec::from_iter(ids.map(Tracer::start));
+    load.run(RECORDS);
+    let count: u64 = tracers.into_iter().map(Tracer::stop).sum();
+    count as f64 / f64::from(RECORDS)
+}
+
+/// Measures all counts except the instructions and the system calls.
 fn kernel_counts(brokers: usize) -> Cost {
     let mut cluster = Cluster::of(brokers);
     let leader = start(&mut cluster);
@@ -168,7 +184,6 @@ fn kernel_counts(brokers: usize) -> Cost {
         .running()
         .map(|at| cluster.broker(at).process.id())
         .collect();
-    // Tracing makes threads wait more often, so system calls are counted in a separate run.
     let switches_before = switches(&ids);
     let faults_before = faults(&ids);
     let segments_before = segments(&cluster);
@@ -176,13 +191,10 @@ fn kernel_counts(brokers: usize) -> Cost {
     let context_switches = switches(&ids) - switches_before;
     let page_faults = faults(&ids) - faults_before;
     let segments = segments(&cluster) - segments_before;
-    let tracers: Vec<_> = ids.iter().map(|id| Tracer::start(*id)).collect();
-    load.run(RECORDS);
-    let system_calls: u64 = tracers.into_iter().map(Tracer::stop).sum();
     let per_record = |count: u64| count as f64 / f64::from(RECORDS);
     Cost {
         instructions: 0.0,
-        system_calls: per_record(system_calls),
+        system_calls: 0.0,
         context_switches: per_record(context_switches),
         page_faults: per_record(page_faults),
         segments: per_record(segments),
@@ -302,7 +314,8 @@ struct Tracer(Child);
 
 impl Tracer {
     fn start(id: u32) -> Self {
-        Self(strace::attach(id, &["-c"]))
+        // A broker counts its sleeps with `getrusage` only after a slow write, and tracing makes writes slow.
+        Self(strace::attach(id, &["-c", "-e", "trace=!getrusage"]))
     }
 
     fn stop(self) -> u64 {

@@ -33,8 +33,9 @@ use super::workload::{WRITE_TIMEOUT, locate, produce};
 use super::{NAMES, Swarm};
 
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
-/// How often a command is given before its interruption.
-pub(super) const ATTEMPTS_MAX: usize = 10;
+/// How often a command is given before its interruption. Each attempt asks a random broker, and only the controller
+/// accepts a recovery, because a simulated admin port does not forward it.
+pub(super) const ATTEMPTS_MAX: usize = 30;
 /// Time until the archive's documents describe an idle cluster.
 pub(super) const PUBLISHING: Duration = Duration::from_millis(3 * INTERVAL_MAX_MS);
 /// What `recover` says if the interrupted run had got past its commit point.

@@ -7,7 +7,7 @@
     store      a bucket or a directory for an archive
     duck       DuckDB, which reads tables
     kafka      Kafka's command line tools
-    install    Kafka's jars, and a Kafka Streams application
+    install    Kafka's jars, a Kafka Streams application, and clients in Go
 
 Unlike `runner`, most of these modules need packages. A suite lists them in its own `requirements.txt`.
 """

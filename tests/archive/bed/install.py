@@ -1,17 +1,9 @@
 """Programs that the checks need, installed on first use."""
 
-from runner.install import HOME, digest, lock, once
+from runner.install import digest, once
 from runner.programs import ROOT, run
 
 JAVA = ROOT / "tests/archive/java"
-GO_CLIENTS = ROOT / "tests/conformance/clients/go"
-
-
-def go_reader():
-    """Builds a consumer that uses franz-go. This takes a second if nothing has changed."""
-    with lock("reader"):
-        run("go", "build", "-C", GO_CLIENTS, "-mod=readonly", "-o", HOME / "reader", "./cmd/reader", limit=None)
-    return HOME / "reader"
 
 
 def jars(program):

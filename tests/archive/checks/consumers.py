@@ -1,7 +1,6 @@
 """Three consumers read the same records from the archive: Kafka's, librdkafka and franz-go."""
 
-from bed import install
-from harness import kafka, records
+from harness import install, kafka, records
 from runner.programs import eventually, run
 
 SEGMENT_BYTES = 1 << 20
@@ -58,4 +57,4 @@ def with_librdkafka(cluster, count):
 
 
 def with_franz_go(cluster, count):
-    return run(install.go_reader(), cluster.addresses, "orders", 0, count, limit=None).splitlines()
+    return run(install.go_client("reader"), cluster.addresses, "orders", 0, count, limit=None).splitlines()

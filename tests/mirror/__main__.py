@@ -4,7 +4,7 @@
     python3 tests/mirror standby.        those whose names contain one of these words
 
 Each test starts brokers from `target/release/klamm` (or `KLAMM_BINARY`). The sources are Apache Kafka 4.4, 3.9, 3.7
-and 2.8 from Maven, and Klamm. The clients are Kafka's own, and librdkafka.
+and 2.8 from Maven, and Klamm. The clients are Kafka's own, librdkafka, Sarama, boto3 and Mosquitto.
 """
 
 import sys

@@ -5,8 +5,16 @@ import sys
 
 from kafkas import HERE, JAVA, classes
 
-from harness.install import kafka_jars
+from harness.install import go_client, kafka_jars
 from runner.programs import eventually
+
+
+def command(kind):
+    if kind == "sarama-member":
+        return [go_client(kind)]
+    if kind.endswith(".py"):
+        return [sys.executable, HERE / "clients" / kind]
+    return [*JAVA, "-cp", f"{kafka_jars('tools')}:{classes()}", kind]
 
 
 class Application:
@@ -15,9 +23,7 @@ class Application:
     def __init__(self, bed, kind, side, topic, *arguments):
         self.lines = bed.path(f"{kind}.lines")
         self.lines.touch()
-        java = [*JAVA, "-cp", f"{kafka_jars('tools')}:{classes()}", kind]
-        program = [sys.executable, HERE / "clients" / kind] if kind.endswith(".py") else java
-        self._process = bed.program(kind, *program, side.addresses, topic, self.lines, *arguments)
+        self._process = bed.program(kind, *command(kind), side.addresses, topic, self.lines, *arguments)
 
     def wait_for_progress(self):
         size = self.lines.stat().st_size
@@ -25,13 +31,38 @@ class Application:
         return self
 
     def stop(self):
-        assert self._process.is_running(), f"see {self._process.log}"
+        self.check_is_running()
         self._process.stop()
+
+    def kill(self):
+        self.check_is_running()
+        self._process.kill()
+
+    def check_is_running(self):
+        assert self._process.is_running(), f"see {self._process.log}"
+
+    def count(self):
+        return self.lines.read_bytes().count(b"\n")
 
     def seen(self):
         lines = self.lines.read_text().split("\n")[:-1]
         assert not (errors := [line for line in lines if line.startswith("error")]), f"{self.lines}: {errors[0]}"
         return lines
+
+
+def wait_for_all(receiver, values, received):
+    """Waits until the function `received` returns all these values."""
+    missing = set(values)
+
+    def has_all():
+        missing.difference_update(received())
+        return not missing
+
+    try:
+        eventually(f"{receiver} has all records", has_all)
+    except AssertionError as error:
+        error.add_note(f"it lacks {len(missing)}, such as {sorted(missing)[:10]}")
+        raise
 
 
 def wait_until_read(writers, readers):

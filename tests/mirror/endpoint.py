@@ -1,31 +1,50 @@
-"""The web service to which push subscriptions deliver numbers."""
+"""The web service to which push subscriptions deliver."""
 
-import collections
 import contextlib
 import http.server
 import threading
+import time
+from typing import NamedTuple
 
-from runner.programs import eventually
+from applications import wait_for_all
 
-Call = collections.namedtuple("Call", ["value", "id", "key"])
+
+class Call(NamedTuple):
+    value: int | str
+    id: str
+    key: str | None
+    partition: int
+    offset: int
+    # By `time.monotonic`.
+    arrived_at: float
 
 
 class Endpoint(contextlib.AbstractContextManager):
-    """A web service that notes the calls that it accepts."""
+    """A web service that notes the calls that it accepts. `parse` reads a body, and each call takes `work_seconds`."""
 
-    def __init__(self):
+    def __init__(self, parse=int, work_seconds=0):
         self.calls = []
         self.is_down = False
         endpoint = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_POST(self):
-                value = int(self.rfile.read(int(self.headers["content-length"])))
+                call = Call(
+                    value=parse(self.rfile.read(int(self.headers["content-length"]))),
+                    id=self.headers["webhook-id"],
+                    key=self.headers["x-api-key"],
+                    partition=int(self.headers["ce-klammpartition"]),
+                    offset=int(self.headers["ce-klammoffset"]),
+                    arrived_at=time.monotonic(),
+                )
                 is_down = endpoint.is_down
                 if not is_down:
-                    endpoint.calls.append(Call(value, self.headers["webhook-id"], self.headers["x-api-key"]))
-                self.send_response_only(503 if is_down else 204)
-                self.end_headers()
+                    endpoint.calls.append(call)
+                    time.sleep(work_seconds)
+                # The broker may have been killed meanwhile.
+                with contextlib.suppress(ConnectionError):
+                    self.send_response_only(503 if is_down else 204)
+                    self.end_headers()
 
         class Server(http.server.ThreadingHTTPServer):
             request_queue_size = 128
@@ -39,4 +58,4 @@ class Endpoint(contextlib.AbstractContextManager):
         self._server.server_close()
 
     def wait_for(self, values):
-        eventually(f"{values} is delivered", lambda: {call.value for call in list(self.calls)} >= set(values))
+        wait_for_all("the endpoint", values, lambda: (call.value for call in list(self.calls)))

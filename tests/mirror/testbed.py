@@ -211,6 +211,13 @@ class Side:
         listed = self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result()
         return {one.topic: one.offset for one in listed.topic_partitions if one.partition == 0}
 
+    def offsets(self, group, topic):
+        """The group's offset for each partition. Unlike `committed`, this is safe while brokers restart: librdkafka's
+        admin client can fail an assertion if it loses a coordinator."""
+        partitions = [TopicPartition(topic, partition) for partition in self.partitions(topic)]
+        with contextlib.closing(self.consumer(group)) as consumer:
+            return {found.partition: found.offset for found in consumer.committed(partitions, timeout=60)}
+
     # The rest is for Klamm.
 
     def mirror(self, *words):

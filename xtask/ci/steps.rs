@@ -286,12 +286,16 @@ pub(crate) const STEPS: &[Step] = &[
         .parts(&["records. aws. mqtt. fences. security. quotas. kills.", "push. push_secrets. functions.", "agents. bad_network. roaming. slow_links."])
         .takes(320, 210).reads(PIPELINE_FILES).watches(&["broker/ingest", "protocol/mqtt", "cluster/push", "broker/push-worker"])
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, GO, MOSQUITTO, MOSQUITTO_CLIENTS, LOGGERS]),
-    mirror("mirror", &["copying. options.", "fences. manual.", "groups. commands.", "failures. moving.", "msk. slow_sources.", "permissions. security.", "standby. pushing. failover."])
+    mirror("mirror", &["copying. options.", "fences. manual.", "groups. commands.", "failures. moving.", "msk. slow_sources.", "permissions. security.", "standby. pushing."])
         .what("applications move from Apache Kafka and back while brokers are killed; logins; a standby")
         .takes(1500, 1020),
     mirror("mirror-operator", &["operating.a_migration operating.a_careless", "operating.a_standby", "operating.a_wildcard operating.the_primary"])
         .what("mirror commands in a seeded order keep the guarantees, while applications run and brokers are killed")
         .takes(690, 335),
+    mirror("mirror-failover", &["failover."])
+        .what("devices, groups, push delivery and tables follow the manual through a switch, a disaster and the return")
+        .takes(160, 90)
+        .needs(&[JAVA, MAVEN, PYTHON, UTIL_LINUX, GO, MOSQUITTO]),
     step("schemas", Full, Tests(Development, "python3 tests/schemas KLAMM_SCHEMA_PAIRS=100000"))
         .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
         .parts(&["avro.", "damage. json_schema. protobuf."])

@@ -1,254 +1,193 @@
-"""Follows docs/standby.md with a whole pipeline: devices, a producer, a group, push delivery, schemas and a table."""
+"""Follows docs/standby.md with a whole pipeline: devices, a producer, groups, push delivery, schemas and tables."""
 
 import collections
-import contextlib
-import itertools
-import json
-import secrets
-import threading
-import urllib.error
-import urllib.request
 
-import boto3
-from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
-from confluent_kafka import KafkaException
+from devices import start_devices
 from endpoint import Endpoint
-from manuals import commands, repeat
+from regions import TABLE, Manual, Regions, ask_registry, wait_for_subscription
 from testbed import Testbed
+from traffic import Traffic
 
-from harness.process import free_port
+from harness.duck import Duck
 from runner.programs import eventually
 
-Manual = collections.namedtuple(
-    "Manual", ["mirror", "mirror_back", "switch", "force", "resync", "switch_back", "subscribe", "show_subscription"]
-)
-SCHEMA = {"schema": '"long"'}
-TABLE = ["remote.storage.enable=true", "klamm.table.enable=true", "klamm.table.flush.ms=1000"]
-
-
-def start_cluster(bed, size, secret):
-    settings = {
-        "klamm.cluster.secret": secret,
-        "klamm.push.allow": "127.0.0.1",
-        "klamm.archive.url": f"dir:{bed.path('archive')}",
-    }
-    ports = ["ingest", "registry"]
-    return bed.klamm(
-        size, settings, own_settings=lambda _: {f"klamm.{port}.listeners": f"127.0.0.1:{free_port()}" for port in ports}
-    )
-
-
-def url(side, port):
-    return f"http://{side.brokers[0].settings[f'klamm.{port}.listeners']}"
-
-
-def request(address, body=None):
-    """Returns the response, or `None` after a failure that a client should retry."""
-    data = None if body is None else json.dumps(body).encode()
-    try:
-        sent = urllib.request.Request(address, data, {"Content-Type": "application/json"})
-        with urllib.request.urlopen(sent, timeout=60) as response:
-            return json.load(response)
-    except urllib.error.HTTPError as error:
-        # Devices drop a record that gets any other status.
-        assert body is None or error.code == 503, error.read()
-    except OSError:
-        pass
-    return None
-
-
-class Applications(contextlib.AbstractContextManager):
-    """Three writers of unique numbers, and a member of a group."""
-
-    def __init__(self, side):
-        self.acknowledged = {"http": [], "firehose": [], "kafka": []}
-        self.consumed = []
-        self._numbers = itertools.count()
-        self._faults = []
-        self._is_ending = threading.Event()
-        self.move_to(side)
-
-    def __exit__(self, *_):
-        self._is_ending.set()
-
-    def move_to(self, side):
-        """Starts new clients. The old ones are not awaited, because a consumer of a lost cluster may never close."""
-        self._side = side
-        tasks = [self._post, self._put_record, self._produce, self._consume]
-        self._threads = [threading.Thread(target=self._run, args=[task, side], daemon=True) for task in tasks]
-        for thread in self._threads:
-            thread.start()
-
-    def stop(self):
-        self._is_ending.set()
-        for thread in self._threads:
-            thread.join()
-        assert not self._faults, self._faults
-
-    def written(self):
-        return {number for numbers in self.acknowledged.values() for number in list(numbers)}
-
-    def wait_for_progress(self):
-        for name, numbers in [*self.acknowledged.items(), ("the group", self.consumed)]:
-            goal = len(numbers) + 10
-            eventually(f"{name} continues", lambda numbers=numbers, goal=goal: self._faults or len(numbers) > goal)
-        assert not self._faults, self._faults
-
-    def _run(self, task, side):
-        try:
-            task(side)
-        except Exception as error:
-            self._faults.append(repr(error))
-
-    def _stays_at(self, side):
-        """Paces a client until it has to move or end."""
-        return not self._is_ending.wait(0.05) and self._side is side
-
-    def _post(self, side):
-        while self._stays_at(side):
-            number = next(self._numbers)
-            if request(f"{url(side, 'ingest')}/v1/topics/orders/records?format=value&key={number}", number):
-                self.acknowledged["http"].append(number)
-
-    def _put_record(self, side):
-        session = boto3.Session("key", "secret", region_name="eu-west-1")
-        no_retries = Config(retries={"total_max_attempts": 1})
-        firehose = session.client("firehose", endpoint_url=url(side, "ingest"), config=no_retries)
-        while self._stays_at(side):
-            number = next(self._numbers)
-            try:
-                firehose.put_record(DeliveryStreamName="orders", Record={"Data": str(number).encode()})
-                self.acknowledged["firehose"].append(number)
-            except ClientError as error:
-                assert error.response["Error"]["Code"] == "ServiceUnavailableException", error
-            except BotoCoreError:
-                pass
-
-    def _produce(self, side):
-        def note(error, record):
-            if error:
-                self._faults.append(error)
-            else:
-                self.acknowledged["kafka"].append(int(record.value()))
-
-        producer = side.producer()
-        while self._stays_at(side):
-            number = str(next(self._numbers))
-            producer.produce("orders", number, number, on_delivery=note)
-            producer.poll(0)
-
-    def _consume(self, side):
-        consumer = side.consumer("reporting", auto_offset_reset="earliest", session_timeout_ms=6000)
-        consumer.subscribe(["orders"])
-        with contextlib.closing(consumer):
-            while self._stays_at(side):
-                records = [record for record in consumer.consume(1000, 0.1) if not record.error()]
-                self.consumed += [int(record.value()) for record in records]
-                # Without the commit, these records are only read again.
-                with contextlib.suppress(KafkaException):
-                    consumer.commit()
-
-
-def check_nothing_is_missing(numbers, applications, endpoint):
-    endpoint.wait_for(numbers)
-    eventually("the group has read everything", lambda: set(applications.consumed) >= numbers)
-
-
-def check_ids(endpoint):
-    """A receiver that drops calls with a known id gets each record once."""
-    calls = {(call.id, call.value) for call in list(endpoint.calls)}
-    assert len({call_id for call_id, _ in calls}) == len(calls), "different records have the same id"
-    assert len({value for _, value in calls}) == len(calls), "a record has two ids"
+# The default of `--concurrency`.
+CALLS_IN_FLIGHT_MAX = 16
+# Long enough for a switch to find calls in flight.
+CALL_SECONDS = 0.03
+TOPICS = ["orders", "_schemas"]
 
 
 def test_a_pipeline_survives_each_step_of_the_manual():
-    with Testbed() as bed, Endpoint() as endpoint:
-        secret = secrets.token_hex()
-        west, east = start_cluster(bed, 1, secret), start_cluster(bed, 3, secret)
-        places = {"west:9092": west.addresses, "east:9092": east.addresses}
-        places["https://billing.example.com/orders"] = endpoint.url
-        manual = Manual(*commands("standby.md"))
+    with Testbed() as bed, Endpoint(bytes.decode, CALL_SECONDS) as endpoint:
+        drill = Drill(bed, endpoint)
+        drill.switch_and_switch_back()
+        report = drill.check_switches()
+        drill.lose_west()
+        drill.return_to_west()
+        return f"{report}; {drill.check_return()}"
 
-        def run(line):
-            for written, actual in places.items():
-                line = line.replace(written, actual)
-            repeat(line.partition("#")[0], bed.directory)
 
-        west.create("orders", 3)
-        schema = eventually(
-            "the schema is registered",
-            lambda: request(f"{url(west, 'registry')}/subjects/orders-value/versions", SCHEMA),
-        )
-        for line in [manual.subscribe, manual.mirror, manual.mirror_back, manual.show_subscription]:
-            run(line)
-        for side in [west, east]:
-            eventually("the topic exists", lambda side=side: side.partitions("orders"))
+class Drill:
+    def __init__(self, bed, endpoint):
+        self.bed = bed
+        self.endpoint = endpoint
+        self.manual = Manual.read()
+        self.regions = Regions(bed, 3, 3)
+        self.west = self.regions.west
+        self.east = self.regions.east
+        self.schemas = {}
+        # Devices that nobody sends to east until west has refused them.
+        self.forgotten = []
+        # The records up to the end of the planned switches, and how often each reader has got them.
+        self.early_records = []
+        self.early_counts = {}
+        self.set_up()
+        self.traffic = Traffic(bed, self.west)
+        self.wait_for_pipeline()
+
+    def set_up(self):
+        self.west.create("orders", 3)
+        self.register(self.west, "before")
+        self.regions.run(self.manual.mirror)
+        self.regions.run(self.manual.mirror_back)
+        self.regions.run(self.manual.subscribe.replace("https://billing.example.com/orders", self.endpoint.url))
+        self.regions.run(self.manual.show_subscription)
+        self.wait_for_standby(self.east, "west")
+        for side in [self.west, self.east]:
             side.cluster.klamm("config", "set", "topic", "orders", *TABLE)
+        # A subscription starts at the end of the topic.
+        wait_for_subscription(self.west, "billing", "running")
 
-        with Applications(west) as applications:
-            applications.wait_for_progress()
+    def switch_and_switch_back(self):
+        self.switch(self.manual.switch, self.east, self.west, "east")
+        self.switch(self.manual.switch_back, self.west, self.east, "west")
 
-            # A planned switch and back, while all clients stay at west.
-            exchanged = manual.switch.replace("west", "east", 1).replace("-b east", "-b west")
-            for line in [manual.switch, exchanged]:
-                run(line)
-                applications.wait_for_progress()
-            check_nothing_is_missing(applications.written(), applications, endpoint)
-            check_ids(endpoint)
+    def switch(self, command, primary, standby, mirror):
+        """The clients first keep running at the old primary, and then move."""
+        self.regions.run(command)
+        self.wait_for_standby(standby, mirror)
+        self.wait_for_pipeline()
+        self.traffic.move_to(primary)
+        self.wait_for_pipeline()
 
-            # A disaster. The standby lacks the last records, which west has delivered.
-            east.cluster.kill()
-            applications.wait_for_progress()
-            west.cluster.kill()
-            for broker in east.brokers:
-                broker.start()
-            run(manual.force)
-            applications.move_to(east)
-            applications.wait_for_progress()
-            eventually("east serves the schema", lambda: request(f"{url(east, 'registry')}/schemas/ids/{schema['id']}"))
+    def check_switches(self):
+        self.wait_until_received(self.traffic.written())
+        self.early_records = self.west.records("orders")
+        self.wait_until_received(record.value.decode() for record in self.early_records)
+        self.check_ids()
+        self.early_counts = self.count_early_records()
+        repeats = {reader: count - len(self.early_records) for reader, count in self.early_counts.items()}
+        calls = repeats.pop("endpoint")
+        assert calls <= 2 * CALLS_IN_FLIGHT_MAX, f"{calls} calls were repeated"
+        assert not any(repeats.values()), f"groups have read records again: {repeats}"
+        return f"two switches repeated {calls} of {len(self.early_records)} calls"
 
-            # The return.
-            west.brokers[0].start()
-            run(manual.resync)
-            run(manual.switch_back)
-            applications.move_to(west)
-            applications.wait_for_progress()
+    def lose_west(self):
+        self.forgotten = start_devices(self.bed, "forgotten", self.west)
+        for group in [*self.traffic.groups, "klamm.push.billing"]:
+            eventually(f"east has the offsets of {group}", lambda group=group: self.has_passed_early_records(group))
+        # The last records exist only on west, and its readers' offsets are beyond the end of the copy.
+        self.east.cluster.kill()
+        self.wait_for_pipeline()
+        self.west.cluster.kill()
+        start(self.east)
 
-            saved = {int(value) for value in west.values("orders.unmirrored")}
-            assert saved
-            check_nothing_is_missing(applications.written() - saved, applications, endpoint)
-            applications.stop()
+        self.regions.run(self.manual.force)
+        self.traffic.fail_over_to(self.east)
+        self.wait_for_pipeline()
+        self.register(self.east, "meanwhile")
+        self.check_schemas(self.east)
 
-        check_ids(endpoint)
-        east.wait_for_copy(west, "orders")
-        values = west.values("orders")
-        assert {int(value) for value in values} | saved >= applications.written()
-        for side in [west, east]:
-            side.cluster.wait_for_rows("orders", len(values))
+    def return_to_west(self):
+        start(self.west)
+        self.east.wait_for_topic("orders", "west", fence="size")
+        for device in self.forgotten:
+            count = device.refusals()
+            eventually(f"{device.name} is refused", lambda device=device, count=count: device.refusals() > count)
+            device.move_to(self.east)
+        self.traffic.devices += self.forgotten
+
+        for command in [self.manual.resync, self.manual.switch_after_resync]:
+            for topic in TOPICS:
+                self.regions.run(command.replace("orders", topic))
+        self.wait_for_standby(self.east, "west")
+        self.wait_for_pipeline()
+        self.traffic.move_to(self.west)
+        self.wait_for_pipeline()
+
+    def check_return(self):
+        self.traffic.stop_writing()
+        saved = set(self.west.values("orders.unmirrored"))
+        assert saved, "the clusters have not diverged"
+        # This also waits until the bridges have sent their last messages.
+        self.wait_until_received(self.traffic.written() - saved)
+        self.east.wait_for_copy(self.west, *TOPICS)
+        values = self.west.values("orders")
+        lost = self.traffic.written() - saved - set(values)
+        assert not lost, f"{len(lost)} records are in neither topic, such as {sorted(lost)[:10]}"
+        self.wait_until_received(values)
+        self.check_ids()
+        assert self.count_early_records() == self.early_counts, "a reader has gone back beyond its copied offsets"
+
+        self.register(self.west, "after")
+        for side in [self.west, self.east]:
+            self.check_schemas(side)
+            self.check_table(side)
             side.cluster.klamm("archive", "verify", "orders")
+        return f"{len(values)} records at the end, and {len(saved)} in orders.unmirrored"
+
+    def wait_for_standby(self, side, mirror):
+        for topic in TOPICS:
+            side.wait_for_topic(topic, mirror, state="following")
+        wait_for_subscription(side, "billing", "standby")
+
+    def wait_for_pipeline(self):
+        """Waits until all clients work, and a new record of each device has reached all readers."""
+        self.traffic.wait_for_progress()
+        self.wait_until_received([list(device.finished)[-1] for device in self.traffic.devices])
+
+    def wait_until_received(self, values):
+        values = set(values)
+        self.endpoint.wait_for(values)
+        self.traffic.wait_until_read(values)
+
+    def has_passed_early_records(self, group):
+        offsets = self.east.offsets(group, "orders")
+        return all(offsets.get(record.partition, 0) > record.offset for record in self.early_records)
+
+    def count_early_records(self):
+        """Counts by offset, because a value that a device has sent twice is two records."""
+        early = {(record.partition, record.offset) for record in self.early_records}
+        counts = {"endpoint": sum((call.partition, call.offset) in early for call in list(self.endpoint.calls))}
+        for group in self.traffic.groups:
+            counts[group] = sum((read.partition, read.offset) in early for read in self.traffic.read_by(group))
+        return counts
+
+    def check_ids(self):
+        """A receiver that drops calls with a known id gets each record once."""
+        calls = {(call.id, (call.partition, call.offset, call.value)) for call in list(self.endpoint.calls)}
+        assert len({call_id for call_id, _ in calls}) == len(calls), "different records have the same id"
+        assert len({record for _, record in calls}) == len(calls), "a record has two ids"
+
+    def register(self, side, name):
+        schema = f'{{"type":"fixed","name":"{name}","size":1}}'
+        self.schemas[name] = ask_registry(side, f"/subjects/{name}/versions", {"schema": schema})["id"]
+
+    def check_schemas(self, side):
+        for name, number in self.schemas.items():
+            assert f'"{name}"' in ask_registry(side, f"/schemas/ids/{number}")["schema"]
+
+    def check_table(self, side):
+        records = collections.Counter(
+            (record.partition, record.offset, record.value) for record in side.records("orders")
+        )
+        side.cluster.wait_for_rows("orders", records.total())
+        table = Duck(side.cluster, self.regions.stores[side], "orders")
+        rows = collections.Counter(table.rows("SELECT kafka_partition, kafka_offset, value FROM {table}"))
+        assert rows == records, f"missing: {list(records - rows)[:5]}; not in the topic: {list(rows - records)[:5]}"
 
 
-def test_the_status_names_what_is_not_copied():
-    with Testbed() as bed:
-        secret = secrets.token_hex()
-        west, east = start_cluster(bed, 1, secret), start_cluster(bed, 1, secret)
-        password = bed.file("password", "correct horse")
-
-        def configure(side):
-            side.cluster.klamm("config", "set", "topic", "orders", *TABLE)
-            side.cluster.klamm("config", "set", "broker", "default", "log.cleaner.backoff.ms=20000")
-            side.cluster.klamm("user", "set", "alice", "--password-file", password)
-            side.cluster.klamm("quota", "set", "--user", "alice", "request_percentage=50")
-
-        west.create("orders")
-        configure(west)
-        east.follow(west, "--quotas")
-        names = ["klamm.table.enable", "log.cleaner.backoff.ms", ": alice", "request_percentage of user=alice"]
-        status = east.wait_for("all are named", lambda status: all(name in str(status["uncopied"]) for name in names))
-        assert status["problems"] == []
-        assert "users are not copied" in east.cluster.try_klamm("mirror", "status", "old").stderr
-
-        configure(east)
-        status = east.wait_for("only the last line is left", lambda status: len(status["uncopied"]) == 1)
-        assert "are never copied" in status["uncopied"][0]
+def start(side):
+    for broker in side.brokers:
+        broker.start()

@@ -5,6 +5,7 @@ import json
 import secrets
 
 from endpoint import Endpoint
+from regions import wait_for_subscription
 from testbed import Testbed
 
 from runner.programs import eventually
@@ -34,20 +35,12 @@ def subscribe(side, endpoint):
     return json.loads(side.cluster.klamm("push", "create", "billing", *options))["secret"]
 
 
-def wait_for_state(side, state):
-    def has_state():
-        done = side.cluster.try_klamm("push", "status", "billing", "--output", "json")
-        return (json.loads(done.stdout)["state"] if done.returncode == 0 else None) == state
-
-    eventually(f"the subscription is in the state {state}", has_state)
-
-
 def test_planned_switches_move_a_subscription_without_repeating_a_record():
     with Testbed() as bed, Endpoint() as endpoint:
         west, east = pair(bed, 3, has_common_secret=True)
         secret = subscribe(west, endpoint)
         mirror_each_other(west, east)
-        wait_for_state(east, "standby")
+        wait_for_subscription(east, "billing", "standby")
         assert "change it on the primary" in east.cluster.try_klamm("push", "pause", "billing").stderr
         assert subscribe(east, endpoint) == secret
 
@@ -58,7 +51,7 @@ def test_planned_switches_move_a_subscription_without_repeating_a_record():
             endpoint.is_down = True
             old.write("orders", range(first + 100, first + 200), key=str)
             new.promote("--fence", "switch", name=name)
-            wait_for_state(old, "standby")
+            wait_for_subscription(old, "billing", "standby")
             endpoint.is_down = False
             endpoint.wait_for(range(first + 200))
         assert sorted(call.value for call in endpoint.calls) == list(range(400))
@@ -66,7 +59,7 @@ def test_planned_switches_move_a_subscription_without_repeating_a_record():
         assert {call.key for call in endpoint.calls} == {"key"}
 
         west.cluster.klamm("push", "delete", "billing")
-        wait_for_state(east, None)
+        wait_for_subscription(east, "billing", None)
 
 
 def check_disaster_and_return(has_common_secret):
@@ -81,7 +74,7 @@ def check_disaster_and_return(has_common_secret):
         east.wait_for_copy(west, "orders")
         eventually("the offset is copied", lambda: east.committed("klamm.push.billing") == {"orders": 110})
         if has_common_secret:
-            wait_for_state(east, "standby")
+            wait_for_subscription(east, "billing", "standby")
         else:
             east.wait_for("the status names it", lambda status: "billing is not copied" in str(status), "west")
         west.cluster.kill()

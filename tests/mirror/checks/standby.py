@@ -1,6 +1,7 @@
 """A second Klamm cluster takes over, and gives back."""
 
 from applications import Application, audit, wait_until_read
+from regions import TABLE, Regions
 from testbed import Testbed
 
 from harness.store import Directory
@@ -185,3 +186,29 @@ def test_a_forced_promotion_ends_a_switch_whose_successor_is_lost():
         west.mirror("promote", "east", "orders", "--force", "--yes")
         assert not west.settings("orders").get("klamm.mirror.successor")
         assert west.write("orders", ["after"]) == [1]
+
+
+def test_the_status_names_what_is_not_copied():
+    with Testbed() as bed:
+        regions = Regions(bed, 1, 1)
+        west = regions.west
+        east = regions.east
+        password = bed.file("password", "correct horse")
+
+        def configure(side):
+            side.cluster.klamm("config", "set", "topic", "orders", *TABLE)
+            side.cluster.klamm("config", "set", "broker", "default", "log.cleaner.backoff.ms=20000")
+            side.cluster.klamm("user", "set", "alice", "--password-file", password)
+            side.cluster.klamm("quota", "set", "--user", "alice", "request_percentage=50")
+
+        west.create("orders")
+        configure(west)
+        east.follow(west, "--quotas")
+        names = ["klamm.table.enable", "log.cleaner.backoff.ms", ": alice", "request_percentage of user=alice"]
+        status = east.wait_for("all are named", lambda status: all(name in str(status["uncopied"]) for name in names))
+        assert status["problems"] == []
+        assert "users are not copied" in east.cluster.try_klamm("mirror", "status", "old").stderr
+
+        configure(east)
+        status = east.wait_for("only the last line is left", lambda status: len(status["uncopied"]) == 1)
+        assert "are never copied" in status["uncopied"][0]

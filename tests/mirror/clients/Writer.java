@@ -34,6 +34,7 @@ public class Writer {
                 producer.send(new ProducerRecord<>(arguments[1], "key" + number % 97, value), (sent, error) ->
                         lines.println(error == null ? sent.partition() + " " + sent.offset() + " " + value : "error " + error));
                 if (rate > 0) {
+                    lines.flush();
                     LockSupport.parkNanos(start + number * 1_000_000_000L / rate - System.nanoTime());
                 }
             }

@@ -7,6 +7,7 @@
     store      a bucket or a directory for an archive
     duck       DuckDB, which reads tables
     kafka      Kafka's command line tools
+    release    the binary of an earlier release
     install    Kafka's jars, a Kafka Streams application, and clients in Go
 
 Unlike `runner`, most of these modules need packages. A suite lists them in its own `requirements.txt`.

@@ -90,18 +90,29 @@ class Broker:
 
 class Cluster:
     """One or more brokers that form a cluster. `own_settings` returns further settings for a broker.
-    `hosts` has a zone for each broker; by default, all use the loopback interface."""
+    `hosts` has a zone for each broker; by default, all use the loopback interface.
+    `program` replaces the binary under test, for the brokers and for commands."""
 
     def __init__(
-        self, directory, size, settings, disk_mebibytes=None, data=(), own_settings=lambda _broker: {}, hosts=()
+        self,
+        directory,
+        size,
+        settings,
+        disk_mebibytes=None,
+        data=(),
+        own_settings=lambda _broker: {},
+        hosts=(),
+        program=None,
     ):
         directory.mkdir()
+        self.program = program or binary()
         # The properties of librdkafka with which commands and clients log in.
         self.login = {}
         self.brokers = [Broker(directory, number, {}, host) for number, host in enumerate(hosts or [LOOPBACK] * size)]
         seeds = ",".join(broker.peer_address for broker in self.brokers)
         for broker in self.brokers:
             peers = {"klamm.peer.listener": broker.peer_address, "klamm.seed.brokers": seeds}
+            broker.program = self.program
             broker.settings = SOON | (peers if size > 1 else {}) | {"default.replication.factor": size} | settings
             broker.settings |= own_settings(broker)
             broker.disk_mebibytes = disk_mebibytes
@@ -132,7 +143,7 @@ class Cluster:
     def try_klamm(self, *words, stdin="", login=None):
         words += tuple(f"-X{name}={value}" for name, value in (login or self.login).items())
         admin = ",".join(broker.admin_address for broker in self.brokers)
-        return attempt(binary(), *words, stdin=stdin, limit=None, KLAMM_BOOTSTRAP=self.addresses, KLAMM_ADMIN=admin)
+        return attempt(self.program, *words, stdin=stdin, limit=None, KLAMM_BOOTSTRAP=self.addresses, KLAMM_ADMIN=admin)
 
     def recover(self):
         """Recovers a cluster that has just been killed, and returns the warnings."""

@@ -44,8 +44,9 @@ class Manual(NamedTuple):
 class Regions:
     """Two clusters with a common secret. Each has an archive, a registry, and ports for devices."""
 
-    def __init__(self, bed, west_size, east_size, settings=None):
+    def __init__(self, bed, west_size, east_size, settings=None, program=None):
         self._bed = bed
+        self._program = program
         self._settings = {
             "klamm.cluster.secret": secrets.token_hex(),
             "klamm.push.allow": "127.0.0.1",
@@ -61,7 +62,7 @@ class Regions:
 
         store = Directory(self._bed.path("store"))
         store.directory.mkdir(parents=True)
-        side = self._bed.klamm(size, self._settings | store.settings(), own_settings=ports)
+        side = self._bed.klamm(size, self._settings | store.settings(), own_settings=ports, program=self._program)
         self.stores[side] = store
         return side
 

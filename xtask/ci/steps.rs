@@ -296,6 +296,11 @@ pub(crate) const STEPS: &[Step] = &[
         .what("devices, groups, push delivery and tables follow the manual through a switch, a disaster and the return")
         .takes(160, 90)
         .needs(&[JAVA, MAVEN, PYTHON, UTIL_LINUX, GO, MOSQUITTO]),
+    // Alone, because the first run compiles the earlier release into the folder that the step `upgrade` also uses.
+    mirror("mirror-upgrade", &["upgrading."])
+        .what("the mirrors and subscriptions of an earlier release continue after an upgrade")
+        .takes(70, 30).alone()
+        .needs(&[PYTHON, UTIL_LINUX, GIT]),
     step("schemas", Full, Tests(Development, "python3 tests/schemas KLAMM_SCHEMA_PAIRS=100000"))
         .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
         .parts(&["avro.", "damage. json_schema. protobuf."])

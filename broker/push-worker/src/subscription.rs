@@ -8,6 +8,7 @@ mod status;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{FutureExt, LocalBoxFuture};
@@ -16,15 +17,15 @@ use klamm_push::{
     CallId, Commit, DeadLetter, Dispatcher, IncomingRecord, NextCall, SourcePartition, Subscription,
 };
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use self::status::Status;
-use crate::consumer::{Consumer, Event, StartedConsumer};
-use crate::dead_letters::DeadLetterProducer;
-use crate::endpoint::{CallResult, Clients, Endpoint};
+use crate::dead_letters;
+use crate::endpoint::{CallResult, Endpoint};
+use crate::host::{Consumer, Event, Host, Producer, StartedConsumer};
+use crate::member::Member;
 use crate::record::Record;
-use crate::{Reports, clock};
+use crate::worker::Reports;
 
 /// How often progress is committed, and so how many deliveries a crash repeats.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,7 +53,7 @@ pub(crate) struct Context {
     pub(crate) cluster: String,
     pub(crate) address: String,
     pub(crate) subscription: Subscription,
-    pub(crate) clients: Rc<Clients>,
+    pub(crate) host: Rc<dyn Host>,
     pub(crate) reports: Rc<Reports>,
 }
 
@@ -75,9 +76,10 @@ enum Completion {
 struct Membership<'a> {
     context: &'a Context,
     status: &'a mut Status,
-    consumer: Consumer,
+    member: Arc<Member>,
+    consumer: Rc<dyn Consumer>,
     endpoint: Rc<Endpoint>,
-    dead_letters: Option<DeadLetterProducer>,
+    dead_letters: Option<Box<dyn Producer>>,
     dispatcher: Dispatcher<Rc<Record>>,
     running: FuturesUnordered<LocalBoxFuture<'static, Completion>>,
     committed: BTreeMap<SourcePartition, Commit>,
@@ -91,7 +93,7 @@ struct Membership<'a> {
 
 /// Delivers until `stopped` completes.
 pub(crate) async fn run(context: Context, mut stopped: oneshot::Receiver<()>) {
-    let mut status = Status::new(context.name.clone(), context.reports.clone());
+    let mut status = Status::new(&context);
     while let Err(problem) = join(&context, &mut status, &mut stopped).await {
         status.fail(problem);
         if timeout(RESTART_PAUSE, &mut stopped).await.is_ok() {
@@ -107,15 +109,19 @@ async fn join(
     stopped: &mut oneshot::Receiver<()>,
 ) -> Result<(), String> {
     let endpoint = Rc::new(Endpoint::new(context)?);
+    let member = Arc::new(Member::new(&context.name, &context.subscription));
     let StartedConsumer {
         consumer,
         mut events,
         has_left,
-    } = Consumer::start(&context.name, &context.subscription)?;
+    } = context
+        .host
+        .start_consumer(member.clone(), &context.subscription)?;
     let options = context.subscription.definition.options.clone();
     let mut membership = Membership {
         context,
         status,
+        member,
         consumer,
         endpoint,
         dead_letters: None,
@@ -139,7 +145,7 @@ async fn join(
     // it. That thread ends when `events` is dropped, so this task's handle goes first.
     drop(membership);
     drop(events);
-    has_left.await.ok();
+    has_left.await;
     result
 }
 
@@ -197,7 +203,7 @@ impl Membership<'_> {
             match self.dispatcher.poll(self.now()) {
                 NextCall::Ready(call) => {
                     let endpoint = self.endpoint.clone();
-                    let began_at_ms = clock::wall().millis();
+                    let began_at_ms = self.context.host.wall().millis();
                     let calling = async move {
                         let result = endpoint.call(&call.records).await;
                         Completion::Call {
@@ -282,41 +288,48 @@ impl Membership<'_> {
     }
 
     fn write_dead_letter(&mut self, dead_letter: DeadLetter<Rc<Record>>, error: &str) {
+        let context = self.context;
+        let topic = context
+            .subscription
+            .definition
+            .options
+            .dead_letters
+            .as_deref();
+        let letter = dead_letters::letter(
+            &dead_letter.record,
+            &context.name,
+            dead_letter.attempts,
+            error,
+        );
         let writing = self
             .dead_letter_producer()
-            .map(|producer| producer.write(&dead_letter.record, dead_letter.attempts, error));
+            .map(|producer| producer.write(topic.unwrap_or_default(), letter));
         let written = async move { writing?.await };
         let completion = written.map(move |result| Completion::DeadLetter(dead_letter.id, result));
         self.running.push(completion.boxed_local());
     }
 
     /// Creates the producer when it is first needed, and again after a failed write.
-    fn dead_letter_producer(&mut self) -> Result<&DeadLetterProducer, String> {
-        let subscription = &self.context.subscription;
-        let topic = subscription.definition.options.dead_letters.as_deref();
+    fn dead_letter_producer(&mut self) -> Result<&dyn Producer, String> {
         let producer = match self.dead_letters.take() {
             Some(producer) => producer,
-            None => DeadLetterProducer::new(
-                &subscription.properties,
-                topic.unwrap_or_default(),
-                &self.context.name,
-            )?,
+            None => self
+                .context
+                .host
+                .start_producer(&self.context.subscription)?,
         };
-        Ok(self.dead_letters.insert(producer))
+        Ok(&**self.dead_letters.insert(producer))
     }
 
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the worker is a process of its own"
-    )]
     fn dead_letter_ended(&mut self, id: CallId, result: Result<(), String>) {
         if result.is_ok() {
             self.dispatcher.dead_letter_written(id);
         } else {
             self.dispatcher.dead_letter_failed(self.now(), id);
-            // An idempotent producer does not recover from some errors. Dropping it blocks the thread.
-            let failed = self.dead_letters.take();
-            spawn_blocking(|| drop(failed));
+            // An idempotent producer does not recover from some errors.
+            if let Some(failed) = self.dead_letters.take() {
+                failed.close();
+            }
         }
         self.status.note_dead_letter(result);
     }
@@ -325,7 +338,13 @@ impl Membership<'_> {
         self.is_looking_up_success = false;
         // Commits have wall-clock times, but the dispatcher counts from the start of this membership.
         let since_start = began_at_ms.and_then(|began_at_ms| {
-            let age_ms = clock::wall().millis().saturating_sub(began_at_ms).max(0);
+            let age_ms = self
+                .context
+                .host
+                .wall()
+                .millis()
+                .saturating_sub(began_at_ms)
+                .max(0);
             self.started
                 .elapsed()
                 .checked_sub(Duration::from_millis(age_ms as u64))
@@ -335,10 +354,6 @@ impl Membership<'_> {
     }
 
     /// Commits the progress that has changed, unless a commit is running.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the worker is a process of its own"
-    )]
     fn commit(&mut self) {
         let id = self.context.subscription.definition.id;
         let commits = self.dispatcher.sources().map(|partition| {
@@ -356,33 +371,29 @@ impl Membership<'_> {
             return;
         }
         self.is_committing = true;
-        let consumer = self.consumer.clone();
-        let committing = spawn_blocking(move || {
-            let result = consumer.commit(&commits).map_err(|error| error.to_string());
-            Completion::Commit(commits, result)
-        });
-        self.running.push(
-            committing
-                .map(|done| done.expect("committing does not panic"))
-                .boxed_local(),
-        );
+        let offsets = commits
+            .iter()
+            .map(|(source, commit)| self.member.group_offset(*source, commit));
+        let committing = self.consumer.commit(offsets.collect());
+        let completion = committing.map(|result| Completion::Commit(commits, result));
+        self.running.push(completion.boxed_local());
     }
 
     /// Reads the commits of other members, if a failing record needs proof that the endpoint works.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the worker is a process of its own"
-    )]
     fn look_up_success_elsewhere(&mut self) {
         if !self.dispatcher.is_awaiting_proof() || self.is_looking_up_success {
             return;
         }
         self.is_looking_up_success = true;
-        let consumer = self.consumer.clone();
+        let member = self.member.clone();
         let partitions = self.context.subscription.partitions;
-        let lookup = spawn_blocking(move || consumer.last_success(partitions));
-        let lookup = lookup.map(|done| Completion::SuccessLookup {
-            began_at_ms: done.ok().flatten(),
+        let lookup = self.consumer.committed(member.topic(), partitions);
+        let lookup = lookup.map(move |offsets| {
+            let commits = offsets.iter().flatten();
+            let commits = commits.filter_map(|offset| member.commit_of(offset));
+            Completion::SuccessLookup {
+                began_at_ms: commits.filter_map(|commit| commit.success()).max(),
+            }
         });
         self.running.push(lookup.boxed_local());
     }
@@ -409,7 +420,11 @@ impl Membership<'_> {
             };
             let may_borrow = total <= limit(BUFFER_BYTES / 2) && bytes <= limit(BORROWED_BYTES_MAX);
             let is_full = bytes > limit(share) && !may_borrow;
-            if is_full != is_paused && self.consumer.set_paused(source, is_full).is_ok() {
+            let set_paused = || {
+                let topic = self.member.topic_of(source);
+                self.consumer.set_paused(topic, source.partition, is_full)
+            };
+            if is_full != is_paused && set_paused().is_ok() {
                 if is_full {
                     self.paused.insert(source);
                 } else {

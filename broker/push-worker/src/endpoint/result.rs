@@ -10,7 +10,7 @@ use klamm_push::CallOutcome;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::client::RequestError;
+use crate::host::RequestError;
 use crate::record::Record;
 
 /// The part of a response that a dead letter and the status quote.

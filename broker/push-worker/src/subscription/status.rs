@@ -7,9 +7,11 @@ use klamm_admin_api::push::{Delays, PushProgress};
 use klamm_push::{CallOutcome, Dispatcher};
 use tokio::time::Instant;
 
+use super::Context;
 use crate::endpoint::CallResult;
+use crate::host::Host;
 use crate::record::Record;
-use crate::{Reports, clock};
+use crate::worker::Reports;
 
 /// The time that recent delays cover at most. A problem is shown for twice as long, because by default a bad
 /// record is tried only that often.
@@ -21,6 +23,7 @@ const AWAITING_PROOF_HINT: &str =
 
 pub(super) struct Status {
     name: String,
+    host: Rc<dyn Host>,
     reports: Rc<Reports>,
     progress: PushProgress,
     problem_at: Instant,
@@ -33,11 +36,12 @@ pub(super) struct Status {
 }
 
 impl Status {
-    pub(super) fn new(name: String, reports: Rc<Reports>) -> Self {
+    pub(super) fn new(context: &Context) -> Self {
         let now = Instant::now();
         Self {
-            name,
-            reports,
+            name: context.name.clone(),
+            host: context.host.clone(),
+            reports: context.reports.clone(),
             progress: PushProgress::default(),
             problem_at: now,
             is_awaiting_proof: false,
@@ -64,7 +68,7 @@ impl Status {
         *counter += 1;
         progress.delivered += finished.len() as u64;
         progress.is_gone |= result.is_gone;
-        let now = clock::wall().millis();
+        let now = self.host.wall().millis();
         for delay in finished.iter().filter_map(|record| age_ms(record, now)) {
             progress.delays.observe(delay);
             self.current_delays.observe(delay);
@@ -106,7 +110,7 @@ impl Status {
 
     pub(super) fn publish(&mut self, dispatcher: &Dispatcher<Rc<Record>>) {
         let now = Instant::now();
-        let wall = clock::wall().millis();
+        let wall = self.host.wall().millis();
         if now - self.current_since >= RECENT_WINDOW / 2 {
             self.previous_delays = std::mem::take(&mut self.current_delays);
             self.current_since = now;

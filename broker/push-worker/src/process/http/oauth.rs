@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::client::{HttpClient, RequestError};
+use super::client::HttpClient;
+use crate::host::RequestError;
 
 /// How long a token is used at most.
 const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);

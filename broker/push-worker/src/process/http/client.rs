@@ -16,6 +16,7 @@ use rustls::ClientConfig;
 use serde::de::IgnoredAny;
 
 use super::connector::{Connector, SystemNetwork};
+use crate::host::RequestError;
 
 /// How long an unused connection is kept. Many servers close theirs after five seconds, and a call that
 /// meets the end of a connection has to be repeated.
@@ -23,23 +24,6 @@ const IDLE_TIME: Duration = Duration::from_secs(4);
 /// The part of a response that is read: enough to name each record of the largest batch.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 const CUT_OFF: &str = "the response's JSON is incomplete, or larger than 4 MiB";
-
-/// Why a request has no response.
-#[derive(Debug)]
-pub(super) enum RequestError {
-    /// There was no connection, token or signature, so no record can be the cause.
-    NotSent(String),
-    /// The connection broke or timed out, perhaps after the server had received the request.
-    Unanswered(String),
-}
-
-impl RequestError {
-    pub(super) fn into_text(self) -> String {
-        match self {
-            Self::NotSent(text) | Self::Unanswered(text) => text,
-        }
-    }
-}
 
 #[derive(Clone)]
 pub(super) struct HttpClient {

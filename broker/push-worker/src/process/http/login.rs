@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hyper::header::{AUTHORIZATION, HeaderValue};
-use hyper::{HeaderMap, Request, Response, StatusCode};
+use hyper::header::AUTHORIZATION;
+use hyper::{HeaderMap, Request, StatusCode};
 use klamm_push::{Credentials, MASK, secrets_in};
 use percent_encoding::percent_decode_str;
 
-use super::client::{HttpClient, RequestError};
+use super::client::HttpClient;
 use super::oauth::Tokens;
+use crate::host::{Exchange, RequestError};
 
 /// Shorter words, such as `Bearer`, are not masked in responses.
 const SECRET_BYTES_MIN: usize = 7;
@@ -18,12 +19,6 @@ pub(super) struct Login {
     headers: HeaderMap,
     tokens: Option<Arc<Tokens>>,
     secrets: Vec<String>,
-}
-
-/// A response, and the token of its request.
-pub(super) struct Exchange {
-    pub(super) response: Response<Vec<u8>>,
-    token: Option<HeaderValue>,
 }
 
 impl Login {

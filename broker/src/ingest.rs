@@ -15,8 +15,9 @@ use klamm_data_plane::peer::{Answer, Request};
 use klamm_http::login::{Login, LoginError};
 use klamm_identity::http::HttpLogin;
 use klamm_ingest::{ClusterView, Host};
-use klamm_metadata::NewTopic;
 use klamm_metadata::acl::{Operation, Resource};
+use klamm_metadata::{MetadataImage, NewTopic};
+use klamm_mirror::Definition;
 use klamm_model::{BrokerId, TopicName};
 use klamm_protocol::ErrorCode;
 use klamm_settings::{INGEST_LISTENER, MQTT_LISTENER};
@@ -78,6 +79,13 @@ impl Host for BrokerHost {
                 .ask(check)
                 .map(move |checked| checked.unwrap_or(stopped)),
         )
+    }
+
+    fn awaits_resync(&self, image: &MetadataImage, topic: &TopicName) -> bool {
+        image.mirrors().any(|(_, stored)| {
+            serde_json::from_str::<Definition>(stored)
+                .is_ok_and(|definition| definition.resynced.contains_key(topic.as_str()))
+        })
     }
 
     fn create_topic(&self, topic: NewTopic) -> LocalBoxFuture<'_, Result<(), String>> {

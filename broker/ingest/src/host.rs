@@ -43,6 +43,9 @@ pub trait Host: Connector + Send {
         topic: TopicName,
     ) -> LocalBoxFuture<'_, Result<(), ErrorCode>>;
 
+    /// Whether a mirror's `resync` has deleted this topic, and is going to copy it again.
+    fn awaits_resync(&self, image: &MetadataImage, topic: &TopicName) -> bool;
+
     /// Creates a topic that the broker itself needs, unless it exists.
     fn create_topic(&self, topic: NewTopic) -> LocalBoxFuture<'_, Result<(), String>>;
 

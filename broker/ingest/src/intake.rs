@@ -262,10 +262,17 @@ impl Intake {
             Err(_) => return Err(Refusal::not_serving()),
         }
         // 2. The topic may be newer than the cached view.
-        if let Some(topic) = self.fresh_topic(&name).await? {
-            return Ok(topic);
+        let view = self.fresh_view().await?;
+        if let Some(topic) = view.cluster.image.topic(name.as_str()) {
+            return Ok(topic.clone());
         }
-        // 3. Create the topic, except for AWS's APIs: AWS creates no stream on first use, and programs may rely on
+        // 3. A topic is missing for a few seconds during a resync. A device would drop its records after `NoTopic`.
+        if self.host.awaits_resync(&view.cluster.image, &name) {
+            return Err(Refusal::Unavailable(format!(
+                "topic {name} is being copied again by a mirror: try again"
+            )));
+        }
+        // 4. Create the topic, except for AWS's APIs: AWS creates no stream on first use, and programs may rely on
         //    the error.
         let code = match device.protocol {
             Protocol::Firehose | Protocol::Kinesis => ErrorCode::UnknownTopicOrPartition,
@@ -378,7 +385,7 @@ impl Intake {
                 .producer
                 .write_stamped(&topic, PartitionIndex(partition), stamp, &records)
                 .await;
-            let first = first.map_err(|error| sequence.refusal(error));
+            let first = first.map_err(|error| intake.after_write(sequence.refusal(error)));
             // Before the outcomes are set, because a complete receipt takes no further records.
             if first.is_ok() {
                 on_success(&intake, &receipt);
@@ -391,6 +398,18 @@ impl Intake {
                 receipt.set_outcome(number, first.clone().map(position));
             }
         });
+    }
+
+    /// The refusal for a record that the producer could not write.
+    ///
+    /// A resync may have deleted the topic, and the view may be too old to show that. So in a cluster with a mirror,
+    /// the device has to try again. If the topic is gone for good, the next attempt says so.
+    fn after_write(&self, refusal: Refusal) -> Refusal {
+        let has_mirror = || self.view.borrow().cluster.image.mirrors().next().is_some();
+        match refusal {
+            Refusal::NoTopic(text) if has_mirror() => Refusal::Unavailable(text),
+            refusal => refusal,
+        }
     }
 
     /// Counts a refusal in the metrics.

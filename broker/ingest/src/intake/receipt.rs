@@ -186,7 +186,7 @@ impl Receipt {
 
 impl Recipient for Receipt {
     fn finished(&self, number: usize, outcome: Result<Position, ProduceError>) {
-        let outcome = outcome.map_err(Refusal::from);
+        let outcome = outcome.map_err(|error| self.intake.after_write(error.into()));
         if let Err(Refusal::Unavailable(reason)) = &outcome
             && let Some(times) = self.intake.warning_due("write")
         {

@@ -192,6 +192,7 @@ const OUTSIDE: BinaryHooks = BinaryHooks {
         arguments: klamm_cli::replay_arguments,
         run: run_process,
     },
+    push: klamm_supervisor::push::run_process,
     issue_token: crate::tokens::issue,
     release_memory: crate::allocator::release_unused_memory,
 };

@@ -48,6 +48,7 @@ use klamm_recovery::{lost_cluster, old_disks};
 use klamm_settings::logging::LogControl;
 use klamm_settings::{ADMIN_LISTENER, BrokerConfig, InitialUsersError};
 use klamm_storage::{JournalError, LogDirError};
+use klamm_supervisor::push::PushProgram;
 use klamm_supervisor::replays::ReplayProgram;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -60,7 +61,7 @@ use self::http_ports::HttpPorts;
 pub use self::joining::NotAdmitted;
 pub use self::lost_metadata::LostMetadata;
 pub use self::rejoining::run_or_rejoin;
-pub use self::simulated::SimulatedBroker;
+pub use self::simulated::{SimulatedBroker, SimulatedHooks};
 use self::start::{AdminShare, StartedBroker};
 use self::systemd::Systemd;
 use self::threads::Threads;
@@ -275,6 +276,8 @@ pub struct BinaryHooks {
     pub connect_catalog: CatalogConnector,
     /// Runs replays.
     pub replay: ReplayProgram,
+    /// Runs the process of push delivery.
+    pub push: PushProgram,
     /// Gets the tokens with which mirrors log in.
     pub issue_token: TokenIssuer,
     /// Makes the allocator return the memory that the calling thread no longer uses.

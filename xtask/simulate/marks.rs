@@ -31,7 +31,8 @@ const NOT_SIMULATED: &[(&str, &[&str])] = &[
             "broker/src/server/device_ports.rs",
             "broker/src/server/http_ports.rs",
             "broker/gateway/",
-            "broker/ingest/",
+            "broker/ingest/src/server.rs",
+            "broker/ingest/src/upload/spool.rs",
         ],
     ),
     (
@@ -41,7 +42,10 @@ const NOT_SIMULATED: &[(&str, &[&str])] = &[
             "broker/data-plane/src/peer/encryption.rs",
         ],
     ),
-    ("other processes", &["broker/supervisor/src/push"]),
+    (
+        "other processes",
+        &["broker/supervisor/src/push/process.rs"],
+    ),
 ];
 
 struct Mark {

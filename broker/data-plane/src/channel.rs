@@ -6,6 +6,7 @@
 
 mod buffers;
 mod bulk;
+mod detached;
 mod exchange;
 pub(crate) mod handshake;
 mod piece;
@@ -16,8 +17,6 @@ mod writer;
 
 use std::cell::RefCell;
 use std::io;
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
@@ -26,6 +25,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
 pub use self::buffers::ReceiveBuffers;
+pub use self::detached::DetachedChannel;
 pub use self::exchange::{Exchange, ExchangeError};
 pub use self::piece::Piece;
 pub(crate) use self::piece::remove_front;
@@ -98,14 +98,6 @@ impl Channel {
         }
     }
 
-    /// Takes the connection from this thread's runtime, so that another thread can use it.
-    pub fn detach(self) -> io::Result<DetachedChannel> {
-        let Self { reader, writer } = self;
-        let session = reader.session.map(|session| session.lend());
-        let socket = socket::reunite(reader.socket, writer.socket)?.into_std()?;
-        Ok(DetachedChannel { socket, session })
-    }
-
     fn new(stream: Stream, session: Option<Session>) -> Self {
         let (reader, writer) = stream.split();
         let session = session.map(|session| Rc::new(SharedSession::new(session)));
@@ -123,36 +115,6 @@ impl Channel {
                 bulk: RefCell::default(),
             },
         }
-    }
-}
-
-/// A connection on its way to another thread.
-#[derive(Debug)]
-pub struct DetachedChannel {
-    socket: std::net::TcpStream,
-    session: Option<Session>,
-}
-
-impl DetachedChannel {
-    /// Both ends of a connection within this process. It has no port that others could connect to.
-    pub fn pair() -> io::Result<(Self, Self)> {
-        // A channel only reads, writes and shuts down, which is the same for all stream sockets.
-        let end = |socket: UnixStream| {
-            socket.set_nonblocking(true)?;
-            let socket = OwnedFd::from(socket).into();
-            io::Result::Ok(Self {
-                socket,
-                session: None,
-            })
-        };
-        let (one, other) = UnixStream::pair()?;
-        Ok((end(one)?, end(other)?))
-    }
-
-    /// Gives the connection to the runtime of the calling thread.
-    pub fn attach(self) -> io::Result<Channel> {
-        let stream = Stream::Tcp(TcpStream::from_std(self.socket)?);
-        Ok(Channel::new(stream, self.session))
     }
 }
 

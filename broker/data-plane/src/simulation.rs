@@ -31,6 +31,9 @@ pub trait SimulatedMachine {
     /// Connects to another broker.
     fn connect(&self, host: &str, port: u16) -> ConnectFuture;
 
+    /// Both ends of a connection within the process.
+    fn socket_pair(&self) -> [Rc<dyn SimulatedSocket>; 2];
+
     /// How long the next work takes that is given to the background threads with this name.
     fn background_time(&self, threads: &str) -> Duration;
 

@@ -22,4 +22,4 @@ mod sequence;
 mod upload;
 
 pub use host::{ClusterView, Host};
-pub use server::{Config, Port, SessionsHandle, start};
+pub use server::{Config, Port, SessionsHandle, SimulatedPorts, start};

@@ -2,6 +2,8 @@
 //!
 //! Invariant: the number of connections is bounded, and a bug in one ends only that connection.
 
+mod simulated;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -32,6 +34,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
 
+pub use self::simulated::SimulatedPorts;
 use crate::host::Host;
 use crate::intake::Intake;
 use crate::upload::Spool;
@@ -130,7 +133,7 @@ struct ConnectionPermit {
 /// Starts the thread, which runs until the process ends.
 #[expect(
     clippy::disallowed_methods,
-    reason = "no simulation runs the ports for devices"
+    reason = "a simulation uses `SimulatedPorts`"
 )]
 pub fn start(
     config: Config,
@@ -177,7 +180,7 @@ pub fn start(
 async fn run(
     intake: Rc<Intake>,
     listeners: Vec<Listener>,
-    mut requests: mpsc::Receiver<SessionsRequest>,
+    requests: mpsc::Receiver<SessionsRequest>,
 ) {
     let server = Rc::new(Server {
         mqtt: mqtt::Service::new(intake.clone()),
@@ -187,12 +190,16 @@ async fn run(
     let accepting = listeners
         .into_iter()
         .map(|listener| tasks::spawn(accept(server.clone(), listener)));
-    let answering = async {
-        while let Some(SessionsRequest { queries, reply }) = requests.recv().await {
-            reply.send(server.mqtt.answer(&queries)).ok();
-        }
-    };
-    tokio::join!(join_all(accepting), answering);
+    tokio::join!(
+        join_all(accepting),
+        answer_other_brokers(&server.mqtt, requests)
+    );
+}
+
+async fn answer_other_brokers(mqtt: &mqtt::Service, mut requests: mpsc::Receiver<SessionsRequest>) {
+    while let Some(SessionsRequest { queries, reply }) = requests.recv().await {
+        reply.send(mqtt.answer(&queries)).ok();
+    }
 }
 
 async fn accept(server: Rc<Server>, listener: Listener) {

@@ -61,7 +61,6 @@ impl DevicePorts {
         host: BrokerHost,
         handshakes: Handle,
     ) -> io::Result<()> {
-        let shard = &broker.shard;
         let config = broker.shard.config();
         let mut urls = Vec::new();
         for (scheme, port) in [("http", &self.http), ("mqtt", &self.mqtt)] {
@@ -77,30 +76,7 @@ impl DevicePorts {
                  raise the limit of open files"
             );
         }
-        let counters = shard
-            .counters()
-            .ingest
-            .get_or_init(Arc::<IngestCounters>::default);
-        let ingest = Config {
-            own: shard.node_id,
-            settings: IngestConfig {
-                connections_max,
-                ..config.ingest.clone()
-            },
-            spool_directory: config.identity.log_dirs[0].clone(),
-            connections_of_address_max: config.network.max_connections_per_ip,
-            anonymous: http_ports::anonymous(&config.listeners),
-            has_sasl: config.has_sasl(),
-            trusted_proxies: config.http.trusted_proxies.clone(),
-            token_key: config
-                .tokens
-                .as_ref()
-                .map(|tokens| TokenKey::new(tokens.secret.expose())),
-            quota_window: broker.quotas.window(),
-            handshakes,
-            counters: counters.clone(),
-            clock: shard.clock,
-        };
+        let ingest = ingest_config(broker, connections_max, handshakes);
         let sessions = klamm_ingest::start(ingest, self.http, self.mqtt, Box::new(host))?;
         broker.mqtt_sessions.get_or_init(|| sessions);
         for url in &urls {
@@ -108,5 +84,35 @@ impl DevicePorts {
         }
         broker.device_ports.replace(urls);
         Ok(())
+    }
+}
+
+/// The configuration of the ingest thread.
+pub(super) fn ingest_config(broker: &Broker, connections_max: usize, handshakes: Handle) -> Config {
+    let shard = &broker.shard;
+    let config = shard.config();
+    let counters = shard
+        .counters()
+        .ingest
+        .get_or_init(Arc::<IngestCounters>::default);
+    Config {
+        own: shard.node_id,
+        settings: IngestConfig {
+            connections_max,
+            ..config.ingest.clone()
+        },
+        spool_directory: config.identity.log_dirs[0].clone(),
+        connections_of_address_max: config.network.max_connections_per_ip,
+        anonymous: http_ports::anonymous(&config.listeners),
+        has_sasl: config.has_sasl(),
+        trusted_proxies: config.http.trusted_proxies.clone(),
+        token_key: config
+            .tokens
+            .as_ref()
+            .map(|tokens| TokenKey::new(tokens.secret.expose())),
+        quota_window: broker.quotas.window(),
+        handshakes,
+        counters: counters.clone(),
+        clock: shard.clock,
     }
 }

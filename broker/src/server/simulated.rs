@@ -1,8 +1,9 @@
 //! The broker on a [simulated machine](klamm_data_plane::simulation).
 //!
 //! It starts and serves with the same code as the process, from the sockets down to the disk. Its admin
-//! port has no socket. It has no console or TLS, and ends only by being dropped.
+//! port and its ports for devices have no sockets. It has no console or TLS, and ends only by being dropped.
 
+use std::cell::OnceCell;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,16 +17,19 @@ use klamm_data_plane::peer::{Address, AdminRequest, AdminResponse};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks;
 use klamm_data_plane::writer::DiskThreads;
+use klamm_ingest::SimulatedPorts;
 use klamm_maintenance::operations::{commands, forcing};
 use klamm_metadata::record::ListenerAddress;
 use klamm_model::Offset;
 use klamm_operations::{Response, Round, Snapshot};
 use klamm_settings::{BrokerConfig, logging};
 use klamm_storage::Disk;
+use klamm_supervisor::push::PushProgram;
 use klamm_supervisor::replays::ReplayProgram;
 use serde_json::Value;
 use tokio::runtime::Handle;
 
+use super::device_ports::ingest_config;
 use super::listeners::{Bound, PeerPort};
 use super::start::{self, AdminShare};
 use super::threads::{BACKGROUND_THREADS_MAX, Threads};
@@ -36,6 +40,7 @@ use crate::admin::{self, Protection, Subject};
 use crate::admin_channel::AdminChannel;
 use crate::broker::data_plane_handle::{self, DataPlaneHandle};
 use crate::broker::{Broker, follow};
+use crate::gateway::BrokerHost;
 use crate::registry_host::{self, RegistryHost};
 
 /// A running broker, as a simulation observes and operates it.
@@ -43,6 +48,18 @@ use crate::registry_host::{self, RegistryHost};
 pub struct SimulatedBroker {
     broker: Rc<Broker>,
     admin: AdminChannel,
+    device_ports: Rc<OnceCell<Rc<SimulatedPorts>>>,
+}
+
+/// The [`BinaryHooks`] that a simulation provides.
+#[derive(Clone, Copy)]
+pub struct SimulatedHooks {
+    /// Opens an archive that is in a bucket.
+    pub open_bucket: BucketOpener,
+    /// Runs replays.
+    pub replay: ReplayProgram,
+    /// Runs the process of push delivery.
+    pub push: PushProgram,
 }
 
 impl SimulatedBroker {
@@ -54,8 +71,7 @@ impl SimulatedBroker {
     pub async fn run(
         config: BrokerConfig,
         disk: Arc<dyn Disk>,
-        open_bucket: BucketOpener,
-        replay: ReplayProgram,
+        hooks: SimulatedHooks,
         (clients, peers): (Listener, Listener),
         started: impl FnOnce(Self),
     ) -> Result<(), ServeError> {
@@ -70,22 +86,27 @@ impl SimulatedBroker {
         };
         let (data_plane, questions) = DataPlaneHandle::new();
         let admin = start_admin_port(&config, clock, &shared, data_plane.clone());
-        let threads = threads(&config, disk, open_bucket, replay);
+        let threads = threads(&config, disk, hooks);
         let (bound, peers) = ports(&config, clients, peers);
         let starting = start::start(clock, config, threads, shared, vec![bound], Some(peers));
         let starting = starting.await?;
         let broker = starting.broker.clone();
-        started(Self {
+        let simulated = Self {
             broker: broker.clone(),
             admin: admin.clone(),
-        });
+            device_ports: Rc::default(),
+        };
+        started(simulated.clone());
         starting.join(&health).await?;
         tasks::spawn(data_plane_handle::answer(broker.clone(), questions));
-        tasks::spawn(registry_host::connect(&broker).run(Rc::new(RegistryHost(data_plane))));
+        let registry_host = Rc::new(RegistryHost(data_plane.clone()));
+        tasks::spawn(registry_host::connect(&broker).run(registry_host));
         let serving = async {
             await_current_disks(&broker, &health).await;
             begin_serving(starting, [None].into_iter());
+            simulated.open_device_ports(data_plane);
             broker.admin.get_or_init(|| admin);
+            tasks::spawn(broker.pushes.clone().supervise(Vec::new()));
             become_ready(&broker, &health).await
         };
         tokio::select! {
@@ -94,6 +115,29 @@ impl SimulatedBroker {
             error = follow::follow(broker.clone()) => Err(error.into()),
             reason = broker.shard.peers.removed() => Err(ServeError::Removed(reason)),
         }
+    }
+
+    fn open_device_ports(&self, data_plane: DataPlaneHandle) {
+        let shard = &self.broker.shard;
+        let settings = &shard.config().ingest;
+        if !settings.is_enabled() {
+            return;
+        }
+        let host = BrokerHost {
+            own: shard.node_id,
+            data_plane,
+            admin: self.admin.clone(),
+            counters: shard.counters().clone(),
+        };
+        let config = ingest_config(&self.broker, settings.connections_max, Handle::current());
+        let (ports, sessions) = SimulatedPorts::start(config, Rc::new(host));
+        self.broker.mqtt_sessions.get_or_init(|| sessions);
+        self.device_ports.get_or_init(|| ports);
+    }
+
+    /// The ports for devices; `None` if the settings have none, or the broker serves no clients yet.
+    pub fn device_ports(&self) -> Option<&SimulatedPorts> {
+        self.device_ports.get().map(Rc::as_ref)
     }
 
     /// The broker's partitions, metadata and connections.
@@ -194,19 +238,15 @@ fn start_admin_port(
 }
 
 /// None of these threads is ever started: the simulated machine runs their work.
-fn threads(
-    config: &BrokerConfig,
-    disk: Arc<dyn Disk>,
-    open_bucket: BucketOpener,
-    replay: ReplayProgram,
-) -> Threads {
+fn threads(config: &BrokerConfig, disk: Arc<dyn Disk>, hooks: SimulatedHooks) -> Threads {
     let outside = BinaryHooks {
-        open_bucket,
+        open_bucket: hooks.open_bucket,
         get: |_| Box::pin(std::future::pending()),
         connect_catalog: |_, _| unreachable!("a simulation has no catalogues"),
         issue_token: |_| Box::pin(std::future::pending()),
         release_memory: || {},
-        replay,
+        replay: hooks.replay,
+        push: hooks.push,
     };
     let runtime = Handle::current();
     let pool = |name, threads_max| Background::on(runtime.clone(), name, threads_max);

@@ -189,7 +189,7 @@ pub(super) async fn start(
         outside.replay,
         archive_runtime.clone(),
     );
-    let pushes = PushSupervisor::new(controller.clone(), archive_runtime.clone());
+    let pushes = PushSupervisor::new(controller.clone(), outside.push, archive_runtime.clone());
     let broker = Rc::new(Broker::new(
         controller,
         Rc::new(Archiver::new(

@@ -29,6 +29,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
 
+pub use self::process::{PushProgram, run_process};
 use self::worker_configs::WorkerConfigs;
 
 /// The pause before a process that has ended is started again.
@@ -46,6 +47,7 @@ pub type Reports = BTreeMap<String, PushProgress>;
 /// The supervisor of the process.
 pub struct PushSupervisor {
     controller: Rc<Controller>,
+    program: PushProgram,
     /// Starts the process, which inherits the low priority of its threads.
     runtime: Handle,
     /// Wakes `supervise`.
@@ -61,9 +63,10 @@ pub struct PushSupervisor {
 
 impl PushSupervisor {
     /// Starts no process. [`supervise`](Self::supervise) does that.
-    pub fn new(controller: Rc<Controller>, runtime: Handle) -> Self {
+    pub fn new(controller: Rc<Controller>, program: PushProgram, runtime: Handle) -> Self {
         Self {
             controller,
+            program,
             runtime,
             changed: Notify::new(),
             may_have_subscriptions: Notify::new(),
@@ -165,7 +168,7 @@ impl PushSupervisor {
         let (report_sender, mut reports) = watch::channel(Reports::new());
         let mut process = pin!(tasks::run_on(
             &self.runtime,
-            process::run(config_receiver, report_sender)
+            (self.program)(config_receiver, report_sender)
         ));
         let sending_configs = async {
             loop {

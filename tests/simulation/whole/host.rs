@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use klamm_broker::server::{ServeError, SimulatedBroker};
-use klamm_data_plane::simulation::{self, ConnectFuture, SimulatedMachine};
+use klamm_broker::server::{ServeError, SimulatedBroker, SimulatedHooks};
+use klamm_data_plane::simulation::{self, ConnectFuture, SimulatedMachine, SimulatedSocket};
 use klamm_data_plane::tasks;
 use klamm_model::Timestamp;
 use klamm_simulation::Random;
@@ -24,12 +24,12 @@ use super::network::{CLIENT_PORT, PEER_PORT};
 use super::observer::Observer;
 use super::regions::Region;
 use super::rules::{Sabotage, broker_id, place_at};
-use super::swarm::replays;
+use super::swarm::{replays, standby};
 use super::uncounted_disk::UncountedDisk;
 use super::world::World;
 use super::{broker_log, mounts};
 use crate::disk::{Lie, LyingDisk};
-use crate::heap::Account;
+use crate::heap::{Account, uncounted};
 
 /// The true time at which a simulation begins.
 pub(super) const WALL: Timestamp = Timestamp(1_700_000_000_000);
@@ -167,14 +167,12 @@ impl World {
         };
         let config = self.rules.config(place, self.is_drill.get());
         let disk = Arc::new(UncountedDisk(self.disk_of(place)));
-        let main = SimulatedBroker::run(
-            config,
-            disk,
-            mounts::open,
-            replays::PROGRAM,
-            listeners.into(),
-            started,
-        );
+        let hooks = SimulatedHooks {
+            open_bucket: mounts::open,
+            replay: replays::PROGRAM,
+            push: standby::PUSH_PROGRAM,
+        };
+        let main = SimulatedBroker::run(config, disk, hooks, listeners.into(), started);
         let tasks = Rc::new(LocalSet::new());
         let own = tasks.clone();
         let main: Main = Box::pin(async move { own.run_until(main).await });
@@ -346,6 +344,11 @@ impl SimulatedMachine for Machine {
             // The disks of a release know the addresses that its brokers had.
             Box::pin(async { Err(ErrorKind::ConnectionRefused.into()) })
         }
+    }
+
+    fn socket_pair(&self) -> [Rc<dyn SimulatedSocket>; 2] {
+        let ends = uncounted(|| self.world.open_within(self.place));
+        ends.map(|socket| socket as Rc<_>)
     }
 
     fn background_time(&self, threads: &str) -> Duration {

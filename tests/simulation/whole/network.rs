@@ -208,6 +208,20 @@ impl World {
     ) -> io::Result<Rc<Socket>> {
         let listener = self.network.listeners.borrow().get(&(to, port)).cloned();
         let listener = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
+        let [own, other] = self.socket_pair(from, to);
+        let host = from.region.address_of(from.machine.unwrap_or(99));
+        let address = SocketAddr::new(host.into(), 1);
+        let accepted = listener.send((Stream::Simulated(other), address));
+        accepted.map_err(|_| io::ErrorKind::ConnectionRefused)?;
+        Ok(own)
+    }
+
+    /// Both ends of a connection within a broker's process.
+    pub(super) fn open_within(self: &Rc<Self>, place: usize) -> [Rc<Socket>; 2] {
+        self.socket_pair(self.endpoint(place), place)
+    }
+
+    fn socket_pair(self: &Rc<Self>, from: Endpoint, to: usize) -> [Rc<Socket>; 2] {
         let ends = Rc::new([from, self.endpoint(to)].map(|at| End {
             at,
             ..End::default()
@@ -217,7 +231,7 @@ impl World {
             let connections = &self.in_region(region).network.connections;
             connections.borrow_mut().push(Rc::downgrade(&ends));
         }
-        let [own, other] = [0, 1].map(|side| {
+        [0, 1].map(|side| {
             let (sent, queue) = mpsc::unbounded_channel();
             self.spawn(self.clone().deliver(ends.clone(), side, queue));
             Rc::new(Socket {
@@ -225,12 +239,7 @@ impl World {
                 side,
                 sent: RefCell::new(Some(sent)),
             })
-        });
-        let host = from.region.address_of(from.machine.unwrap_or(99));
-        let address = SocketAddr::new(host.into(), 1);
-        let accepted = listener.send((Stream::Simulated(other), address));
-        accepted.map_err(|_| io::ErrorKind::ConnectionRefused)?;
-        Ok(own)
+        })
     }
 
     /// Carries the data that one side sends, and then the end of its direction.

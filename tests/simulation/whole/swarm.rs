@@ -128,6 +128,7 @@ fn rules_of(plan: &Plan) -> Rules {
     if plan.has(Feature::Relay) {
         rules.add_relay();
     }
+    standby::add_settings(&mut rules, plan);
     rules
 }
 
@@ -255,6 +256,7 @@ impl Swarm {
         match step.action.kind {
             Kind::LongCommand => false,
             Kind::OfStandby => self.standby.is_some(),
+            Kind::OfPush => self.standby.is_some() && self.plan.has(Feature::Push),
             // Days pass in both regions.
             _ if step.action.name == actions::DAYS_PASS => true,
             _ => step.region() == self.world.rules.region,

@@ -67,6 +67,15 @@ pub(super) struct World {
     pub(super) is_drill: Cell<bool>,
 }
 
+/// Ends a task when it is dropped.
+pub(super) struct KillOnDrop(pub(super) AbortHandle);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
 /// Separate random numbers for the parts of the machines. If the product sends one more message, its disks and its
 /// clients still get the same numbers.
 pub(super) struct Streams {

@@ -295,7 +295,7 @@ impl Drop for Call {
 /// Runs a parser, on another thread if its input is large.
 #[expect(
     clippy::disallowed_methods,
-    reason = "no simulation runs the ports for devices"
+    reason = "simulated devices send only small bodies"
 )]
 pub(super) async fn parse<T: Send + 'static>(
     body: Bytes,

@@ -65,7 +65,7 @@ impl Spool {
     /// Starts the thread, which ends with the last handle.
     #[expect(
         clippy::disallowed_methods,
-        reason = "no simulation runs the ports for devices"
+        reason = "a simulation uses `Spool::closed`"
     )]
     pub(crate) fn start(directory: PathBuf, bytes_max: usize) -> io::Result<Self> {
         let (sender, mut jobs) = mpsc::channel::<Job>(JOBS_MAX);
@@ -85,6 +85,11 @@ impl Spool {
                 }
             })?;
         Ok(Self(sender))
+    }
+
+    /// A spool without a thread, which admits no upload.
+    pub(crate) fn closed() -> Self {
+        Self(mpsc::channel(1).0)
     }
 
     /// Reserves room for an upload.

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use futures_util::future::BoxFuture;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
@@ -9,14 +10,22 @@ use super::Reports;
 use crate::jobs::Job;
 
 /// Starts the process, and passes on configurations and reports until it ends. Returns its exit status, or the
-/// error. Dropping the sender of `worker_configs` tells the process to stop.
-pub(super) async fn run(
+/// error. Dropping the sender of `worker_configs` tells the process to stop, and dropping the future kills it.
+pub type PushProgram = fn(
     worker_configs: watch::Receiver<String>,
     report_sender: watch::Sender<Reports>,
-) -> String {
-    exchange_lines(worker_configs, report_sender)
-        .await
-        .unwrap_or_else(|error| error.to_string())
+) -> BoxFuture<'static, String>;
+
+/// The [`PushProgram`] that runs a child process of this program.
+pub fn run_process(
+    worker_configs: watch::Receiver<String>,
+    report_sender: watch::Sender<Reports>,
+) -> BoxFuture<'static, String> {
+    Box::pin(async {
+        exchange_lines(worker_configs, report_sender)
+            .await
+            .unwrap_or_else(|error| error.to_string())
+    })
 }
 
 async fn exchange_lines(

@@ -4,7 +4,9 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use self::Argument::*;
-use self::Kind::{Command, Fault, LastingFault, LongCommand, OfArchive, OfStandby, Special};
+use self::Kind::{
+    Command, Fault, LastingFault, LongCommand, OfArchive, OfPush, OfStandby, Special,
+};
 use super::Swarm;
 use super::plan::Step;
 
@@ -30,6 +32,8 @@ pub(super) enum Kind {
     OfArchive,
     /// A command or fault that only plans with a standby have.
     OfStandby,
+    /// A command or fault that only plans with a standby and push delivery have.
+    OfPush,
     /// A command that runs after the checks of the ending, and is [interrupted](super::long_commands). Its time is ignored.
     LongCommand,
     Fault,
@@ -160,8 +164,8 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "archive-store", OfArchive 4, [STORE_CONDITION], "" => disturb_archive_store;
 
     "switch", OfStandby 10, [REGION, MIRRORED, DRY_RUN, OneOf("fence", &["switch"])], "POST /mirrors/{*NAME}" => promote;
-    "promote", OfStandby 2, [REGION, MIRRORED, DRY_RUN, OneOf("fence", &["size", "size", "none"])], "POST /mirrors/{*NAME}" => promote;
-    "failover", OfStandby 4, [REGION, MIRRORED, DRY_RUN, OneOf("fence", &["default", "size", "none"])], "POST /mirrors/{*NAME}" => promote;
+    "promote", OfStandby 2, [REGION, MIRRORED, DRY_RUN, OneOf("fence", &["size", "acl", "acl", "none"])], "POST /mirrors/{*NAME}" => promote;
+    "failover", OfStandby 4, [REGION, MIRRORED, DRY_RUN, OneOf("fence", &["default", "size", "acl", "none"])], "POST /mirrors/{*NAME}" => promote;
     "revert", OfStandby 2, [REGION, MIRRORED, DRY_RUN, OneOf("translate", &["no", "no", "yes"])], "POST /mirrors/{*NAME}" => revert;
     "resync", OfStandby 5, [REGION, MIRRORED, DRY_RUN], "POST /mirrors/{*NAME}" => resync;
     "unfence", OfStandby 2, [REGION, MIRRORED, DRY_RUN], "POST /mirrors/{*NAME}" => unfence;
@@ -175,6 +179,11 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "move-producers", OfStandby 3, [OneOf("to", &["west", "east", "west,east", "nowhere"])], "" => move_producers;
     "cut-regions", OfStandby 3, [REGION, OneOf("broker", &["all", "all", "1", "2", "3"]), OUTAGE], "" => cut_regions;
     "lose-region", OfStandby 2, [REGION, OUTAGE], "" => lose_region;
+
+    "change-push", OfPush 4, [REGION, MIRRORED_TOPIC, OneOf("change", &["pause", "resume", "resume", "rotate"])], "POST /push/{*NAME}" => change_push;
+    "replace-push", OfPush 2, [REGION, MIRRORED_TOPIC, OneOf("concurrency", &["1", "4", "16"])], "POST /push" => replace_push;
+    "kill-worker", OfPush 3, [], "" => kill_worker;
+    "receiver", OfPush 4, [OneOf("is", &["flaky", "flaky", "slow", "down"]), OUTAGE], "" => disturb_receiver;
 
     "last-erase", LongCommand 1, [Name, KEY, EFFECT, INTERRUPTION], "POST /archive/erasure" => erase_with_interruption;
     "last-rebuild", LongCommand 1, [Name, EFFECT, INTERRUPTION], "POST /iceberg/rebuild" => rebuild_with_interruption;
@@ -220,7 +229,6 @@ const EXCEPTIONS: &[(&str, &str)] = &[
         "/iceberg/registration",
         "the swarm has no external catalogue",
     ),
-    ("/push", "its workers are processes"),
     ("/log/level", "a simulated broker has no logger of its own"),
     (
         "/cluster/brokers/{ID}",

@@ -82,7 +82,9 @@ impl World {
             200 => Ok(body),
             404 | 409 | 421 => Err(Outcome::Refused),
             // Its topics may be missing.
-            400 if line == "POST /replays" || line.starts_with("POST /mirrors") => {
+            400 if ["POST /replays", "POST /push"].contains(&line)
+                || line.starts_with("POST /mirrors") =>
+            {
                 Err(Outcome::Refused)
             }
             // With 424, the source of a mirror does not answer.

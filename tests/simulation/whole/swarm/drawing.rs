@@ -238,6 +238,26 @@ impl Draft {
             self.fault_ms = self.any_of(&[3_000, 7_000, 14_000]);
             self.region = Region::East;
             self.add_some(&faults, begin_ms..end_ms, pause_ms);
+            self.region = Region::West;
+        }
+        if self.selects(2) {
+            self.plan.features.insert(Feature::Devices);
+        }
+        if self.selects(2) {
+            self.plan.features.insert(Feature::Push);
+            let actions = self.select(&[Kind::OfPush]);
+            let pause_ms = self.between(1_000, 8_000);
+            self.add_some(&actions, begin_ms..end_ms, pause_ms);
+        }
+        if self.selects(2) {
+            self.plan.features.insert(Feature::MovingGroup);
+        }
+        if self.random.one_in(3) {
+            self.plan.features.insert(Feature::ClassicGroup);
+        }
+        // The client that changes ACLs has to be a super user.
+        if !self.plan.has(Feature::Acls) && self.selects(2) {
+            self.plan.features.insert(Feature::TopicAcls);
         }
     }
 

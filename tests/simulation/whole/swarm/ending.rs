@@ -23,8 +23,10 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// The connections of an idle broker with each other one: in each direction for replicas, forwarded requests and bulk data.
 const SOCKETS_PER_PEER_MAX: usize = 6;
 /// The periodic tasks of an idle broker, and those of its connections with each other broker.
-const TASKS_MAX: usize = 56;
+const TASKS_MAX: usize = 58;
 const TASKS_PER_PEER_MAX: usize = 2;
+/// The ports for devices have two tasks for their producer, and one that answers other brokers.
+const TASKS_OF_DEVICES: usize = 3;
 /// Each topic with an Iceberg table has a task that forwards its commits.
 const TASKS_OF_TABLES_MAX: usize = NAMES.len();
 /// The leader of such a topic's partition has timers for its rounds in the next two seconds.
@@ -36,7 +38,7 @@ impl Swarm {
         mounts::set_condition(Condition::Good);
         self.end_faults().await;
         if let Some(standby) = &self.standby {
-            standby.finish().await;
+            standby.finish(&self.plan).await;
         }
         let mut result = self.check_end().await;
         self.run_long_commands().await;
@@ -227,7 +229,8 @@ impl Swarm {
                     && replica.driver().is_leader()
             });
             let of_rounds = TASKS_PER_ICEBERG_LEADER_MAX * iceberg_leaders.count();
-            (tasks > TASKS_MAX + TASKS_PER_PEER_MAX * peers + of_tables + of_rounds)
+            let of_devices = TASKS_OF_DEVICES * usize::from(self.plan.has(Feature::Devices));
+            (tasks > TASKS_MAX + TASKS_PER_PEER_MAX * peers + of_tables + of_rounds + of_devices)
                 .then(|| format!("tasks are left: {tasks} at {}", place + 1))
         })
     }

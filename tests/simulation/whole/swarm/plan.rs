@@ -50,6 +50,16 @@ pub(super) enum Feature {
     FastClock,
     /// A second cluster in another region mirrors some topics.
     Standby,
+    /// Devices write to the mirrored topics, over HTTP and MQTT.
+    Devices,
+    /// Each mirrored topic has a push subscription.
+    Push,
+    /// Clients are no super users, and the mirrored topics have ACLs. So an ACL can fence them.
+    TopicAcls,
+    /// The group of the mirrored topics also moves during the last switches, when there are no faults.
+    MovingGroup,
+    /// That group uses the classic protocol.
+    ClassicGroup,
     /// Pages, pieces and steps of work are so small that there are several of them.
     TinyLimits,
     /// The first three brokers start with the disks of a release.
@@ -57,7 +67,7 @@ pub(super) enum Feature {
 }
 
 impl Feature {
-    const NAMES: [(Self, &str); 16] = [
+    const NAMES: [(Self, &str); 21] = [
         (Self::Producers, "producers"),
         (Self::Transactions, "transactions"),
         (Self::Groups, "groups"),
@@ -72,6 +82,11 @@ impl Feature {
         (Self::HardDisks, "hard-disks"),
         (Self::FastClock, "fast-clock"),
         (Self::Standby, "standby"),
+        (Self::Devices, "devices"),
+        (Self::Push, "push"),
+        (Self::TopicAcls, "topic-acls"),
+        (Self::MovingGroup, "moving-group"),
+        (Self::ClassicGroup, "classic-group"),
         (Self::TinyLimits, "tiny-limits"),
         (Self::Released, "released"),
     ];
@@ -107,9 +122,18 @@ impl Plan {
 
     /// The plan of the standby's own cluster. It has machines of the same kind, and only the faults of its region.
     pub(super) fn of_standby(&self) -> Self {
-        use Feature::{DistantBrokers, HardDisks, LossyNetwork, Strict};
+        use Feature::{Devices, DistantBrokers, HardDisks, LossyNetwork, Push, Strict, TopicAcls};
 
-        let features = [Strict, DistantBrokers, LossyNetwork, HardDisks].into_iter();
+        let features = [
+            Strict,
+            DistantBrokers,
+            LossyNetwork,
+            HardDisks,
+            Devices,
+            Push,
+            TopicAcls,
+        ]
+        .into_iter();
         let is_included = |step: &&Step| {
             step.action.name == DAYS_PASS
                 || step.action.kind != Kind::OfStandby && step.region() == Region::East

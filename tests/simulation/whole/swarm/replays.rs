@@ -18,12 +18,12 @@ use klamm_metadata::ReplayState;
 use klamm_supervisor::replays::{Channels, Launch, ProcessResult, ReplayProgram};
 use serde_json::Value;
 use tokio::sync::{oneshot, watch};
-use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use self::client::Failure;
 use self::process::History;
 use self::request::Request;
+use super::super::world::KillOnDrop;
 use super::Swarm;
 use super::ending::PATIENCE;
 use super::plan::Step;
@@ -136,14 +136,6 @@ impl Swarm {
 
 /// Runs a process outside its broker's tasks, so that it goes on while the broker is suspended.
 fn run_for_broker(launch: Launch) -> impl Future<Output = ProcessResult> + Send {
-    struct KillOnDrop(AbortHandle);
-
-    impl Drop for KillOnDrop {
-        fn drop(&mut self) {
-            self.0.abort();
-        }
-    }
-
     let swarm = SWARM.with_borrow(Weak::upgrade);
     let swarm = swarm.expect("only the swarm creates replays");
     let request = Request::of_arguments(&launch.arguments);

@@ -5,32 +5,45 @@
 //!
 //! - [`commands`] are given in either region, at any time.
 //! - [`producers`] write in one region or in both, and one [`group`] reads and moves between them.
-//! - The [`ledger`] follows each record from its producer to the group.
+//! - In some plans, [`devices`] write too, and [`push`] delivery calls a receiver.
+//! - The [`ledger`] follows each record from its producer or device to the group, and has the groups' [`commits`].
 //! - The [`ending`] follows the manual until one region is the standby of the other again.
 
 mod commands;
+mod commits;
+mod coordinator;
+mod devices;
 mod ending;
 mod group;
 mod ledger;
 mod producers;
+mod push;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_protocol::messages::CreateAclsRequest;
+use kafka_protocol::messages::create_acls_request::AclCreation;
 use klamm_metadata::MirrorLink;
 use serde_json::{Value, json};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
+use self::devices::Devices;
 use self::ledger::Ledger;
-use super::super::clients::{Client, admin};
+pub(in super::super) use self::push::PUSH_PROGRAM;
+use self::push::PushDelivery;
+use super::super::clients::{Client, admin, text};
 use super::super::network::CLIENT_PORT;
 use super::super::regions::Region;
+use super::super::rules::Rules;
 use super::super::standing::METADATA;
 use super::super::world::World;
+use super::actions::DAYS_PASS;
 use super::cluster::Outcome;
+use super::ending::PATIENCE;
 use super::plan::{Feature, Plan};
 use super::{FOUNDING, Swarm, pace_of, rules_of, start_cluster};
 
@@ -40,15 +53,23 @@ pub(in super::super) const TOPICS: [&str; 2] = [ORDERS, CLICKS];
 const ORDERS: &str = "orders";
 /// Its producers are not, except in transactions.
 const CLICKS: &str = "clicks";
+/// Where `resync` saves the records of each of the [`TOPICS`].
+const UNMIRRORED: [&str; 2] = ["orders.unmirrored", "clicks.unmirrored"];
+/// A topic that each region has for itself. It gets dead letters, and the first records of devices.
+const LOCAL: &str = "local";
 const PARTITIONS: i32 = 2;
 const GROUP: &str = "billing";
+/// The default of `offsets.retention.minutes`.
+const OFFSETS_RETENTION_DAYS: u32 = 7;
 /// The pause before the operator repeats a command.
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) struct Standby {
     /// The cluster that begins as the standby.
     pub(super) east: Rc<Swarm>,
-    ledger: RefCell<Ledger>,
+    ledger: Rc<RefCell<Ledger>>,
+    devices: Option<Rc<Devices>>,
+    push: Option<Rc<PushDelivery>>,
     /// The regions in which the producers run.
     producing: RefCell<Vec<Region>>,
     /// Where the group should run.
@@ -62,11 +83,38 @@ impl Standby {
         let plan = plan.of_standby();
         let east = west.add_region(rules_of(&plan), pace_of(&plan));
         start_cluster(&east).await;
-        let mirroring = timeout(FOUNDING, mirror_each_other(west, &east)).await;
-        mirroring.expect("two healthy clusters can mirror each other");
+        let ledger = Rc::default();
+        let devices = plan
+            .has(Feature::Devices)
+            .then(|| Devices::new(west, &ledger));
+        let push = plan
+            .has(Feature::Push)
+            .then(|| PushDelivery::new(west, &ledger));
+        let founding = async {
+            create_topics(west, &plan).await;
+            // The pipeline is older than its standby.
+            if let Some(devices) = &devices {
+                devices.write_at_each_broker(&[LOCAL]).await;
+            }
+            if let Some(push) = &push {
+                push.subscribe().await;
+            }
+            mirror_each_other(west, &east).await;
+        };
+        let founded = timeout(FOUNDING, founding).await;
+        founded.expect("two healthy clusters can mirror each other");
+        if let Some(devices) = &devices {
+            devices.check_each_broker_accepts().await;
+        }
+        if let Some(push) = &push {
+            let copied = timeout(PATIENCE, push.await_copy()).await;
+            copied.expect("a standby copies subscriptions and their offsets");
+        }
         Self {
             east: Swarm::new(east, plan, None),
-            ledger: RefCell::default(),
+            ledger,
+            devices,
+            push,
             producing: RefCell::new(vec![Region::West]),
             placement: Cell::default(),
             clients: RefCell::default(),
@@ -104,13 +152,67 @@ fn controller_of(world: &World) -> usize {
     controller.unwrap_or_else(|| world.any_broker())
 }
 
-async fn mirror_each_other(west: &Rc<World>, east: &Rc<World>) {
+/// Adds the brokers' settings for the features of a standby.
+pub(super) fn add_settings(rules: &mut Rules, plan: &Plan) {
+    if plan.has(Feature::Devices) {
+        devices::add_settings(rules);
+    }
+    if plan.has(Feature::Push) {
+        push::add_settings(rules);
+    }
+    if plan.has(Feature::TopicAcls) {
+        rules.set("super.users", "User:nobody");
+        rules.set("allow.everyone.if.no.acl.found", true);
+    }
+}
+
+async fn create_topics(west: &Rc<World>, plan: &Plan) {
     for topic in TOPICS {
         admin::create(&mut Client::new(west, "admin"), (topic, PARTITIONS)).await;
         while admin::try_to_configure(west, topic, "retention.ms", "-1").await != Some(0) {
             sleep(PAUSE).await;
         }
     }
+    for region in Region::BOTH {
+        let mut client = Client::new(&west.in_region(region), "admin");
+        if plan.has(Feature::Devices) || plan.has(Feature::Push) {
+            admin::create(&mut client, (LOCAL, 1)).await;
+        }
+        if plan.has(Feature::TopicAcls) {
+            allow_everyone(&mut client).await;
+        }
+    }
+}
+
+/// Gives the mirrored topics an ACL, so that a fence does not lock out their readers. The saved records of a topic with
+/// ACLs need one, too.
+async fn allow_everyone(client: &mut Client) {
+    const TOPIC: i8 = 2;
+    const LITERAL: i8 = 3;
+    const ALL_OPERATIONS: i8 = 2;
+    const ALLOW: i8 = 3;
+    let creations = TOPICS.into_iter().chain(UNMIRRORED).map(|topic| {
+        AclCreation::default()
+            .with_resource_type(TOPIC)
+            .with_resource_name(text(topic))
+            .with_resource_pattern_type(LITERAL)
+            .with_principal(text("User:*"))
+            .with_host(text("*"))
+            .with_operation(ALL_OPERATIONS)
+            .with_permission_type(ALLOW)
+    });
+    let request = CreateAclsRequest::default().with_creations(creations.collect());
+    loop {
+        if let Some(response) = client.call_any(2, &request).await
+            && response.results.iter().all(|result| result.error_code == 0)
+        {
+            return;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+async fn mirror_each_other(west: &Rc<World>, east: &Rc<World>) {
     for world in [east, west] {
         while create_mirror(world).await != Outcome::Done {
             sleep(PAUSE).await;
@@ -132,7 +234,7 @@ async fn create_mirror(world: &Rc<World>) -> Outcome {
         "name": source.name(),
         "source": {"bootstrap": Vec::from_iter(addresses)},
         "topics": TOPICS,
-        "groups": [GROUP],
+        "groups": [GROUP, push::group_of(ORDERS), push::group_of(CLICKS)],
         "forward": true,
         "skip_existing": true,
     });
@@ -145,13 +247,26 @@ impl Swarm {
     /// Starts the producers and the group of the mirrored topics.
     pub(super) fn start_standby_clients(&self, standby: &Rc<Standby>) {
         let world = &self.world;
+        let mut steps = self.plan.steps.iter();
+        standby.ledger.borrow_mut().may_lack_offsets |= steps.any(|step| {
+            step.action.name == DAYS_PASS && step.number::<u32>("days") >= OFFSETS_RETENTION_DAYS
+        });
+        let protocol = match self.plan.has(Feature::ClassicGroup) {
+            true => group::Protocol::Classic,
+            false => group::Protocol::Consumer,
+        };
         let mut clients = standby.clients.borrow_mut();
-        clients.push(world.spawn(standby.clone().run_group()));
+        clients.push(world.spawn(standby.clone().run_group(protocol)));
         for region in Region::BOTH {
             clients.push(world.spawn(standby.clone().produce_orders(region)));
             clients.push(world.spawn(standby.clone().produce_clicks(region)));
             if self.plan.has(Feature::Transactions) {
                 clients.push(world.spawn(standby.clone().run_transactions(region)));
+            }
+            if let Some(devices) = &standby.devices {
+                let http = devices.clone().run_http_device(standby.clone(), region);
+                let mqtt = devices.clone().run_mqtt_device(standby.clone(), region);
+                clients.extend([world.spawn(http), world.spawn(mqtt)]);
             }
         }
     }

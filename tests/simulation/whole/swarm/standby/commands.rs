@@ -21,6 +21,8 @@ impl Swarm {
             let mut ledger = self.standby().ledger.borrow_mut();
             ledger.has_override |= is_forced || fence == Some("none");
             ledger.has_size_fence |= matches!(fence, None | Some("size"));
+            ledger.has_acl_fence |= matches!(fence, None | Some("acl"));
+            ledger.may_lack_offsets |= is_forced && ledger.has_resync;
         }
         let options = json!({"fence": fence, "force": is_forced, "quiet_ms": 0});
         self.standby().run_step(step, "promote", options).await;
@@ -39,6 +41,7 @@ impl Swarm {
     }
 
     pub(in super::super) async fn resync(&self, step: &Step) {
+        self.standby().ledger.borrow_mut().has_resync |= !step.is("dry", "yes");
         self.standby().run_step(step, "resync", json!({})).await;
     }
 

@@ -13,10 +13,12 @@ use super::super::super::clients::Client;
 use super::super::super::regions::Region;
 use super::super::cluster::Outcome;
 use super::super::ending::PATIENCE;
+use super::super::plan::{Feature, Plan};
 use super::super::workload::locate;
+use super::commits::COPY_TIME;
 use super::group::{Placement, fetch_committed};
 use super::ledger::PlacedRecord;
-use super::{PAUSE, Standby, TOPICS};
+use super::{PAUSE, Standby, TOPICS, UNMIRRORED};
 
 /// The time between two looks at the status. A mirror compares the topics every five seconds.
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,7 +36,7 @@ enum Role {
 
 impl Standby {
     /// Call when the west has no faults any more.
-    pub(in super::super) async fn finish(&self) {
+    pub(in super::super) async fn finish(&self, plan: &Plan) {
         self.east.end_faults().await;
         for region in Region::BOTH {
             self.repeat(region, "resume", json!({})).await;
@@ -44,15 +46,37 @@ impl Standby {
             self.restore_standby(topic).await;
         }
         // After any history, a standby has to be as good as a new one. The producers keep writing.
+        self.ledger.borrow_mut().commits.begin();
         for region in [Region::East, Region::West] {
             self.switch_to(region).await;
+            if plan.has(Feature::MovingGroup) {
+                self.move_group_twice().await;
+            }
+        }
+        if let Some(devices) = &self.devices {
+            devices.check_each_broker_accepts().await;
         }
         self.check_records().await;
         self.remove_mirrors().await;
+        if let Some(push) = &self.push {
+            push.unsubscribe().await;
+        }
         self.east.check_end().await;
         let east = &self.east.world;
         for place in east.in_use() {
             east.stop(place, Crash::Kill);
+        }
+    }
+
+    /// Moves the group to the other region and back. It may stay on each side for longer than offsets need to be copied.
+    async fn move_group_twice(&self) {
+        let world = &self.east.world;
+        for _ in 0..2 {
+            self.placement.set(Placement {
+                region: self.placement.get().region.other(),
+                kills: world.one_in(3),
+            });
+            sleep(world.millis(0, 2 * COPY_TIME.as_millis() as u64)).await;
         }
     }
 
@@ -84,7 +108,9 @@ impl Standby {
     /// Whether a region has promoted a topic, and closes the other region's topic to producers.
     fn fences_other(&self, region: Region, topic: &str) -> bool {
         let link = self.link(region, topic);
-        link.is_some_and(|link| link.phase == MirrorPhase::Promoted && link.fence == Fence::Size)
+        link.is_some_and(|link| {
+            link.phase == MirrorPhase::Promoted && matches!(link.fence, Fence::Size | Fence::Acl)
+        })
     }
 
     /// Follows the manual until one region follows the other.
@@ -246,6 +272,9 @@ impl Standby {
             panic!("a group skips a mirrored record: {record:?}");
         }
         group.abort();
+        if let Some(push) = &self.push {
+            push.check_delivered(&kept).await;
+        }
         let acknowledged = self.ledger.borrow().acknowledged_count();
         world.note(format!(
             "{acknowledged} records were acknowledged, {} are kept, {} are saved",
@@ -287,6 +316,8 @@ impl Standby {
 
     /// Leaves two separate clusters, so that each can be checked for leftovers.
     async fn remove_mirrors(&self) {
+        self.ledger.borrow_mut().has_override = true;
+        self.ledger.borrow_mut().commits.end();
         let options = json!({"fence": "none", "force": true});
         self.repeat(Region::East, "promote", options).await;
         for region in Region::BOTH {
@@ -294,6 +325,3 @@ impl Standby {
         }
     }
 }
-
-/// Where `resync` saves the records of each of the [`TOPICS`].
-const UNMIRRORED: [&str; 2] = ["orders.unmirrored", "clicks.unmirrored"];

@@ -5,8 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_model::record_batch::BatchBuilder;
-use klamm_model::{RecordBatch, Timestamp};
+use klamm_model::Timestamp;
+use klamm_model::record_batch::{BatchBuilder, Record};
+
+use super::commits::Commits;
 
 /// A size fence lets smaller batches pass, because transaction markers have to.
 const VALUE_BYTES: usize = 32;
@@ -14,22 +16,36 @@ const VALUE_BYTES: usize = 32;
 #[derive(Default)]
 pub(super) struct Ledger {
     next_number: u64,
-    /// The records that were acknowledged, and whose transaction was committed if they had one.
-    acknowledged: BTreeMap<u64, Location>,
+    /// The records that were acknowledged, and whose transaction was committed if they had one. MQTT does not
+    /// say where a record is.
+    acknowledged: BTreeMap<u64, Option<Location>>,
     /// The records whose transaction was aborted.
     aborted: BTreeSet<u64>,
     /// The records that the group has got.
     processed: BTreeSet<u64>,
+    pub(super) commits: Commits,
     /// Whether the operator has given a command after which both regions may take writes.
     pub(super) has_override: bool,
     /// Whether the operator has asked for a fence that refuses Kafka's producers for good.
     pub(super) has_size_fence: bool,
     /// Whether a revert may have written records again, at other offsets.
     pub(super) has_translation: bool,
+    /// Whether the operator has asked for a fence that denies writes.
+    pub(super) has_acl_fence: bool,
+    /// Whether the operator has asked for a resync, which deletes offsets.
+    pub(super) has_resync: bool,
+    /// Whether a primary may have no offsets at all: they have expired, or a failover has not let a resync copy them.
+    pub(super) may_lack_offsets: bool,
+}
+
+/// The value of a new record.
+pub(super) struct NumberedValue {
+    pub(super) number: u64,
+    pub(super) bytes: Vec<u8>,
 }
 
 /// Where a record is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Location {
     pub(super) topic: &'static str,
     pub(super) partition: i32,
@@ -37,49 +53,55 @@ pub(super) struct Location {
 }
 
 /// A record in a log, or in an acknowledgement.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PlacedRecord {
     pub(super) number: u64,
     pub(super) location: Location,
 }
 
-/// The records of a batch that is no marker.
-pub(super) fn records_of(
-    batch: &RecordBatch,
-    topic: &'static str,
-    partition: i32,
-) -> impl Iterator<Item = PlacedRecord> {
-    let records = batch.records(1 << 20).expect("sound records");
-    records.map(move |record| {
-        let record = record.expect("a sound record");
-        let value = record.value.expect("all records have values");
-        PlacedRecord {
-            number: u64::from_be_bytes(*value.first_chunk().expect("a number")),
+impl PlacedRecord {
+    pub(super) fn new(record: &Record, topic: &'static str, partition: i32) -> Self {
+        Self {
+            number: number_in(record.value.as_ref().expect("all records have values")),
             location: Location {
                 topic,
                 partition,
                 offset: record.offset.get(),
             },
         }
-    })
+    }
+}
+
+/// The number in a record's value.
+pub(super) fn number_in(value: &[u8]) -> u64 {
+    u64::from_be_bytes(*value.first_chunk().expect("a number"))
 }
 
 impl Ledger {
-    /// Appends a new record, and returns its number.
-    pub(super) fn append_record(&mut self, batch: &mut BatchBuilder, now: Timestamp) -> u64 {
+    pub(super) fn next_value(&mut self) -> NumberedValue {
         let number = self.next_number;
         self.next_number += 1;
-        let mut value = number.to_be_bytes().to_vec();
-        value.resize(VALUE_BYTES, 0);
-        batch.append(now, Some(&number.to_be_bytes()), Some(&value), &[]);
+        let mut bytes = number.to_be_bytes().to_vec();
+        bytes.resize(VALUE_BYTES, 0);
+        NumberedValue { number, bytes }
+    }
+
+    /// Appends a new record, and returns its number.
+    pub(super) fn append_record(&mut self, batch: &mut BatchBuilder, now: Timestamp) -> u64 {
+        let NumberedValue { number, bytes } = self.next_value();
+        batch.append(now, Some(&number.to_be_bytes()), Some(&bytes), &[]);
         number
     }
 
     pub(super) fn acknowledge(&mut self, records: &[PlacedRecord]) {
         let locations = records
             .iter()
-            .map(|record| (record.number, record.location));
+            .map(|record| (record.number, Some(record.location)));
         self.acknowledged.extend(locations);
+    }
+
+    pub(super) fn acknowledge_without_location(&mut self, number: u64) {
+        self.acknowledged.insert(number, None);
     }
 
     pub(super) fn acknowledged_count(&self) -> usize {
@@ -129,13 +151,13 @@ impl Ledger {
                 "a mirrored record is lost: {number} at {location:?}"
             );
             assert!(
-                found == Some(location) || self.has_translation,
+                location.is_none() || found == location.as_ref() || self.has_translation,
                 "a mirrored record has another offset: {number} at {location:?} is at {found:?}"
             );
         }
     }
 
-    fn check_not_aborted(&self, record: PlacedRecord) {
+    pub(super) fn check_not_aborted(&self, record: PlacedRecord) {
         assert!(
             !self.aborted.contains(&record.number),
             "an aborted record of a mirrored topic is read: {record:?}"

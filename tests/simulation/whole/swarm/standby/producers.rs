@@ -99,7 +99,7 @@ impl Standby {
         }
     }
 
-    async fn await_turn(&self, region: Region) {
+    pub(super) async fn await_turn(&self, region: Region) {
         while !self.producing.borrow().contains(&region) {
             sleep(PAUSE).await;
         }
@@ -167,6 +167,7 @@ impl Standby {
         let ledger = self.ledger.borrow();
         let has_reason = match error {
             ErrorCode::MessageTooLarge => ledger.has_size_fence,
+            ErrorCode::TopicAuthorizationFailed => ledger.has_acl_fence,
             // The region that takes over may lack the producer's last batches.
             ErrorCode::OutOfOrderSequenceNumber => ledger.has_override,
             error => error.is_retriable(),

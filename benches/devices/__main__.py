@@ -1,7 +1,7 @@
-"""Measures devices on bad networks, and push delivery beside a record that fails, on three brokers.
+"""Measures devices on bad networks, and push delivery beside a record that fails and to a slow service.
 
     python3 benches/devices                 all parts, in about 15 minutes
-    python3 benches/devices uploads slowest reconnect push
+    python3 benches/devices uploads slowest reconnect push slow_service
 
 It measures `target/release/klamm` (or `KLAMM_BINARY`). Nothing else should run on the machine.
 """
@@ -15,7 +15,7 @@ sys.path.extend(str(Path(__file__).resolve().parents[2] / "tests" / folder) for 
 from runner.install import enter_python
 from runner.programs import ROOT
 
-PARTS = ["uploads", "slowest", "reconnect", "push"]
+PARTS = ["uploads", "slowest", "reconnect", "push", "slow_service"]
 
 if not set(sys.argv[1:]) <= set(PARTS):
     sys.exit(__doc__)

@@ -796,18 +796,10 @@ pub(crate) const GUARDS: &[Guard] = &[
     },
     Guard {
         name: "push-uses-identity",
-        loses: "a subscription on a standby ignores the copied offsets, and gives records other ids",
+        loses: "on a standby or after a resync, a subscription ignores its offsets, and gives records other ids",
         file: "broker/supervisor/src/push/topic_ids.rs",
         guard: "[image.identity_of(topic.id), topic.id]",
         without: "[image.identity_of(topic.id), topic.id].map(|_| topic.id)",
-        noticed_by: Simulation::Swarm,
-    },
-    Guard {
-        name: "resync-keeps-identity",
-        loses: "after a resync has deleted a topic, its subscription delivers all records again, with new ids",
-        file: "broker/mirrors/src/copying/creating.rs",
-        guard: "decider.image.identity_record(*id, identity)",
-        without: "decider.image.identity_record(*id, identity).filter(|_| !self.compiled.definition.resynced.contains_key(name.as_str()))",
         noticed_by: Simulation::Swarm,
     },
     Guard {

@@ -55,7 +55,7 @@ pub use journal::{
 pub use leader_epochs::{EpochEntry, LeaderEpochs};
 pub use log::{
     AppendDone, AppendError, AppendOutcome, AppendRefused, AppendTicket, Attempt, CleanableRange,
-    CompactionRule, Damage, DeleteTicket, EntryInfo, Export, ExportError, ExportReader,
+    CompactionRule, CutOutcome, Damage, DeleteTicket, EntryInfo, Export, ExportError, ExportReader,
     ExportTicket, FileRange, Log, LogCheck, LogConfig, LogFiles, ManifestTicket, OfflineError,
     OpenLogError, PartRead, PartTicket, PatchError, PopulateDone, PopulateTicket, PrepareDone,
     PrepareTicket, ReadError, ReadResult, SwapDone, SwapTicket, SyncDone, SyncTicket, SyncedEnd,

@@ -84,6 +84,20 @@ impl LogManifest {
         Self::empty(anchor, Vec::from_iter(archive_entry))
     }
 
+    /// The manifest of an empty log whose entries up to `last` are no longer available. A follower that lacks them has
+    /// to copy it.
+    pub fn continuing_after(last: CopyEnd) -> Self {
+        let anchor = Anchor {
+            first_index: last.index.next(),
+            prev_term: last.term,
+            first_offset: last.offset,
+            log_start_offset: last.offset,
+            compacted: None,
+            members: Bytes::new(),
+        };
+        Self::empty(anchor, Vec::new())
+    }
+
     /// The manifest of a log without entries after its anchor.
     pub(crate) fn empty(anchor: Anchor, metas: Vec<MetaEntry>) -> Self {
         let segment = CopiedSegment {

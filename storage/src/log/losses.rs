@@ -52,6 +52,12 @@ impl Log {
         known.unwrap_or(Offset::ZERO)
     }
 
+    /// Call when the records from `end` on are truncated.
+    pub(super) fn lower_checkpointed_high_watermark(&mut self, end: Offset) {
+        let high_watermark = self.checkpointed_high_watermark().min(end);
+        self.losses.checkpointed_high_watermark = Some(high_watermark);
+    }
+
     /// The files that [`keep_records`](Self::keep_records) has written since the log was opened.
     pub fn kept_records(&self) -> &[PathBuf] {
         &self.losses.kept
@@ -61,8 +67,7 @@ impl Log {
     /// truncated. Blocks on the disk. A failure is only logged: the replica has to follow its leader
     /// in any case.
     pub fn keep_records(&mut self, from: Offset) {
-        let high_watermark = self.checkpointed_high_watermark().min(from);
-        self.losses.checkpointed_high_watermark = Some(high_watermark);
+        self.lower_checkpointed_high_watermark(from);
         let from = from.max(self.log_start);
         let end = self.log_end_offset();
         if from >= end {

@@ -7,10 +7,12 @@ use std::sync::Arc;
 use futures_util::future::LocalBoxFuture;
 use klamm_metadata::controller::METADATA_TOPIC;
 use klamm_metadata::{
-    LogEnd, MetadataImage, MirrorLink, PartitionImage, ResourceKind, TopicConfig, TopicImage,
+    LogCut, LogEnd, MetadataImage, MirrorLink, PartitionImage, ResourceKind, TopicConfig,
+    TopicImage,
 };
 use klamm_model::{BrokerId, Offset, PartitionIndex, Term, Timestamp, TopicId, TopicPartition};
 use klamm_partition::assignment::first_members;
+use klamm_partition::cut::{CutAftermath, CutOrder};
 use klamm_partition::unclean::{self, ElectionAftermath};
 use klamm_partition::{CacheBudget, CopyFrom, DriverParams, OpenError, PartitionDriver};
 use klamm_replication::{EntryId, Members, ReplicaId, UncleanElection};
@@ -62,6 +64,8 @@ pub struct PartitionToOpen {
     pub is_preferred: bool,
     /// The last unclean election of the group, if there was one.
     pub unclean_election: Option<UncleanElection>,
+    /// The cut that this election has ordered, if any.
+    pub cut: Option<LogCut>,
     /// The link of the topic, if it is or was a mirror.
     pub link: Option<Arc<MirrorLink>>,
 }
@@ -71,6 +75,19 @@ impl PartitionToOpen {
     /// log.
     pub(crate) fn identity(&self) -> (ReplicaId, Option<UncleanElection>) {
         (self.replica, self.unclean_election)
+    }
+
+    fn cut_order(&self) -> Option<CutOrder> {
+        let linked = self
+            .link
+            .as_ref()
+            .and_then(|link| link.partition(self.id.partition));
+        Some(CutOrder {
+            replica: self.replica,
+            election: self.unclean_election?,
+            cut: self.cut?,
+            start: linked.map_or(Offset::ZERO, |linked| linked.start),
+        })
     }
 
     /// The log with which the founders of a mirror partition begin. Later replicas copy theirs.
@@ -110,10 +127,7 @@ impl Opener<'_> {
                     let open = self.dirs.opening(&wanted.id, wanted.topic_id, config);
                     let first = wanted.first_log();
                     let now = self.wall;
-                    let work = move || {
-                        first.map_or(Ok(()), |first| open.begin_if_missing(&first))?;
-                        open_log(open, now)
-                    };
+                    let work = move || begin_and_open(open, first, now);
                     (wanted, self.background.start_work(work))
                 })
                 .collect();
@@ -143,6 +157,9 @@ impl Opener<'_> {
         wanted: &PartitionToOpen,
         mut log: Log,
     ) -> Result<Log, OpenPartitionError> {
+        if let Some(order) = wanted.cut_order() {
+            return self.apply_cut(wanted, order, log).await;
+        }
         let Some(election) = &wanted.unclean_election else {
             return Ok(log);
         };
@@ -156,10 +173,29 @@ impl Opener<'_> {
             }
             ElectionAftermath::IsGivenUp { lost_from } => {
                 self.report_given_up(&wanted.id, &log, lost_from);
-                log.retire();
-                drop(log);
-                self.replace_log(wanted).await
+                self.replace_log(wanted, log, None).await
             }
+        }
+    }
+
+    /// Returns the log with which a replica continues after a cut: the existing one, or a new one in its place.
+    async fn apply_cut(
+        &self,
+        wanted: &PartitionToOpen,
+        order: CutOrder,
+        mut log: Log,
+    ) -> Result<Log, OpenPartitionError> {
+        loop {
+            let cutting = move || order.apply(&mut log).map(|aftermath| (log, aftermath));
+            let (old, aftermath) = self.background.run(cutting).await?;
+            let replacement = match aftermath {
+                CutAftermath::GoesOn => return Ok(old),
+                CutAftermath::IsGivenUp => None,
+                CutAftermath::IsReplacedWith(manifest) => Some(*manifest),
+            };
+            tracing::info!(partition = %wanted.id, offset = %order.cut.end,
+                "the log cannot be cut at this offset, so its records are copied again");
+            log = self.replace_log(wanted, old, replacement).await?;
         }
     }
 
@@ -174,8 +210,15 @@ impl Opener<'_> {
         }
     }
 
-    /// Replaces a discarded log with a new one, which the leader will fill.
-    async fn replace_log(&self, wanted: &PartitionToOpen) -> Result<Log, OpenPartitionError> {
+    /// Replaces a discarded log with an empty one, which begins at offset 0 unless there is a manifest.
+    async fn replace_log(
+        &self,
+        wanted: &PartitionToOpen,
+        mut old: Log,
+        manifest: Option<LogManifest>,
+    ) -> Result<Log, OpenPartitionError> {
+        old.retire();
+        drop(old);
         let discarded = vec![(wanted.id.clone(), wanted.topic_id)];
         for deletion in self.dirs.delete_logs(self.background, discarded).await {
             let files = deletion.result?;
@@ -185,7 +228,9 @@ impl Opener<'_> {
         let config = log_config(&wanted.config, self.config);
         let open = self.dirs.opening(&wanted.id, wanted.topic_id, config);
         let now = self.wall;
-        self.background.run(move || open_log(open, now)).await
+        self.background
+            .run(move || begin_and_open(open, manifest, now))
+            .await
     }
 
     fn start(&self, wanted: PartitionToOpen, log: Log) -> Result<Partition, OpenPartitionError> {
@@ -288,6 +333,18 @@ fn copy_from(id: &TopicPartition) -> CopyFrom {
     }
 }
 
+/// Opens a log. If there is none, it begins as `first` describes.
+fn begin_and_open(
+    open: OpeningLog,
+    first: Option<LogManifest>,
+    now: Timestamp,
+) -> Result<Log, OpenPartitionError> {
+    if let Some(first) = first {
+        open.begin_if_missing(&first)?;
+    }
+    open_log(open, now)
+}
+
 /// Opens a log in the background. Recovered entries that are only in the page cache are synced
 /// here, not on the data plane.
 pub(crate) fn open_log(open: OpeningLog, now: Timestamp) -> Result<Log, OpenPartitionError> {
@@ -359,6 +416,7 @@ pub(crate) fn wanted(
         members: first_members(partition, replica),
         is_preferred: partition.preferred_leader() == Some(broker),
         unclean_election: partition.unclean_election.and_then(unclean_election),
+        cut: partition.unclean_election.and_then(|election| election.cut),
         link: image.link(topic.id).cloned(),
     })
 }

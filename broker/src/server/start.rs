@@ -364,6 +364,7 @@ async fn open_metadata(
         },
         is_preferred: false,
         unclean_election: None,
+        cut: None,
         link: None,
     };
     let mut opened = opener.open(vec![wanted]).await;

@@ -58,7 +58,7 @@ pub use topics::{
     CreateReply, CreatedTopic, DeletedTopic, DeletionRights, METADATA_PARTITION, METADATA_TOPIC,
     METADATA_TOPIC_ID, NewTopic, TopicRef,
 };
-pub use unclean::{Contender, UncleanOutcome};
+pub use unclean::{Contender, CutProposal, UncleanOutcome, complete_cuts};
 pub use users::{AlterUsersReply, ScramDeletion, ScramUpsertion};
 
 /// The data that a decision is based on. It is created for each decision.

@@ -34,7 +34,7 @@ pub use mirrors::{
     COPIED_SETTINGS, Fence, FenceState, GroupHome, IDENTITY_SETTING, LinkedPartition, MirrorLink,
     MirrorPhase, ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, RESYNC_SETTING, SUCCESSOR_SETTING,
 };
-pub use partition::{LogEnd, Loss, PartitionImage, ReplicaImage, UncleanElection};
+pub use partition::{LogCut, LogEnd, Loss, PartitionImage, ReplicaImage, UncleanElection};
 pub use push::{PushImage, PushPause};
 
 /// The metadata at one position of the metadata log. Cloning is cheap, since clones share their

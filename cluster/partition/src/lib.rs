@@ -4,7 +4,8 @@
 //!   and reports the results as [`Outcome`]s.
 //! - [`assignment`] compares a partition's replicas with those the metadata wants, and returns the
 //!   leader's next step.
-//! - [`unclean`] prepares a log for an unclean election before the log is opened.
+//! - [`unclean`] prepares a log for an unclean election before the log is opened, and [`cut`] for one that
+//!   removes the last records.
 //!
 //! Everything here is synchronous: the caller passes in the time and runs the tickets for writes
 //! and fsyncs. The simulation therefore runs the same code as the broker.
@@ -13,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 pub mod assignment;
+pub mod cut;
 mod driver;
 pub mod unclean;
 

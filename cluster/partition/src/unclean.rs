@@ -1,8 +1,8 @@
 //! Applies an unclean election to the log that a replica finds on its disk.
 
-use klamm_model::raft::MetaKind;
+use klamm_model::raft::{HardState, MetaEntry, MetaKind};
 use klamm_model::{Offset, Term};
-use klamm_replication::{ForcedRecords, LogFate, Members, ReplicaId, UncleanElection};
+use klamm_replication::{LogFate, Members, ReplicaId, UncleanElection};
 use klamm_storage::Log;
 
 use crate::driver::{OpenError, restored};
@@ -38,7 +38,8 @@ pub fn settle(
             lost_from: end_of_common(log, election),
         }),
         LogFate::ContinueAlone => {
-            journal(log, past.continue_alone(own, election))?;
+            let forced = past.continue_alone(own, election);
+            journal(log, forced.hard_state, &forced.metas)?;
             Ok(ElectionAftermath::GoesOnAlone)
         }
     }
@@ -57,7 +58,8 @@ pub fn force(log: &mut Log, own: ReplicaId, learners: Vec<ReplicaId>) -> Result<
     let members = Members::of_voters([own]).with_learners(learners);
     let members = members.after_unclean_elections(past.unclean_elections() + 1);
     let term = Term::new(past.hard_state.term.get() + TERMS_SKIPPED);
-    journal(log, past.continue_with(members, term))
+    let forced = past.continue_with(members, term);
+    journal(log, forced.hard_state, &forced.metas)
 }
 
 /// Whether no records follow the configuration that the last unclean election began with.
@@ -76,15 +78,17 @@ pub fn is_just_forced(log: &Log) -> bool {
     forced_at == Some(log.log_end_offset())
 }
 
-fn journal(
+/// Makes a new term and its first entries durable.
+pub(crate) fn journal(
     log: &mut Log,
-    ForcedRecords { hard_state, metas }: ForcedRecords,
+    hard_state: HardState,
+    metas: &[MetaEntry],
 ) -> Result<(), OpenError> {
     if log.synced_index() < log.last_index() {
         log.sync()?;
     }
     log.save_hard_state(hard_state)?;
-    for meta in &metas {
+    for meta in metas {
         log.append_meta(meta)?;
     }
     Ok(log.sync_journal()?)

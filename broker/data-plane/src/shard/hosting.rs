@@ -276,7 +276,8 @@ pub fn update_replica(
 fn is_up_to_date(held: &Partition, replica: u64, wanted: &PartitionImage) -> bool {
     let driver = held.driver();
     let is_told = |election: UncleanElection| {
-        election.survivor != replica || driver.members().unclean_elections >= election.number
+        let is_survivor = election.survivor == replica && election.awaits_survivor();
+        !is_survivor || driver.members().unclean_elections >= election.number
     };
     driver.replica_id().get() == replica && wanted.unclean_election.is_none_or(is_told)
 }

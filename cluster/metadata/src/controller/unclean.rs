@@ -4,11 +4,16 @@
 //! This happens only on request. Records that the lost voters had acknowledged and the survivor
 //! lacks are given up. Therefore the request is refused if the replicas can elect a leader by
 //! themselves.
+//!
+//! A *cut* is an unclean election in a healthy group, whose replicas all remove their last records first.
 
 use klamm_model::{BrokerId, LeaderEpoch, LogIndex, PartitionIndex, Term, TopicId};
 
 use super::{Controller, Decision};
-use crate::image::{LogEnd, PartitionImage, UNCLEAN_ELECTIONS_LEVEL, UncleanElection};
+use crate::image::{
+    LOG_CUTS_LEVEL, LogCut, LogEnd, PartitionImage, TopicImage, UNCLEAN_ELECTIONS_LEVEL,
+    UncleanElection,
+};
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 
@@ -81,6 +86,19 @@ pub struct UncleanOutcome {
     pub given_up: Vec<BrokerId>,
 }
 
+/// A leader's proposal to cut the log of its partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CutProposal {
+    /// The leader's replica id.
+    pub replica: u64,
+    /// The number of unclean elections that its log has been through.
+    pub unclean_elections: u64,
+    /// The end of its log.
+    pub log_end: LogEnd,
+    /// What remains of the log and the archive.
+    pub cut: LogCut,
+}
+
 /// How many leader epochs to skip. The lost voters may have elected leaders in epochs that the
 /// remaining brokers do not know, but consumers do. Epochs are 31-bit numbers, so there are plenty.
 const EPOCHS_AHEAD: i32 = 1_000;
@@ -131,6 +149,51 @@ impl Controller<'_> {
         };
         Ok(Decision { records, reply })
     }
+
+    /// The record that makes all replicas of a partition cut their logs. The leader that has proposed it continues alone,
+    /// until the others have joined again. The caller ensures that the partition takes no writes.
+    ///
+    /// # Errors
+    /// The partition's replicas have changed since the proposal, or `klamm.version` is too low.
+    pub fn cut_log(
+        &self,
+        topic: TopicId,
+        index: PartitionIndex,
+        proposal: &CutProposal,
+    ) -> Result<MetadataRecord, Refusal> {
+        self.image.require_level(LOG_CUTS_LEVEL, "Cutting a log")?;
+        let found = self.image.topic_by_id(topic);
+        let partition = found.and_then(|topic| topic.partition(index));
+        let partition = partition.ok_or(Refusal::UnknownTopicId)?;
+        let is_current = partition.broker_of(proposal.replica).is_some()
+            && partition.unclean_elections() == proposal.unclean_elections;
+        if !is_current {
+            return Err(Refusal::MirrorChanged);
+        }
+        let last_epoch = proposal.log_end.term.leader_epoch();
+        let leader_epoch = LeaderEpoch(last_epoch.0.saturating_add(EPOCHS_AHEAD));
+        let mut after =
+            partition.after_unclean_election(proposal.replica, proposal.log_end, leader_epoch);
+        if let Some(election) = &mut after.unclean_election {
+            election.cut = Some(proposal.cut);
+        }
+        Ok(MetadataRecord::partition(topic, index, after))
+    }
+}
+
+/// The records that mark the cuts of a topic's partitions as [done](LogCut::is_done).
+pub fn complete_cuts(topic: &TopicImage) -> Vec<MetadataRecord> {
+    let partitions = topic.partition_indexes().zip(&topic.partitions);
+    let records = partitions.filter_map(|(index, partition)| {
+        let after = PartitionImage {
+            unclean_election: partition
+                .unclean_election
+                .map(UncleanElection::with_cut_done),
+            ..partition.clone()
+        };
+        (after != *partition).then(|| MetadataRecord::partition(topic.id, index, after))
+    });
+    records.collect()
 }
 
 /// The contenders that are current replicas of the partition, and whose logs may continue.
@@ -150,5 +213,6 @@ fn goes_on_already(partition: &PartitionImage, contenders: &[&Contender]) -> boo
         let survivor = contenders.iter().find(survivor);
         survivor.is_some_and(|contender| contender.unclean_elections < election.number)
     };
-    partition.unclean_election.is_some_and(is_about_to)
+    let election = partition.unclean_election;
+    election.is_some_and(|election| election.awaits_survivor() && is_about_to(election))
 }

@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 /// exchange.
 pub const KLAMM_VERSION: &str = "klamm.version";
 /// The highest level of [`KLAMM_VERSION`] that this broker supports.
-pub const KLAMM_VERSION_LEVEL: u16 = 21;
+pub const KLAMM_VERSION_LEVEL: u16 = 22;
 /// The level of [`KLAMM_VERSION`] that introduced unclean elections.
 pub const UNCLEAN_ELECTIONS_LEVEL: u16 = 2;
 /// The level of [`KLAMM_VERSION`] that introduced snapshots in the metadata log, and the claim of an
@@ -74,6 +74,8 @@ pub const LOG_STARTS_LEVEL: u16 = 20;
 /// The level of [`KLAMM_VERSION`] from which on topics have identities, and push subscriptions have an order, encrypted
 /// secrets and copies on a standby. An older broker could read none of these, and would run a copy.
 pub const IDENTITIES_LEVEL: u16 = 21;
+/// The level of [`KLAMM_VERSION`] from which on a `resync` can cut logs. An older broker could not read the order.
+pub const LOG_CUTS_LEVEL: u16 = 22;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

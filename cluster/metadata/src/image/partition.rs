@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use klamm_model::archive::ArchiveState;
 use klamm_model::{BrokerId, LeaderEpoch, LogIndex, Offset, Term};
 
 /// The assignment of a partition. Its leader and in-sync replicas are not part of the metadata; the
@@ -37,6 +38,37 @@ pub struct UncleanElection {
     pub log_end: LogEnd,
     /// The first epoch in which it may lead.
     pub leader_epoch: LeaderEpoch,
+    /// Set if no replica was lost, and the election only serves to cut the log.
+    pub cut: Option<LogCut>,
+}
+
+/// The order for all replicas to remove their last records, although these are committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogCut {
+    /// The first offset that is removed. A batch begins there.
+    pub end: Offset,
+    /// The state of the archive afterwards; `None` if the partition has never had one.
+    pub archive: Option<ArchiveState>,
+    /// Whether the survivor has led with its cut log. It must not continue alone a second time, as it would if it lost
+    /// its files.
+    pub is_done: bool,
+}
+
+impl UncleanElection {
+    /// Whether the survivor may still have to continue alone.
+    pub fn awaits_survivor(&self) -> bool {
+        self.cut.is_none_or(|cut| !cut.is_done)
+    }
+
+    /// The same election, after its cut is [done](LogCut::is_done).
+    #[must_use]
+    pub fn with_cut_done(self) -> Self {
+        let cut = self.cut.map(|cut| LogCut {
+            is_done: true,
+            ..cut
+        });
+        Self { cut, ..self }
+    }
 }
 
 /// The end of a replica's log.
@@ -239,6 +271,7 @@ impl PartitionImage {
             survivor,
             log_end,
             leader_epoch,
+            cut: None,
         });
         after
     }
@@ -279,7 +312,10 @@ impl PartitionImage {
                 || before.broker_of(replica.id) == Some(replica.broker)
         };
         let goes_on = match self.unclean_elections() == before.unclean_elections() {
-            true => self.unclean_election == before.unclean_election,
+            true => {
+                let done = before.unclean_election.map(UncleanElection::with_cut_done);
+                [before.unclean_election, done].contains(&self.unclean_election)
+            }
             false => self.unclean_elections() > before.unclean_elections(),
         };
         self.last_replica_id >= before.last_replica_id
@@ -384,6 +420,7 @@ mod tests {
             survivor: 2,
             log_end: log_end(9),
             leader_epoch: epoch,
+            cut: None,
         };
         assert_eq!(after.unclean_election, Some(first));
         let moved = after.reassigned_to(&ids(&[2, 4])).completed();

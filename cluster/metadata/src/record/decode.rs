@@ -6,6 +6,7 @@ mod security;
 
 use std::net::IpAddr;
 
+use klamm_model::archive::ArchiveState;
 use klamm_model::{
     BrokerId, ByteReader, LeaderEpoch, LogIndex, Offset, PartitionIndex, Principal, ProducerId,
     Term, TopicId, TopicName, VarintError,
@@ -14,8 +15,8 @@ use klamm_model::{
 use super::{ListenerAddress, MetadataRecord, PeerAddress, format};
 use crate::client_quota::{EntityName, QuotaEntity, QuotaKey, QuotaLimit};
 use crate::image::{
-    ConfigResource, Duty, DutyOrder, GroupHome, LogEnd, PartitionImage, PushImage, PushPause,
-    ReplayImage, ReplayState, ReplicaImage, ResourceKind, UncleanElection,
+    ConfigResource, Duty, DutyOrder, GroupHome, LogCut, LogEnd, PartitionImage, PushImage,
+    PushPause, ReplayImage, ReplayState, ReplicaImage, ResourceKind, UncleanElection,
 };
 
 /// The reason why bytes are not a valid record.
@@ -109,8 +110,9 @@ impl MetadataRecord {
                 id: input.topic_id()?,
             },
             format::PARTITION_OF_BROKERS => input.partition_of_brokers()?,
-            format::PARTITION => input.partition(false)?,
-            format::PARTITION_AFTER_UNCLEAN_ELECTION => input.partition(true)?,
+            kind @ (format::PARTITION
+            | format::PARTITION_AFTER_UNCLEAN_ELECTION
+            | format::PARTITION_AFTER_CUT) => input.partition(kind)?,
             format::REMOVE_TOPIC => Self::RemoveTopic {
                 id: input.topic_id()?,
             },
@@ -324,10 +326,7 @@ impl Input<'_> {
         self.sound(topic, index, image)
     }
 
-    fn partition(
-        &mut self,
-        is_after_unclean_election: bool,
-    ) -> Result<MetadataRecord, CorruptRecord> {
+    fn partition(&mut self, kind: u8) -> Result<MetadataRecord, CorruptRecord> {
         let topic = self.topic_id()?;
         let index = PartitionIndex(self.number_from_zero("partition")?);
         let replica = |input: &mut Self| {
@@ -340,15 +339,15 @@ impl Input<'_> {
             adding: self.list(Self::broker)?,
             removing: self.list(Self::broker)?,
             last_replica_id: self.long()?,
-            unclean_election: match is_after_unclean_election {
-                true => Some(self.unclean_election()?),
-                false => None,
+            unclean_election: match kind {
+                format::PARTITION => None,
+                _ => Some(self.unclean_election(kind)?),
             },
         };
         self.sound(topic, index, image)
     }
 
-    fn unclean_election(&mut self) -> Result<UncleanElection, CorruptRecord> {
+    fn unclean_election(&mut self, kind: u8) -> Result<UncleanElection, CorruptRecord> {
         let number = self.long()?;
         let survivor = self.long()?;
         let term = self.long()?;
@@ -367,6 +366,25 @@ impl Input<'_> {
                 offset,
             },
             leader_epoch,
+            cut: match kind {
+                format::PARTITION_AFTER_CUT => Some(self.log_cut()?),
+                _ => None,
+            },
+        })
+    }
+
+    fn log_cut(&mut self) -> Result<LogCut, CorruptRecord> {
+        let end = Offset::checked(i64::from_be_bytes(self.array()?));
+        let end = end.ok_or_else(|| self.invalid("end of the cut"))?;
+        let is_done = self.one_of("is done", [false, true])?;
+        let archive = self.blob()?;
+        let archive = (!archive.is_empty()).then(|| ArchiveState::decode(&archive));
+        let archive = archive.transpose();
+        let archive = archive.map_err(|_| self.invalid("archive state"))?;
+        Ok(LogCut {
+            end,
+            archive,
+            is_done,
         })
     }
 

@@ -95,6 +95,7 @@ impl MetadataRecord {
             } => {
                 output.byte(match unclean_election {
                     None => format::PARTITION,
+                    Some(election) if election.cut.is_some() => format::PARTITION_AFTER_CUT,
                     Some(_) => format::PARTITION_AFTER_UNCLEAN_ELECTION,
                 });
                 output.uuid(topic);
@@ -309,6 +310,11 @@ impl Output {
         self.array(election.log_end.index.0.to_be_bytes());
         self.array(election.log_end.offset.get().to_be_bytes());
         self.array(election.leader_epoch.0.to_be_bytes());
+        if let Some(cut) = &election.cut {
+            self.array(cut.end.get().to_be_bytes());
+            self.byte(cut.is_done.into());
+            self.blob(&cut.archive.map(|state| state.encode()).unwrap_or_default());
+        }
     }
 
     fn limit(&mut self, limit: Option<QuotaLimit>) {

@@ -45,6 +45,7 @@
 //!                           count, count x (start i64, term i32, end i64: -1 for none)
 //!         29 mirror group   mirror text, group text, home u8 (0: the group is forgotten)
 //!         30 topic identity topic id 16 bytes, identity 16 bytes
+//!         31 partition      as 14, then the cut: end i64, is done u8, archive state bytes (empty for none)
 //! listeners                 count, count x (name text, host text, port u16)
 //! ```
 //! - Counts and lengths are LEB128 (at most 5 bytes). Other numbers have a fixed width and are
@@ -60,8 +61,8 @@
 //! A new kind of record gets a new number, and so does a changed body. Old kinds must remain
 //! readable forever, since they are on users' disks.
 //!
-//! Kind 14 is written for partitions that have been through an unclean election, and kind 10 for
-//! all others. A broker of kind 2 has no incarnation, disks or peer. The replicas of kind 4 are
+//! Kind 31 is written for partitions whose last unclean election was a cut, kind 14 after any other unclean
+//! election, and kind 10 for all others. A broker of kind 2 has no incarnation, disks or peer. The replicas of kind 4 are
 //! numbered from 1. Kind 21 is written for replays of users, and kind 15 for those of `User:ANONYMOUS`.
 
 pub(super) const VERSION: u8 = 1;
@@ -97,6 +98,7 @@ pub(super) const MIRROR: u8 = 27;
 pub(super) const MIRROR_LINK: u8 = 28;
 pub(super) const MIRROR_GROUP: u8 = 29;
 pub(super) const TOPIC_IDENTITY: u8 = 30;
+pub(super) const PARTITION_AFTER_CUT: u8 = 31;
 
 pub(super) const NO_NAME: u8 = 0;
 pub(super) const DEFAULT_NAME: u8 = 1;

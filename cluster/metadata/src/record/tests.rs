@@ -1,3 +1,4 @@
+use klamm_model::archive::ArchiveState;
 use klamm_model::{LeaderEpoch, LogIndex, Offset, Principal, Term, Timestamp};
 
 use super::*;
@@ -42,6 +43,24 @@ fn gone_on_alone(topic: TopicId) -> MetadataRecord {
     };
     let after = before.after_unclean_election(2, log_end, LeaderEpoch(1_005));
     MetadataRecord::partition(topic, PartitionIndex(3), after)
+}
+
+/// The same partition, if the election has cut its log.
+fn cut(topic: TopicId, archive: Option<ArchiveState>) -> MetadataRecord {
+    let mut record = gone_on_alone(topic);
+    let MetadataRecord::Partition {
+        unclean_election: Some(election),
+        ..
+    } = &mut record
+    else {
+        unreachable!("it is a partition after an election");
+    };
+    election.cut = Some(crate::LogCut {
+        end: Offset::new(200),
+        archive,
+        is_done: archive.is_some(),
+    });
+    record
 }
 
 fn acl(name: &str) -> Acl {
@@ -240,6 +259,8 @@ fn examples() -> Vec<MetadataRecord> {
         ),
         moving(topic),
         gone_on_alone(topic),
+        cut(topic, None),
+        cut(topic, Some(ArchiveState::beginning_at(Offset::new(7)))),
         MetadataRecord::RemoveTopic { id: topic },
         MetadataRecord::Config {
             resource: ConfigResource::new(ResourceKind::Topic, "orders"),

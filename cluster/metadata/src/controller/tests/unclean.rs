@@ -186,3 +186,39 @@ fn unclean_elections_need_their_level() {
         told(world.elect_uncleanly(topic, &[contender(3)])).0
     });
 }
+
+#[test]
+fn a_cut_is_ordered_once_for_each_proposal_and_completed_once() {
+    let (mut world, topic) = world();
+    let cut = crate::LogCut {
+        end: Offset::new(5),
+        archive: None,
+        is_done: false,
+    };
+    let proposal = CutProposal {
+        replica: 2,
+        unclean_elections: 0,
+        log_end: log_end(4, 9),
+        cut,
+    };
+    let order = |world: &mut World| {
+        world.with_either(|decider| {
+            let records = vec![decider.cut_log(topic, PartitionIndex(0), &proposal)?];
+            Ok(Decision { records, reply: () })
+        })
+    };
+    assert_eq!(order(&mut world), Ok(()));
+    let election = world.partition(topic).unclean_election.unwrap();
+    assert_eq!((election.survivor, election.cut), (2, Some(cut)));
+    assert_eq!(election.leader_epoch, LeaderEpoch(1_004));
+    assert!(election.awaits_survivor());
+    assert_eq!(order(&mut world), Err(Refusal::MirrorChanged));
+
+    let completion = |world: &World| complete_cuts(world.image.topic_by_id(topic).unwrap());
+    for record in completion(&world) {
+        world.image.apply(&record).unwrap();
+    }
+    let election = world.partition(topic).unclean_election.unwrap();
+    assert!(!election.awaits_survivor());
+    assert_eq!(completion(&world), []);
+}

@@ -1,10 +1,13 @@
 //! Effects of an unclean election on the log on disk.
 
+use klamm_metadata::LogCut;
 use klamm_model::Term;
+use klamm_model::archive::ArchiveState;
 use klamm_model::raft::{DataEntry, LogEntry, MetaEntry, MetaKind, Placement};
 use klamm_replication::{EntryId, Envelope, PeerMessage, UncleanElection};
 
 use super::*;
+use crate::cut::{CutAftermath, CutOrder};
 use crate::unclean::{ElectionAftermath, settle};
 
 fn id(id: u64) -> ReplicaId {
@@ -163,4 +166,103 @@ fn after_a_crash_at_any_operation_the_election_was_applied_or_can_be_repeated() 
         at += 1;
     }
     assert!(told_again > 0 && told_again < at, "{told_again} of {at}");
+}
+
+/// The order for replica `own` to cut a log of [`follower_with`] three batches. Replica 1 survives.
+fn cut_at(end: i64, own: u64) -> CutOrder {
+    CutOrder {
+        replica: id(own),
+        election: election(1, 4, 6),
+        cut: LogCut {
+            end: Offset::new(end),
+            archive: Some(ArchiveState::recovered(Offset::ZERO, Offset::new(2), 7)),
+            is_done: false,
+        },
+        start: Offset::ZERO,
+    }
+}
+
+#[test]
+fn after_a_crash_at_any_operation_of_a_cut_the_survivor_leads_with_the_new_archive() {
+    let order = cut_at(4, 1);
+    for operation in 1.. {
+        let fixture = Fixture::new();
+        follower_with(&fixture, 3);
+        let disk = fixture.disk.clone();
+        disk.crash_at(disk.operations() + operation);
+        let log = fixture.log(0, strict());
+        drop(log.map(|mut log| order.apply(&mut log)));
+        drop(fixture);
+        let is_through = !disk.is_crashed();
+        disk.restart(Crash::PowerLoss);
+        let fixture = Fixture::on(disk);
+        let mut log = fixture.log(0, strict()).unwrap();
+        assert_eq!(order.apply(&mut log).unwrap(), CutAftermath::GoesOn);
+        drop(log);
+        let mut driver = fixture.driver_of(0, strict(), Members::default());
+        driver.start(NOW, &mut Vec::new());
+        fixture.sync_journal(&mut driver);
+        assert!(driver.is_leader(), "after a crash at {operation}");
+        assert_eq!(driver.high_watermark(), Offset::new(4));
+        assert_eq!(driver.archive(), order.cut.archive);
+        if is_through {
+            break;
+        }
+    }
+}
+
+#[test]
+fn records_after_a_cut_are_not_cut_again() {
+    let fixture = Fixture::new();
+    follower_with(&fixture, 3);
+    let order = cut_at(4, 1);
+    let apply = || {
+        let mut log = fixture.log(0, strict()).unwrap();
+        assert_eq!(order.apply(&mut log).unwrap(), CutAftermath::GoesOn);
+        log.log_end_offset()
+    };
+    assert_eq!(apply(), Offset::new(4));
+    let mut driver = fixture.driver_of(0, strict(), Members::default());
+    driver.start(NOW, &mut Vec::new());
+    fixture.sync_journal(&mut driver);
+    driver.stage(batch(5), AppendOrigin::Client).unwrap();
+    turn(&mut driver);
+    driver.close().unwrap();
+    drop(driver);
+    assert_eq!(apply(), Offset::new(9));
+}
+
+#[test]
+fn only_the_survivor_of_an_unfinished_cut_continues_alone() {
+    let mut done = cut_at(4, 1);
+    done.cut.is_done = true;
+    for order in [cut_at(4, 4), done] {
+        let fixture = Fixture::new();
+        follower_with(&fixture, 3);
+        let mut log = fixture.log(0, strict()).unwrap();
+        assert_eq!(order.apply(&mut log).unwrap(), CutAftermath::GoesOn);
+        assert_eq!(log.log_end_offset(), Offset::new(4));
+        assert_eq!(log.last_term(), Term::new(1));
+    }
+}
+
+#[test]
+fn a_log_that_cannot_be_cut_is_not_used() {
+    let apply = |order: CutOrder, batches, log_start| {
+        let fixture = Fixture::new();
+        follower_with(&fixture, batches);
+        let mut log = fixture.log(0, strict()).unwrap();
+        log.raise_start(Offset::new(log_start));
+        order.apply(&mut log).unwrap()
+    };
+    let is_replaced_at_end_of_archive = |aftermath| match aftermath {
+        CutAftermath::IsReplacedWith(manifest) => manifest.end().offset == Offset::new(2),
+        _ => false,
+    };
+    // The records between the archive and the start of the log would be missing.
+    assert_eq!(apply(cut_at(4, 4), 3, 4), CutAftermath::IsGivenUp);
+    assert!(is_replaced_at_end_of_archive(apply(cut_at(4, 1), 3, 4)));
+    // A follower may lag, but a survivor with such a log has lost records.
+    assert_eq!(apply(cut_at(4, 4), 1, 0), CutAftermath::GoesOn);
+    assert!(is_replaced_at_end_of_archive(apply(cut_at(4, 1), 1, 0)));
 }

@@ -22,6 +22,8 @@ pub enum DeletionReason {
     TopicRestored,
     /// Another run or cluster has written it, and an operator has accepted its loss.
     GivenUp,
+    /// A `resync` has cut its records from the log, after it has saved those that the source lacks.
+    Cut,
     /// It belongs to an attempt that was never finished, and is repeated.
     Unfinished,
     /// A copy of it is under `lost/`.

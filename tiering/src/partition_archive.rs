@@ -8,6 +8,7 @@
 //!
 //! Methods take `&self` and may run concurrently. No lock is held during requests to the store.
 
+mod cut;
 mod foreign;
 mod load;
 mod publish;

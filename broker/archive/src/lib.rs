@@ -32,7 +32,7 @@ pub use self::clients::blocking_schemas::RegistrySchemas;
 pub use self::clients::bucket::{BucketOpener, OpeningBucket};
 pub use self::clients::glue::{GlueError, GlueSchemas};
 pub use self::clients::http_client;
-pub use self::objects::{deleting, lookup, next, pressure, reading, reconciling};
+pub use self::objects::{cutting, deleting, lookup, next, pressure, reading, reconciling};
 pub use self::state::{Archiver, ListTrouble, OpenArchive, completeness, job};
 pub use self::store::{location, opening};
 

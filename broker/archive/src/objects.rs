@@ -6,12 +6,14 @@
 //! - [`copying`] writes an object.
 //! - [`removing`] deletes expired objects, and [`deleting`] carries out DeleteRecords.
 //! - [`revising`] replaces objects with smaller ones, for [`compaction`] and for erasures.
+//! - [`cutting`] shortens the archive together with the log, for a `resync`.
 //! - [`reading`] and [`lookup`] serve consumers.
 //! - [`pressure`] handles disks that are nearly full.
 
 pub(crate) mod agreement;
 pub(crate) mod compaction;
 pub(crate) mod copying;
+pub mod cutting;
 pub mod deleting;
 pub mod lookup;
 pub mod next;

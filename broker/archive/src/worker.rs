@@ -11,6 +11,7 @@ use klamm_tiering::DeletionReason;
 
 use crate::objects::agreement::{agree, agree_on_start, wait_until_settled};
 use crate::objects::copying::{self, CopyError};
+use crate::objects::cutting::GivenUp;
 use crate::objects::next::{Situation, Step};
 use crate::objects::reconciling::{
     discard_foreign_objects, has_foreign_objects_to_discard, matching_objects,
@@ -110,6 +111,7 @@ fn is_idle(archiver: &Archiver, partition: &ArchivedPartition) -> bool {
         && next(archiver, partition) == Step::Rest
         && !removing::has_removed_objects(partition)
         && !has_foreign_objects_to_discard(archiver, partition)
+        && GivenUp::objects(archiver, partition).is_none()
         && !wants_publishing(archiver, partition)
         && !removing::is_due(archiver, partition)
 }
@@ -170,6 +172,12 @@ async fn archive_next_object(
 ) -> Result<bool, StepError> {
     if !discard_foreign_objects(archiver, archive, partition).await? {
         return Ok(false);
+    }
+    if let Some(given_up) = GivenUp::objects(archiver, partition) {
+        if !publish(archiver, archive, partition).await? {
+            return Ok(false);
+        }
+        given_up.delete_objects(archive, partition).await?;
     }
     let mut is_written = false;
     while !is_written {

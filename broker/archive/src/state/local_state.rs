@@ -33,6 +33,10 @@ pub struct LocalState {
     pub(crate) discarded_for: Cell<Option<Instant>>,
     /// The same for the files of a table in folders.
     pub(crate) orphans_removed_for: Cell<Option<Instant>>,
+    /// Whether the objects that the last cut of the log has given up are known to be deleted.
+    pub(crate) are_cut_objects_deleted: Cell<bool>,
+    /// The same for the files of a table in folders.
+    pub(crate) are_cut_rows_removed: Cell<bool>,
     /// Status of archiving the log.
     pub log: TaskStatus,
     /// Status of compacting the archive.

@@ -1,12 +1,13 @@
 //! Takes files out of a table that its group does not know.
 //!
-//! Disks from a backup and the survivor of an unclean election have forgotten their last plans. The same
-//! offsets become rows again, possibly from other records, so the earlier files move to `lost/`.
+//! Disks from a backup and the survivor of an unclean election have forgotten their last plans, and so has a log
+//! that was cut. The same offsets become rows again, possibly from other records, so the earlier files move to `lost/`.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use klamm_model::Offset;
 use klamm_model::archive::ArchiveState;
 use klamm_partition::PartitionDriver;
 use klamm_tiering::{DeletionReason, ObjectKey, ObjectStore, StoreError, delete_object, layout};
@@ -54,6 +55,17 @@ pub(super) async fn remove_as_ordered(
     Ok(is_done)
 }
 
+/// Like [`remove`], but also if no records follow the cut, and if the counts do not show the files.
+pub(super) async fn remove_after_cut(
+    archiver: &Rc<Archiver>,
+    archive: &OpenArchive,
+    partition: &Rc<ArchivedPartition>,
+) -> Result<bool, TableError> {
+    let is_done = remove_listed(archiver, archive, partition).await?;
+    partition.local().are_cut_rows_removed.set(is_done);
+    Ok(is_done)
+}
+
 /// If there are files to move, the table's current plan is dropped.
 async fn remove_listed(
     archiver: &Rc<Archiver>,
@@ -82,6 +94,20 @@ async fn remove_listed(
     let is_unchanged = |driver: &PartitionDriver| {
         driver.leader_epoch() == epoch && table_end_offset(driver) == table_end
     };
+    // A cut can end the table within a plan. The earlier rows of that plan move, too, so they have to be made again.
+    let first_moved = plans
+        .keys()
+        .map(|plan| plan.base())
+        .fold(table_end, Offset::min);
+    if first_moved.max(state.start()) < table_end {
+        agree(archiver, partition, |driver, now, outcomes| {
+            if is_unchanged(driver) {
+                driver.rewind_table(now, first_moved, outcomes);
+            }
+        })
+        .await;
+        return Ok(false);
+    }
     let skipping = agree(archiver, partition, |driver, now, outcomes| {
         if is_unchanged(driver) {
             driver.skip_table_plans(now, last_number, outcomes);

@@ -9,6 +9,7 @@ use super::counts;
 use super::iceberg::{self, rounds};
 use super::records::plan_bytes;
 use super::writing::{load_counts, table_task, write_rows};
+use crate::objects::cutting::GivenUp;
 use crate::state::table_progress::{has_backlog, has_table, table_end_offset};
 use crate::state::task_runner::start_task;
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
@@ -23,7 +24,11 @@ pub(crate) fn start_when_due(
     if has_table(partition) && partition.config().table.is_iceberg {
         rounds::schedule(archiver, partition);
     }
-    if is_due(archiver, partition, now) || iceberg::needs_synchronization(archiver, partition) {
+    let has_cut_rows = has_table(partition) && GivenUp::may_have_rows(archiver, partition);
+    if is_due(archiver, partition, now)
+        || has_cut_rows
+        || iceberg::needs_synchronization(archiver, partition)
+    {
         start_task(archiver, archive, partition, table_task, write_rows);
     } else if has_table(partition) && counts::needs_loading(partition) {
         start_task(archiver, archive, partition, table_task, load_counts);

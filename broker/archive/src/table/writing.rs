@@ -12,6 +12,7 @@ use super::files::{self, PlanOutput, WrittenPlan};
 use super::iceberg::synchronizing::synchronize;
 use super::{columns, counts, iceberg, occupied, orphans, records};
 use crate::objects::agreement::wait_until_settled;
+use crate::objects::cutting::GivenUp;
 use crate::state::table_progress::{has_table, table_end_offset};
 use crate::state::task_status::TaskStatus;
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
@@ -45,6 +46,7 @@ pub(super) async fn write_rows(
     table_task(partition).note_planned(archiver.shard.clock.now());
     let is_behind = || {
         table_end_offset(&partition.driver()) < wanted
+            || GivenUp::may_have_rows(archiver, partition)
             || iceberg::needs_synchronization(archiver, partition)
     };
     while has_table(partition) && is_behind() {
@@ -69,6 +71,9 @@ async fn advance(
     }
     if iceberg::needs_synchronization(archiver, partition) {
         return synchronize(archiver, archive, partition).await;
+    }
+    if GivenUp::may_have_rows(archiver, partition) {
+        return orphans::remove_after_cut(archiver, archive, partition).await;
     }
     if !partition.config().table.is_iceberg
         && !orphans::remove_as_ordered(archiver, archive, partition).await?

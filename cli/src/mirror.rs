@@ -57,7 +57,7 @@ enum Command {
     Promote(moving::Promote),
     /// Copies the records written since the promotion back to the source, and mirrors the source again.
     Revert(moving::Revert),
-    /// Saves the records that the source lacks in TOPIC.unmirrored, deletes the topic, and copies it again.
+    /// Moves the records that the source lacks to TOPIC.unmirrored, and follows the source again.
     Resync(moving::Resync),
     /// Opens the source to its producers again, even while this cluster is down.
     Unfence(unfence::Unfence),

@@ -112,6 +112,21 @@ impl Source {
         })
     }
 
+    /// One setting of a topic, which may be one that the source shows only on request.
+    pub fn named_setting<'a>(
+        &'a self,
+        topic: &'a str,
+        name: &'a str,
+    ) -> LocalBoxFuture<'a, Result<Option<String>, SourceError>> {
+        Box::pin(async move {
+            let mut request = describe(TOPIC_RESOURCE, &[topic.to_owned()]);
+            request.resources[0].configuration_keys = Some(vec![text_of(name)]);
+            let response = self.call_any(|_| request.clone()).await?;
+            let mut settings = settings_of(only_result(&response.results)?)?;
+            Ok(settings.values.remove(name))
+        })
+    }
+
     /// The groups that have settings of their own, also if they have never run. Kafka lists them since 4.1.
     pub fn configured_groups(&self) -> LocalBoxFuture<'_, Result<Vec<String>, SourceError>> {
         Box::pin(async move {

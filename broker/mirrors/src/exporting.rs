@@ -1,5 +1,7 @@
 //! Copies a leader's own records out of its log: to the source for `revert`, or to another topic for `resync`.
 
+mod comparing;
+mod cutting;
 mod reverting;
 mod saving;
 
@@ -12,6 +14,7 @@ use klamm_mirror::comparison::{OffsetHeader, reencode};
 use klamm_mirror_client::Source;
 use klamm_model::{Limit, Offset, RecordBatch};
 
+pub(super) use self::cutting::propose_cut;
 pub(super) use self::reverting::translate;
 use super::Mirror;
 use super::leading::{CopyError, ExportProgress, LedPartition};

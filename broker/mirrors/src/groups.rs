@@ -14,13 +14,14 @@
 //!    home is still the source, and all steps are repeated.
 //! 6. The request goes on to the coordinator.
 //!
-//! The first member of a group also waits while a `resync` is about to delete a topic in which the group has offsets.
+//! The first member of a group also waits while a `resync` is at work on a topic in which the group has offsets.
 //!
 //! The command `take` and a failover do not wait in steps 2 and 3. They move the offsets into the copy instead.
 //! [`klamm_mirror::handover`] has the rules, and [`deciding`] carries out steps 3 to 5.
 
 mod deciding;
 mod local;
+mod resyncing;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +34,7 @@ use klamm_control_plane::controller::internal_topics::ensure_offsets_topic;
 use klamm_control_plane::coordinator::place_of;
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::{Fence, GroupHome, MirrorPhase};
+use klamm_metadata::{Fence, GroupHome};
 use klamm_mirror::handover::{GroupSide, Handover, History, PartitionSet, Trigger};
 use klamm_mirror::report::{GroupReport, Question};
 use klamm_mirror_client::{GroupList, ListedGroup, Source, SourceError};
@@ -43,8 +44,10 @@ use tokio::sync::Mutex;
 
 use self::deciding::{SourceAnswer, decide_and_apply};
 pub(super) use self::local::offsets_in;
+use self::resyncing::awaits_resync;
+pub(super) use self::resyncing::delete_offsets;
 use super::rounds::Rounds;
-use super::{LinkedTopic, Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};
+use super::{Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};
 
 /// How often offsets are copied.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -98,7 +101,10 @@ impl Mirrors {
     ) -> Option<LocalBoxFuture<'static, Result<(), GroupError>>> {
         let running = self.running.borrow();
         if purpose == Purpose::Join && running.values().any(|mirror| awaits_resync(mirror, group)) {
-            tracing::debug!(group, "a member waits until a resync has deleted its topic");
+            tracing::debug!(
+                group,
+                "a member waits until a resync has deleted its offsets"
+            );
             return Some(ready(Err(GroupError::CoordinatorLoadInProgress)).boxed_local());
         }
         let concerned: Vec<_> = running
@@ -143,18 +149,6 @@ impl From<Handover> for Admission {
             None => Self::Granted,
         }
     }
-}
-
-/// Whether a group without members has offsets in a topic that a `resync` is about to delete. A member would take them
-/// along into the new copy, where they may point to other records.
-fn awaits_resync(mirror: &Mirror, group: &str) -> bool {
-    let mut resynced = mirror.topics(&mirror.shard().image());
-    resynced.retain(|linked| linked.link.phase == MirrorPhase::Saving);
-    !resynced.is_empty()
-        && local::read(&mirror.context, group).is_ok_and(|here| {
-            let is_read = |linked: &LinkedTopic| here.offsets.contains_key(&linked.name());
-            !here.has_members && resynced.iter().any(is_read)
-        })
 }
 
 /// Whether a request has to wait for a decision of this mirror about its group.

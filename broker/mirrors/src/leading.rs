@@ -79,6 +79,8 @@ pub(super) struct LedState {
     pub(super) exported: Option<ExportProgress>,
     /// The end of the records that the source has too, according to the last resync.
     pub(super) shared_end: Option<Offset>,
+    /// Where the last resync would cut the log; `None` if it cannot keep it.
+    pub(super) kept_end: Option<Offset>,
     /// Where the source has the records that `revert --translate` has exported.
     pub(super) translation: Translation,
     /// Whether the partition has stopped with [`CopyError::ForeignWrites`].

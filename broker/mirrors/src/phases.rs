@@ -8,7 +8,7 @@
 //! | [`forcing`], a failover | Following → Forcing → Promoted | retries without limit |
 //! | [`reverting`] | Promoted → CopyingBack → Reverting → Following or Stopped | Promoted |
 //! | [`yielding`], the old primary in a switch | Promoted → Yielding → Yielded → Following | Promoted |
-//! | [`resyncing`] | Saving → deleted, and created again | retries without limit |
+//! | [`resyncing`] | Saving → Cutting → Following; or deleted, and created again | retries without limit |
 //!
 //! [`fencing`] sets or lifts the fence of topics that have reached their final phase without the right one.
 //!
@@ -22,6 +22,7 @@
 //!   command.
 //! - A broker applies the current phase before it reports, so its report proves that it obeys the phase.
 
+mod cutting;
 mod fencing;
 mod forcing;
 mod group_offsets;
@@ -189,7 +190,8 @@ impl Step<'_> {
             MirrorPhase::Reverting => self.finish_revert().await,
             MirrorPhase::Yielding => self.yield_topics().await,
             MirrorPhase::Yielded => self.await_successor().await,
-            MirrorPhase::Saving => self.delete_saved_topics().await,
+            MirrorPhase::Saving => self.finish_saving().await,
+            MirrorPhase::Cutting => self.finish_cutting().await,
         }
     }
 

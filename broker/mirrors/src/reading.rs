@@ -109,16 +109,28 @@ impl<'a> Reader<'a> {
             .collect())
     }
 
+    /// The first offset of the aborted transactions that are open at `offset`, or `offset` itself if there are none.
+    pub(super) async fn start_of_aborted(side: Side<'a>, offset: Offset) -> Result<Offset, String> {
+        let reader = Self::new(side, offset..offset.plus(1), Isolation::ReadCommitted);
+        let aborted = reader.read().await?.aborted.into_iter();
+        let starts = aborted.filter_map(|(_, first)| Offset::checked(first));
+        Ok(starts.fold(offset, Offset::min))
+    }
+
+    async fn read(&self) -> Result<RawRead, String> {
+        match self.side {
+            Side::Here(context, partition) => self.read_here(context, partition).await,
+            Side::Source(source, key) => self.read_at_source(source, key).await,
+        }
+    }
+
     /// The first offset of the next batch.
     async fn peek(&mut self) -> Result<Option<Offset>, String> {
         while self.buffered.is_empty() && !self.offsets.is_empty() {
             let RawRead {
                 mut batches,
                 aborted,
-            } = match self.side {
-                Side::Here(context, partition) => self.read_here(context, partition).await?,
-                Side::Source(source, key) => self.read_at_source(source, key).await?,
-            };
+            } = self.read().await?;
             let next = batches
                 .last()
                 .map(RecordBatch::next_offset)

@@ -255,21 +255,21 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
             encode(&groups::offsets_in(context, &topics).map_err(|error| error.to_string())?)
         }
         Question::Translate(topic, index, offsets) => {
-            let led = mirror
-                .leading
-                .all()
-                .into_iter()
-                .find(|led| led.topic() == topic && led.index() == index);
-            encode(
-                &exporting::translate(
-                    mirror,
-                    &*led.ok_or("it does not lead the partition")?,
-                    &offsets,
-                )
-                .await?,
-            )
+            let led = led_partition(mirror, &topic, index)?;
+            encode(&exporting::translate(mirror, &led, &offsets).await?)
         }
+        Question::Cut(topic, index) => {
+            let led = led_partition(mirror, &topic, index)?;
+            encode(&exporting::propose_cut(mirror, &led).await?)
+        }
+        Question::DeleteOffsets(topic) => encode(&groups::delete_offsets(mirror, &topic).await?),
     })
+}
+
+fn led_partition(mirror: &Mirror, topic: &str, index: i32) -> Result<Rc<LedPartition>, String> {
+    let mut all = mirror.leading.all().into_iter();
+    let found = all.find(|led| led.topic() == topic && led.index() == index);
+    found.ok_or_else(|| "it does not lead the partition".to_owned())
 }
 
 /// Writes a group's home to the metadata, on the controller.
@@ -466,6 +466,7 @@ pub(super) fn partition_report(
         foreign_records: state.writers.foreign_records,
         exported: led.exported().map(Offset::get),
         shared_end: led.exported().and(state.shared_end).map(Offset::get),
+        can_keep_log: led.exported().and(state.kept_end).is_some(),
         has_met_foreign_writes: state.has_met_foreign_writes && led.is_stopped(),
     }
 }

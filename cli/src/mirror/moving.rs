@@ -214,16 +214,16 @@ impl Resync {
         };
         if !self.execute {
             let sentence = "would save the records that its source lacks in TOPIC.unmirrored, then \
-                            delete the topics with their groups' offsets, and copy them again; add \
+                            remove them and the groups' offsets from the topics, and follow the source; add \
                             --execute to do it";
             return send_and_print(admin, name, "resync", &command, sentence);
         }
 
-        // 1. The brokers save the records that the source lacks, and delete the topics.
+        // 1. The brokers save the records that the source lacks, and cut or delete the topics.
         let started = send_action(admin, name, "resync", &command)?;
         wait_while_in_state(admin, name, &started.topics, &TopicState::Resyncing)?;
 
-        // 2. The mirror creates the topics again. Until then they are missing from its status, so count them.
+        // 2. The mirror creates deleted topics again. Until then they are missing from its status, so count them.
         let is_following = |topic: &TopicStatus| topic.state == TopicState::Following;
         let mirror = poll_until(admin, name, Some(admin.options.timeout), |mirror| {
             let topics = select_topics(mirror, &started.topics);
@@ -233,7 +233,7 @@ impl Resync {
         let topics = select_topics(&mirror, &started.topics);
         report(admin, &topics, is_following, |topic| {
             format!(
-                "{0} is being copied again; if it had records of its own, they are in {0}.unmirrored",
+                "{0} follows its source again; if it had records of its own, they are in {0}.unmirrored",
                 topic.name
             )
         })?;

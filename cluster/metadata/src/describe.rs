@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm_model::{BrokerId, TopicName};
+use klamm_model::{BrokerId, PartitionIndex, TopicName};
 
 use crate::client_metrics::CLIENT_METRICS_SETTINGS;
 use crate::group_config::GROUP_SETTINGS;
@@ -50,6 +50,8 @@ static ORIGIN: Setting = setting(crate::image::ORIGIN_SETTING, Kind::String, Non
 );
 static RESYNC: Setting = setting(crate::image::RESYNC_SETTING, Kind::String, None)
     .says("The id of the cluster from which this topic is about to be copied again.");
+static PROMOTION: Setting = setting("klamm.mirror.promotion.*", Kind::String, None)
+    .says("The id of the topic from which this partition was copied, and the offset at which it was promoted.");
 static IDENTITY: Setting = setting(crate::image::IDENTITY_SETTING, Kind::String, None)
     .says("The id that this topic has in the cluster from which it was first mirrored.");
 static OTHER_SECRET: Setting = setting("*", Kind::Password, None).at_once().says(NOT_OURS);
@@ -90,7 +92,7 @@ impl Describer<'_> {
         keys: &[String],
     ) -> Result<Vec<ConfigEntry>, Refusal> {
         let mut entries = match ResourceKind::from_wire(kind) {
-            Some(ResourceKind::Topic) => self.topic(name)?,
+            Some(ResourceKind::Topic) => self.topic(name, keys)?,
             Some(ResourceKind::Broker) => self.broker(name)?,
             Some(ResourceKind::Group) if name.is_empty() => {
                 return Err(Refusal::DefaultGroupResource);
@@ -106,7 +108,7 @@ impl Describer<'_> {
         Ok(entries)
     }
 
-    fn topic(&self, name: &str) -> Result<Vec<ConfigEntry>, Refusal> {
+    fn topic(&self, name: &str, keys: &[String]) -> Result<Vec<ConfigEntry>, Refusal> {
         TopicName::new(name)?;
         let id = self.image.topic(name).ok_or(Refusal::UnknownTopic)?.id;
         let mut entries =
@@ -122,7 +124,19 @@ impl Describer<'_> {
         }
         let identity = self.image.identity_of(id);
         entries.extend((identity != id).then(|| read_only(&IDENTITY, identity.to_string())));
+        entries.extend(keys.iter().filter_map(|key| self.promotion(name, key)));
         Ok(entries)
+    }
+
+    /// The setting `key`, if that names the promotion of a partition.
+    fn promotion(&self, topic: &str, key: &str) -> Option<ConfigEntry> {
+        let index = key.strip_prefix(crate::image::PROMOTION_SETTING_PREFIX)?;
+        let link = self.image.link_of(topic)?;
+        let end = link.partition(PartitionIndex(index.parse().ok()?))?.end?;
+        link.phase.takes_writes().then(|| ConfigEntry {
+            name: key.to_owned(),
+            ..read_only(&PROMOTION, format!("{} {end}", link.source_id))
+        })
     }
 
     fn group(&self, name: &str) -> Vec<ConfigEntry> {

@@ -32,7 +32,8 @@ pub use link_note::{CommandOutcome, LinkNote, OpenSource};
 use mirrors::MirrorImage;
 pub use mirrors::{
     COPIED_SETTINGS, Fence, FenceState, GroupHome, IDENTITY_SETTING, LinkedPartition, MirrorLink,
-    MirrorPhase, ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, RESYNC_SETTING, SUCCESSOR_SETTING,
+    MirrorPhase, ORIGIN_SETTING, OWN_PRODUCER_IDS_FROM, PROMOTION_SETTING_PREFIX, RESYNC_SETTING,
+    SUCCESSOR_SETTING,
 };
 pub use partition::{LogCut, LogEnd, Loss, PartitionImage, ReplicaImage, UncleanElection};
 pub use push::{PushImage, PushPause};

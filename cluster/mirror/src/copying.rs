@@ -48,7 +48,7 @@ impl SourceSettings {
             .is_some_and(|policy| policy.contains("compact"))
     }
 
-    /// Whether a `resync` at the source is about to delete the topic there.
+    /// Whether a `resync` at the source is about to cut or delete the topic there.
     pub fn is_being_resynced(&self) -> bool {
         self.get(RESYNC_SETTING).is_some()
     }

@@ -422,7 +422,7 @@ impl MirroredGroup<'_> {
             return false;
         };
         let is_translated = link.phase == MirrorPhase::Stopped && link.translates;
-        let has_diverged = is_forced(link) || is_translated || link.phase == MirrorPhase::Saving;
+        let has_diverged = is_forced(link) || is_translated || link.phase.is_resyncing();
         !has_diverged && link.partition(PartitionIndex(position.partition)).is_some()
     }
 

@@ -7,6 +7,7 @@
 //! - [`handover`] decides when the offsets of a group are copied, and when it moves.
 //! - [`copying`] selects the settings that are copied, and [`acls`] the permissions.
 //! - [`comparison`] finds differences between the two sides.
+//! - [`shared_prefix`] finds what a `resync` need not save, and [`resync`] decides whether it can keep that.
 //! - [`translation`] maps the offsets of records that have gone back with new ones.
 //! - [`check`] tells what a move from a cluster would change.
 //!
@@ -25,6 +26,7 @@ pub mod handover;
 mod progress;
 pub mod promotion;
 pub mod report;
+pub mod resync;
 pub mod shared_prefix;
 pub mod status;
 #[cfg(test)]

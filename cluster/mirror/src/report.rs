@@ -38,6 +38,19 @@ pub enum Question {
     Translate(String, i32, Vec<i64>),
     /// Asks for the [`PartitionSet`] of the failing or stopped partitions that the receiver leads.
     Failing,
+    /// Asks the leader of this topic and partition for its [`ProposedCut`](crate::resync::ProposedCut).
+    Cut(String, i32),
+    /// Asks the receiver to delete its groups' offsets in this topic. The answer is an [`OffsetsDeletion`].
+    DeleteOffsets(String),
+}
+
+/// What a broker has done about [`Question::DeleteOffsets`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct OffsetsDeletion {
+    /// The partitions of the offsets topic whose groups it has examined.
+    pub partitions: Vec<i32>,
+    /// The groups that keep their offsets, because they have members.
+    pub active_groups: Vec<String>,
 }
 
 /// The work that a broker does before it reports.
@@ -145,11 +158,19 @@ pub struct PartitionReport {
     pub exported: Option<i64>,
     /// The offset from which a `resync` has found other records at the source, or none.
     pub shared_end: Option<i64>,
+    /// Whether a `resync` can keep the shared records of the log.
+    pub can_keep_log: bool,
     /// Whether `revert` has stopped at records that somebody else has written to the source.
     pub has_met_foreign_writes: bool,
 }
 
 impl PartitionReport {
+    /// Whether a `resync` has found records that the source lacks.
+    pub fn has_diverged(&self) -> bool {
+        self.shared_end
+            .is_some_and(|shared_end| shared_end < self.end)
+    }
+
     /// The problem, prefixed with the number of the partition.
     pub(crate) fn problem_with_partition(&self) -> Option<String> {
         let problem = self.problem.as_ref()?;

@@ -1,4 +1,4 @@
-//! Finds the beginning of a log that both sides have. A `resync` saves everything else before it deletes the topic.
+//! Finds the beginning of a log that both sides have. A `resync` saves everything else before it cuts the log.
 //!
 //! Saving too much costs only space, so a batch counts as shared only if its records prove that.
 

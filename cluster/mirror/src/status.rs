@@ -246,7 +246,7 @@ pub fn state(
         MirrorPhase::Promoted => TopicState::Promoted,
         MirrorPhase::CopyingBack | MirrorPhase::Reverting => TopicState::Reverting,
         MirrorPhase::Yielding | MirrorPhase::Yielded => TopicState::Yielding,
-        MirrorPhase::Saving => TopicState::Resyncing,
+        MirrorPhase::Saving | MirrorPhase::Cutting => TopicState::Resyncing,
     }
 }
 

@@ -36,10 +36,13 @@ impl CommandHandler<'_> {
             ));
         }
         // A topic in `Saving` may be forced: a `resync` deletes nothing until its last step, and would wait for a
-        // lost source forever.
-        if let Some(busy) = topics.iter().find(|linked| {
-            !linked.link.phase.is_mirror() && linked.link.phase != MirrorPhase::Saving
-        }) {
+        // lost source forever. `Cutting` needs no source, and has yet to delete offsets that would skip records.
+        let is_busy = |linked: &&LinkedTopic| match linked.link.phase {
+            MirrorPhase::Saving => false,
+            MirrorPhase::Cutting => true,
+            phase => !phase.is_mirror(),
+        };
+        if let Some(busy) = topics.iter().find(is_busy) {
             return Err(busy_error(busy));
         }
         if !topics.is_empty() {

@@ -1,4 +1,4 @@
-//! The command `resync`: checks that topics may be replaced with new copies, and begins to save their own records.
+//! The command `resync`: checks that topics may follow the source again, and begins to save their own records.
 //! `phases::resyncing` has the remaining steps.
 
 use std::collections::BTreeSet;
@@ -108,12 +108,17 @@ impl Resync<'_> {
                     return Err("the fence of the last promotion is not lifted yet");
                 }
             }
-            Some(MirrorPhase::Saving) if is_in_this_mirror => return Ok(()),
+            Some(phase) if phase.is_resyncing() && is_in_this_mirror => return Ok(()),
             Some(_) => {
                 return Err("another command or mirror is at work: see `klamm mirror status`");
             }
         }
+        let was_following = link.is_some_and(|link| link.phase.is_mirror());
         let change = adopt_topic(self.mirror, image, topic, |link| {
+            // The leaders compare all records of a partition without an end. One that was never a copy has its own from the start.
+            for partition in &mut link.partitions {
+                partition.end = (!was_following).then(|| partition.end.unwrap_or_default());
+            }
             link.phase = MirrorPhase::Saving;
             link.operation = self.operation;
             link.source_id = source_id;
@@ -161,7 +166,7 @@ fn check_source(
         return Err("this cluster is fencing the source: use `revert`, or `unfence` first");
     }
     if !mirror.shard().config().topics.delete_enabled {
-        return Err("the topic is copied again, which needs delete.topic.enable");
+        return Err("a resync removes records, which needs delete.topic.enable");
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! A leader's part of a `resync`: saves the records that the source lacks in `TOPIC.unmirrored`, before the topic
-//! is deleted.
+//! A leader's part of a `resync`: saves the records that the source lacks in `TOPIC.unmirrored`, before the log
+//! is cut.
 
 use klamm_control_plane::appending::append;
 use klamm_control_plane::controller::requests::create_topic;
@@ -8,14 +8,12 @@ use klamm_metadata::image::RELAY_LEVEL;
 use klamm_metadata::topic_config::RELAY_SETTING;
 use klamm_metadata::{NewTopic, RelayMode};
 use klamm_mirror::comparison::OffsetHeader;
-use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::shared_prefix::SharedPrefix;
 use klamm_model::{PartitionIndex, RecordBatch};
-use klamm_protocol::OffsetSpec;
 
+use super::comparing::Comparison;
 use super::{Export, POLL_INTERVAL, RUN_BATCHES, committed_reader};
 use crate::leading::CopyError;
-use crate::reading::{Isolation, Reader, Side};
 
 impl Export<'_> {
     /// Saves the committed records from the first one on that the source does not have.
@@ -23,9 +21,11 @@ impl Export<'_> {
         let from = match self.led.exported() {
             Some(saved) => saved,
             None => {
-                let shared = self.shared_prefix().await?;
+                let Comparison { shared, kept_end } = self.compare().await?;
                 self.save_undecided_transactions(&shared).await?;
-                self.led.state.borrow_mut().shared_end = Some(shared.end);
+                let mut state = self.led.state.borrow_mut();
+                state.shared_end = Some(shared.end);
+                state.kept_end = kept_end;
                 shared.end
             }
         };
@@ -73,73 +73,6 @@ impl Export<'_> {
             })?;
         }
         Ok(())
-    }
-
-    /// The batches that both sides have, before any on which they disagree.
-    async fn shared_prefix(&self) -> Result<SharedPrefix, CopyError> {
-        let key = &self.led.key;
-        let partition = &self.led.partition;
-        if self.is_missing_at_source().await? {
-            let earliest = partition.driver().earliest_offset();
-            return Ok(SharedPrefix::new(earliest, false));
-        }
-        // Batches that became visible only after the comparison would be saved, although the source may have them.
-        let own_end = partition.driver().staged_offset();
-        if partition.driver().high_watermark() < own_end {
-            tracing::debug!("a resync waits until the last batches are replicated");
-            return Err(CopyError::local("the last records are not replicated yet"));
-        }
-        let is_compacted = self.is_compacted_on_a_side().await?;
-        let start = self.source.offset(key, OffsetSpec::LogStart).await?;
-        let end = self.source.offset(key, OffsetSpec::HighWatermark).await?;
-        let earliest = partition.driver().earliest_offset();
-        let offsets = start.max(earliest)..end.min(own_end);
-        let mut here = Reader::new(
-            Side::Here(&self.mirror.context, partition),
-            offsets.clone(),
-            Isolation::ReadUncommitted,
-        );
-        let mut at_source = Reader::new(
-            Side::Source(self.source, key),
-            offsets,
-            Isolation::ReadUncommitted,
-        );
-        // Records before the source's log start cannot be compared. They count as shared only if later ones agree.
-        let mut shared = SharedPrefix::new(earliest, is_compacted);
-        while let Some([ours, theirs]) = here
-            .next_pair(&mut at_source)
-            .await
-            .map_err(CopyError::local)?
-        {
-            if shared.add(ours.as_ref(), theirs.as_ref()).is_break() {
-                break;
-            }
-        }
-        Ok(shared)
-    }
-
-    /// A topic that is being resynced no longer takes the source's settings, so the two policies may differ.
-    async fn is_compacted_on_a_side(&self) -> Result<bool, CopyError> {
-        if self.led.partition.config().cleanup_policy.compact {
-            return Ok(true);
-        }
-        let names = [self.led.topic().to_owned()];
-        let settings = self.source.existing_settings(&names).await?;
-        let is_compacted = settings.values().any(SourceSettings::is_compacted);
-        if is_compacted {
-            tracing::debug!("a resync compares a topic that only the source compacts");
-        }
-        Ok(is_compacted)
-    }
-
-    /// Whether the source's topic has too few partitions to contain this one.
-    async fn is_missing_at_source(&self) -> Result<bool, CopyError> {
-        let name = self.led.topic();
-        let metadata = self.source.metadata(Some(&[name.to_owned()])).await?;
-        let Some(Ok(topic)) = metadata.topics.get(name) else {
-            return Ok(false);
-        };
-        Ok(usize::try_from(self.led.index()).is_ok_and(|index| index >= topic.leaders.len()))
     }
 
     /// The partition's number of replicas, without the additional ones of a reassignment.

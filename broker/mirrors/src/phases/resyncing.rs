@@ -1,19 +1,21 @@
-//! The end of a `resync`, which replaces a diverged topic with a new copy.
+//! The end of a `resync`, after which a diverged topic follows its source.
 //!
 //! 1. The command records the phase `Saving`, in which the topic takes no writes.
-//! 2. The leaders save the records that the source lacks in `TOPIC.unmirrored`: see `exporting::saving`.
+//! 2. The leaders find the first difference, and save the records from there on in `TOPIC.unmirrored`: see `exporting::saving`.
 //! 3. Once all of them are saved, the controller checks that no group reads them, and that the source keeps the others.
-//! 4. It deletes the topic. Until then, nothing is lost if the command ends.
-//! 5. The next round of [`copying`](crate::copying) finds the topic missing, and creates it again.
+//!    Until then, nothing is lost if the command ends.
+//! 4. If all leaders can keep the shared records, the logs are cut: see [`cutting`](super::cutting).
+//! 5. Otherwise the topic is deleted. The next round of [`copying`](crate::copying) finds it missing, and creates it again.
 
 use std::slice;
 
 use futures_util::future::join_all;
 use klamm_metadata::controller::{Decision, DeletionRights, TopicRef};
 use klamm_metadata::{
-    CommandOutcome, Configs, Controller as Decider, LinkNote, MetadataImage, MirrorPhase, Refusal,
-    ResourceKind,
+    CommandOutcome, Configs, Controller as Decider, LOG_CUTS_LEVEL, LinkNote, MetadataImage,
+    MirrorPhase, Refusal, ResourceKind,
 };
+use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
 use klamm_mirror::first_names;
 use klamm_mirror::promotion::{StepError, check_fully_exported, leader_reports};
@@ -26,7 +28,7 @@ use super::group_offsets::offsets_in_topics;
 use crate::{LinkedTopic, Mirror, fences};
 
 impl Step<'_> {
-    pub(super) async fn delete_saved_topics(&self) -> Result<(), StepError> {
+    pub(super) async fn finish_saving(&self) -> Result<(), StepError> {
         assert_eq!(self.link.phase, MirrorPhase::Saving);
         let reports = self.reports(ReportKind::FinalEnds).await;
         let mut saved = self.topics.to_vec();
@@ -34,75 +36,71 @@ impl Step<'_> {
         if saved.is_empty() {
             return Err(StepError::Retry("records are being saved".to_owned()));
         }
-
-        // The source may have begun a resync of its own since the command checked it. Each side asks only after all its
-        // replicas show its resync. So at least one sees that of the other, and they cannot both delete the topic.
-        let checks = saved.iter().map(async |linked| {
-            self.check_no_readers(linked, &reports).await?;
-            self.at_source(async |source| self.check_source_keeps(source, linked).await)
-                .await
+        let finishing = saved.iter().map(async |linked| {
+            let result = self.give_up_own_records(linked, &reports).await;
+            self.note_obstacle(linked, result).await
         });
-        let mut deletable = Vec::new();
-        let mut first_error = None;
-        for (linked, check) in saved.iter().zip(join_all(checks).await) {
-            match check {
-                Ok(()) => deletable.push(linked.clone()),
-                Err(error) => {
-                    self.note_obstacle(linked, &error).await?;
-                    first_error.get_or_insert(error);
-                }
-            }
-        }
-
-        if !deletable.is_empty() {
-            self.mirror
-                .context
-                .change(|decider| decide_deletion(self.mirror, decider, &deletable))
-                .await?;
-            self.with_topics(&deletable)
-                .log("topics are deleted, to be copied again");
-        }
-        first_error.map_or(Ok(()), Err)
+        join_all(finishing).await.into_iter().collect()
     }
 
-    /// Checks that no group with offsets in a diverged topic has a member. It would keep its position in the new copy, and
-    /// skip the source's records before that. An empty group stays empty: see [`groups`](crate::groups).
-    async fn check_no_readers(
+    /// Steps 3 to 5.
+    async fn give_up_own_records(
         &self,
         linked: &LinkedTopic,
         reports: &Reports,
     ) -> Result<(), StepError> {
         let leaders = leader_reports(&linked.topic, reports)?;
-        let has_diverged = |leader: &&PartitionReport| {
-            leader
-                .shared_end
-                .is_some_and(|shared_end| shared_end < leader.end)
-        };
-        if !leaders.iter().any(has_diverged) {
-            return Ok(());
+        if leaders.iter().any(|leader| leader.has_diverged()) {
+            self.check_no_readers(linked).await?;
         }
-        let groups = offsets_in_topics(self.mirror, &[linked.name()]).await;
-        let groups = groups.map_err(StepError::Abort)?.into_iter();
-        let active = Vec::from_iter(
-            groups
-                .filter(|group| group.has_members)
-                .map(|group| group.group),
-        );
-        match active.is_empty() {
-            true => Ok(()),
-            false => Err(StepError::Abort(format!(
-                "these groups would skip records: stop their members or pause their subscriptions, or move them to the source: {}",
-                first_names(active)
-            ))),
+        // The source may have begun a resync of its own since the command checked it. Each side asks only after all its
+        // replicas show its resync. So at least one sees that of the other, and they cannot both give up their records.
+        let settings = self
+            .at_source(async |source| self.check_source_keeps(source, linked).await)
+            .await?;
+        if self.can_keep_topic(linked, &leaders, &settings) {
+            return self.cut_logs(linked, &leaders, &settings).await;
         }
+        let context = &self.mirror.context;
+        context
+            .change(|decider| decide_deletion(self.mirror, decider, linked))
+            .await?;
+        self.with_topics(slice::from_ref(linked))
+            .log("topics are deleted, to be copied again");
+        Ok(())
     }
 
-    /// Checks that the source still has the topic that the leaders have compared, and is not giving it up.
+    fn can_keep_topic(
+        &self,
+        linked: &LinkedTopic,
+        leaders: &[&PartitionReport],
+        settings: &SourceSettings,
+    ) -> bool {
+        let image = self.mirror.shard().image();
+        // A topic takes an identity only once, and a topic of another origin needs the source's.
+        let at_source = settings.identity(linked.link.source_id);
+        let has_identity =
+            at_source.is_none_or(|identity| identity == image.identity_of(linked.topic.id));
+        image.level() >= LOG_CUTS_LEVEL
+            && has_identity
+            && leaders.iter().all(|leader| leader.can_keep_log)
+    }
+
+    /// Checks that no group with offsets in a diverged topic has a member. It would keep its position, and skip the source's
+    /// records before that. An empty group stays empty: see [`groups`](crate::groups).
+    async fn check_no_readers(&self, linked: &LinkedTopic) -> Result<(), StepError> {
+        let groups = offsets_in_topics(self.mirror, &[linked.name()]).await;
+        let groups = groups.map_err(StepError::Abort)?.into_iter();
+        let active = groups.filter(|group| group.has_members);
+        check_none_active(Vec::from_iter(active.map(|group| group.group)))
+    }
+
+    /// Checks that the source still has the topic that the leaders have compared, and is not giving it up. Returns its settings.
     async fn check_source_keeps(
         &self,
         source: &Source,
         linked: &LinkedTopic,
-    ) -> Result<(), StepError> {
+    ) -> Result<SourceSettings, StepError> {
         let name = linked.name();
         let metadata = source.metadata(Some(slice::from_ref(&name))).await;
         let mut metadata = metadata.map_err(|error| fences::step_error(&error))?;
@@ -110,7 +108,8 @@ impl Step<'_> {
         if at_source.is_none_or(|topic| !linked.is_copy_of(topic.id)) {
             return Err(cancellable("the source has deleted the topic"));
         }
-        for settings in fences::settings_at_leaders(source, slice::from_ref(linked)).await? {
+        let mut at_leaders = fences::settings_at_leaders(source, slice::from_ref(linked)).await?;
+        for settings in &at_leaders {
             if settings.is_being_resynced() {
                 return Err(cancellable("the source is being resynced, too"));
             }
@@ -118,32 +117,45 @@ impl Step<'_> {
                 return Err(cancellable("the source follows this cluster"));
             }
         }
-        Ok(())
+        let settings = at_leaders.pop();
+        settings.ok_or_else(|| StepError::Retry("the source lists no partitions".to_owned()))
     }
 
-    /// Tells the operator about an obstacle that may last. The resync goes on by itself if it ends.
-    async fn note_obstacle(
+    /// Passes the result of an attempt on, and tells the operator about an obstacle that may last. The resync goes on by
+    /// itself if that ends.
+    pub(super) async fn note_obstacle(
         &self,
         linked: &LinkedTopic,
-        error: &StepError,
+        result: Result<(), StepError>,
     ) -> Result<(), StepError> {
-        let StepError::Abort(obstacle) = error else {
-            return Ok(());
+        let Err(StepError::Abort(obstacle)) = &result else {
+            return result;
         };
         let advice = format!("the resync waits, because {obstacle}");
         let note = LinkNote::from(CommandOutcome::Advice(advice));
-        if linked.link.note == note {
-            return Ok(());
+        if linked.link.note != note {
+            tracing::warn!(
+                mirror = self.mirror.name,
+                topic = linked.name(),
+                obstacle,
+                "a resync waits"
+            );
+            let step = self.with_topics(slice::from_ref(linked));
+            step.update_links(|_, link| link.note.clone_from(&note))
+                .await?;
         }
-        tracing::warn!(
-            mirror = self.mirror.name,
-            topic = linked.name(),
-            obstacle,
-            "a resync waits"
-        );
-        let step = self.with_topics(slice::from_ref(linked));
-        step.update_links(|_, link| link.note.clone_from(&note))
-            .await
+        result
+    }
+}
+
+/// Fails if there are groups with members.
+pub(super) fn check_none_active(groups: Vec<String>) -> Result<(), StepError> {
+    match groups.is_empty() {
+        true => Ok(()),
+        false => Err(StepError::Abort(format!(
+            "these groups would skip records: stop their members or pause their subscriptions, or move them to the source: {}",
+            first_names(groups)
+        ))),
     }
 }
 
@@ -154,38 +166,31 @@ fn cancellable(obstacle: &str) -> StepError {
     ))
 }
 
-/// Deletes topics, and in the same change stores their settings for the new copies.
+/// Deletes a topic, and in the same change stores its settings for the new copy.
 fn decide_deletion(
     mirror: &Mirror,
     decider: &mut Decider<'_>,
-    topics: &[LinkedTopic],
+    linked: &LinkedTopic,
 ) -> Result<Decision<()>, Refusal> {
-    let image = decider.image;
-    // This is only a check. It fails if a later command, such as `promote --force`, has changed a link.
-    let unchanged: Vec<_> = topics
-        .iter()
-        .map(|linked| linked.link_change(|_| ()))
-        .collect();
-    decider.replace_links(&unchanged).map(drop)?;
+    // This is only a check. It fails if a later command, such as `promote --force`, has changed the link.
+    decider
+        .replace_links(&[linked.link_change(|_| ())])
+        .map(drop)?;
 
-    let ids: Vec<_> = topics
-        .iter()
-        .map(|linked| TopicRef {
-            name: None,
-            id: linked.topic.id,
-        })
-        .collect();
-    let deletion = replays::delete_topics(&mirror.context.replays, decider, &ids, &|_| {
+    let settings = settings_to_keep(decider.image, &linked.name());
+    let topic = TopicRef {
+        name: None,
+        id: linked.topic.id,
+    };
+    let deletion = replays::delete_topics(&mirror.context.replays, decider, &[topic], &|_| {
         DeletionRights::ALL
     });
     for deleted in deletion.reply {
         deleted.outcome?;
     }
-    let settings = topics
-        .iter()
-        .map(|linked| (linked.name(), settings_to_keep(image, &linked.name())));
-    let mut decision =
-        mirror.decide_edit(decider, |definition| definition.resynced.extend(settings))?;
+    let mut decision = mirror.decide_edit(decider, |definition| {
+        definition.resynced.insert(linked.name(), settings);
+    })?;
     decision.records.splice(..0, deletion.records);
     Ok(decision)
 }

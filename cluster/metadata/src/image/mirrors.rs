@@ -17,8 +17,12 @@ pub const ORIGIN_SETTING: &str = "klamm.mirror.origin";
 /// The read-only topic setting with the [identity](MetadataImage::identity_of) of a topic, if that is not its id.
 pub const IDENTITY_SETTING: &str = "klamm.topic.identity";
 
-/// The read-only setting of a topic that `resync` is about to delete. It has the id of the cluster whose copy stays.
+/// The read-only setting of a topic that `resync` is about to cut or delete. It has the id of the cluster whose copy stays.
 pub const RESYNC_SETTING: &str = "klamm.mirror.resync";
+
+/// With the number of a partition, this names a read-only setting of a promoted topic. Its value has the id of the source's
+/// topic, a space, and the offset of the promotion. It is shown only to clients that ask for it by name.
+pub const PROMOTION_SETTING_PREFIX: &str = "klamm.mirror.promotion.";
 
 /// The topic setting with which another cluster asks to take over a topic.
 pub const SUCCESSOR_SETTING: &str = "klamm.mirror.successor";
@@ -118,8 +122,10 @@ pub enum MirrorPhase {
     Yielding = 7,
     /// Producers wait until the source has taken over.
     Yielded = 8,
-    /// The records that the source lacks are saved in another topic. Then the topic is copied again.
+    /// The records that the source lacks are saved in another topic. Then the logs are cut, or the topic is deleted.
     Saving = 9,
+    /// The replicas remove the saved records from their logs, and the groups' offsets in the topic are deleted.
+    Cutting = 10,
 }
 
 /// The ways to close a source to producers. The numbers are written to records.
@@ -157,7 +163,7 @@ pub enum GroupHome {
 
 impl MirrorPhase {
     /// All phases, in the order of their numbers.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Following,
         Self::Stopped,
         Self::Promoting,
@@ -168,13 +174,19 @@ impl MirrorPhase {
         Self::Yielding,
         Self::Yielded,
         Self::Saving,
+        Self::Cutting,
     ];
 
     /// Whether only the source's records may be appended.
     pub fn is_mirror(self) -> bool {
         matches!(
             self,
-            Self::Following | Self::Stopped | Self::Promoting | Self::Forcing | Self::Yielded
+            Self::Following
+                | Self::Stopped
+                | Self::Promoting
+                | Self::Forcing
+                | Self::Yielded
+                | Self::Cutting
         )
     }
 
@@ -194,6 +206,11 @@ impl MirrorPhase {
             self,
             Self::Promoting | Self::Forcing | Self::Reverting | Self::Yielding | Self::Yielded
         )
+    }
+
+    /// Whether a `resync` is at work. The offsets of groups may then refer to records that the source lacks.
+    pub fn is_resyncing(self) -> bool {
+        matches!(self, Self::Saving | Self::Cutting)
     }
 
     /// Whether retention and compaction wait, because records are being copied elsewhere.

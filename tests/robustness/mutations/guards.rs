@@ -790,8 +790,16 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "resync-awaits-groups",
         loses: "a member keeps its position in a resynced topic, and skips records",
         file: "broker/mirrors/src/phases/resyncing.rs",
-        guard: "!leaders.iter().any(has_diverged)",
-        without: "leaders.iter().any(has_diverged) || true",
+        guard: "self.check_no_readers(linked).await?;",
+        without: "self.check_no_readers(linked).await.ok();",
+        noticed_by: Simulation::Swarm,
+    },
+    Guard {
+        name: "cut-deletes-offsets",
+        loses: "a group continues beyond the cut of a resynced topic, and skips records",
+        file: "broker/mirrors/src/groups/resyncing.rs",
+        guard: "group.offsets.get(topic).into_iter()",
+        without: "group.offsets.get(\"\").into_iter()",
         noticed_by: Simulation::Swarm,
     },
     Guard {

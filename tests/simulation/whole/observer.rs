@@ -106,6 +106,14 @@ impl Observer {
             "{}: {id} hides records again",
             place + 1
         );
+        let elections = driver.members().unclean_elections;
+        if world.oracle.borrow().has_missed_cut(group, elections) {
+            return;
+        }
+        if is_after_cut(shard, group, elections) {
+            let mut oracle = world.oracle.borrow_mut();
+            oracle.continues_after_cut(group, elections, end);
+        }
         // Retention may delete the records of an earlier leader at the moment at which they become visible.
         if driver.log_start_offset() > Offset::ZERO && world.rules.compacts {
             let mut oracle = world.oracle.borrow_mut();
@@ -173,6 +181,18 @@ impl Observer {
             world.passed(Transition::JointConfiguration, place);
         }
     }
+}
+
+/// Whether the unclean election with this number is a partition's last one, and has cut its log.
+fn is_after_cut(shard: &Shard, group: Group, number: u64) -> bool {
+    let last_election = || {
+        let image = shard.image();
+        let topic = image.topic_by_id(group.topic_id)?;
+        topic.partition(group.partition)?.unclean_election
+    };
+    number > 0
+        && last_election()
+            .is_some_and(|election| election.number == number && election.cut.is_some())
 }
 
 impl World {

@@ -15,6 +15,8 @@ use super::standing::METADATA;
 pub(super) struct Oracle {
     leaders: BTreeMap<(Group, LeaderEpoch), (usize, u64)>,
     shown: BTreeMap<Group, ShownBatches>,
+    /// The number of the last unclean election that has cut each group's log.
+    cuts: BTreeMap<Group, u64>,
     images: BTreeMap<Offset, Arc<MetadataImage>>,
     /// How often the end of a log was truncated.
     pub(super) corrections: u64,
@@ -71,6 +73,25 @@ impl Oracle {
             log.end = end;
             log.unseen_end = end;
         }
+    }
+
+    /// Records that a replica is the first or a later one to continue after the cut with this number, with a log that ends at `end`.
+    pub(super) fn continues_after_cut(&mut self, group: Group, number: u64, end: Offset) {
+        if self.cuts.insert(group, number) == Some(number) {
+            return;
+        }
+        if let Some(log) = self.shown.get_mut(&group) {
+            log.batches.split_off(&end);
+            log.end = log.end.min(end);
+            log.unseen_end = log.unseen_end.min(end);
+        }
+    }
+
+    /// Whether a replica that has been through so many unclean elections may still show records that others have cut.
+    pub(super) fn has_missed_cut(&self, group: Group, elections: u64) -> bool {
+        self.cuts
+            .get(&group)
+            .is_some_and(|number| elections < *number)
     }
 
     /// The latest epoch in which a group has had a leader.

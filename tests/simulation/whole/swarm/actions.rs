@@ -174,6 +174,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "create-mirror", OfStandby 1, [REGION], "POST /mirrors" => create_mirror;
     "verify-mirror", OfStandby 1, [REGION, MIRRORED_TOPIC], "POST /mirror-verification" => verify_mirror;
     "configure-mirrored", OfStandby 4, [MIRRORED_TOPIC, OneOf("to", &["broker-times", "compaction"])], "" => configure_mirrored;
+    "archive-mirrored", OfStandby 5, [MIRRORED_TOPIC, Archiving], "" => archive_mirrored;
     "move-offsets", OfStandby 1, [REGION, OneOf("by", &["take", "revert"])], "POST /mirrors/{*NAME}" => move_offsets;
     "move-group", OfStandby 5, [REGION, OneOf("member", &["leaves", "leaves", "dies"])], "" => move_group;
     "move-producers", OfStandby 3, [OneOf("to", &["west", "east", "west,east", "nowhere"])], "" => move_producers;

@@ -20,7 +20,7 @@ use super::super::world::World;
 use super::ending::PATIENCE;
 use super::model::Target;
 use super::plan::Step;
-use super::{NAMES, Swarm};
+use super::{NAMES, Swarm, standby};
 
 /// The longest time that a record waits for the archive.
 pub(super) const INTERVAL_MAX_MS: u64 = 3_000;
@@ -218,6 +218,10 @@ impl Swarm {
             panic!("the archive or a table does not catch up: {partition}");
         }
         for name in NAMES {
+            self.check_verification(name).await;
+        }
+        for name in standby::TOPICS {
+            self.check_nothing_outlives_cut(name).await;
             self.check_verification(name).await;
         }
     }

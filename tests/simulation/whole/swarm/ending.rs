@@ -28,7 +28,7 @@ const TASKS_PER_PEER_MAX: usize = 2;
 /// The ports for devices have two tasks for their producer, and one that answers other brokers.
 const TASKS_OF_DEVICES: usize = 3;
 /// Each topic with an Iceberg table has a task that forwards its commits.
-const TASKS_OF_TABLES_MAX: usize = NAMES.len();
+const TASKS_OF_TABLES_MAX: usize = NAMES.len() + super::standby::TOPICS.len();
 /// The leader of such a topic's partition has timers for its rounds in the next two seconds.
 const TASKS_PER_ICEBERG_LEADER_MAX: usize = 2;
 

@@ -7,8 +7,10 @@
 //! - [`producers`] write in one region or in both, and one [`group`] reads and moves between them.
 //! - In some plans, [`devices`] write too, and [`push`] delivery calls a receiver.
 //! - The [`ledger`] follows each record from its producer or device to the group, and has the groups' [`commits`].
+//! - In the west, the topics may have an [`archive`] and a table.
 //! - The [`ending`] follows the manual until one region is the standby of the other again.
 
+mod archive;
 mod commands;
 mod commits;
 mod coordinator;

@@ -190,6 +190,6 @@ impl CommandHandler<'_> {
         let named = self.command.groups.iter().map(String::as_str);
         groups::take_all(self.mirror, named)
             .await
-            .map_err(MirrorError::Conflict)
+            .map_err(|error| MirrorError::Conflict(error.to_string()))
     }
 }

@@ -131,7 +131,7 @@ pub(super) async fn run(mirror: Rc<Mirror>) {
                 mirror.copier.summaries.take();
                 return Ok(());
             }
-            let source = &*mirror.source()?;
+            let source = &*mirror.source().map_err(|error| error.to_string())?;
             let mut round = Round {
                 mirror: &mirror,
                 compiled,
@@ -272,9 +272,7 @@ impl Round<'_> {
         let context = &self.mirror.context;
         let old = &self.compiled.definition.sealed;
         let secrets = context.secrets_of(&self.compiled.definition);
-        let new = secrets
-            .and_then(|secrets| context.seal(&secrets))
-            .map_err(MirrorError::Conflict)?;
+        let new = secrets.and_then(|secrets| context.seal(&secrets))?;
         if new == *old {
             return Ok(());
         }
@@ -288,9 +286,7 @@ impl Round<'_> {
     }
 
     async fn selected_topics(&mut self) -> Result<SourceTopics, MirrorError> {
-        let metadata = with_timeout(SOURCE_TIMEOUT, self.source.metadata(None))
-            .await
-            .map_err(MirrorError::Source)?;
+        let metadata = with_timeout(SOURCE_TIMEOUT, self.source.metadata(None)).await?;
         let image = self.mirror.shard().image();
         let mut selected = SourceTopics::new();
         for (name, topic) in metadata.topics {

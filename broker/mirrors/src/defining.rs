@@ -178,7 +178,7 @@ impl Mirrors {
                     .filter(|(_, home)| *home == GroupHome::Source);
                 groups::take_all(&mirror, unmoved.map(|(group, _)| group))
                     .await
-                    .map_err(MirrorError::Conflict)?;
+                    .map_err(|error| MirrorError::Conflict(error.to_string()))?;
             }
             let old = mirror.compiled();
             self.context
@@ -205,7 +205,7 @@ impl Mirrors {
             definition.sealed = self
                 .context
                 .seal(&options.secrets)
-                .map_err(MirrorError::Request)?;
+                .map_err(|error| MirrorError::Request(error.to_string()))?;
         }
         if let Some(topics) = options.topics {
             definition.topics = topics;
@@ -296,7 +296,7 @@ impl Mirrors {
         let selector = definition.selector().map_err(MirrorError::Request)?;
         let secrets = context
             .secrets_of(definition)
-            .map_err(MirrorError::Request)?;
+            .map_err(|error| MirrorError::Request(error.to_string()))?;
         let known_id = Some(definition.cluster_id.clone()).filter(|id| !id.is_empty());
         let source = Source::new(
             &definition.source,
@@ -312,9 +312,7 @@ impl Mirrors {
             let settings = source.settings(None, &names).await?;
             Ok::<_, SourceError>(Selection { metadata, settings })
         };
-        with_timeout(SOURCE_TIMEOUT, reading)
-            .await
-            .map_err(MirrorError::Source)
+        Ok(with_timeout(SOURCE_TIMEOUT, reading).await?)
     }
 
     fn unlinked_topics(

@@ -53,7 +53,7 @@ impl Mirrors {
             let Some(mirror) = self.following(topic).and_then(|name| self.get(&name)) else {
                 return Ok(None);
             };
-            let source = mirror.source()?;
+            let source = mirror.source().map_err(|error| error.to_string())?;
             let asking = async {
                 match source
                     .offset(&(topic.to_owned(), 0), OffsetSpec::HighWatermark)
@@ -65,7 +65,8 @@ impl Mirrors {
                     end => end.map(Some),
                 }
             };
-            with_timeout(limit, asking).await
+            let end = with_timeout(limit, asking).await;
+            end.map_err(|error| error.to_string())
         })
     }
 

@@ -126,7 +126,7 @@ impl Export<'_> {
             let end = self.led.partition.driver().last_stable_offset().max(from);
             let mut reader = committed_reader(self.mirror, self.led, from..end);
             loop {
-                let run = reader.next_run(count).await.map_err(CopyError::local)?;
+                let run = reader.next_run(count).await?;
                 let Some(next) = run.last().map(RecordBatch::next_offset) else {
                     break;
                 };

@@ -20,6 +20,7 @@
 //! [`klamm_mirror::handover`] has the rules, and [`deciding`] carries out steps 3 to 5.
 
 mod deciding;
+mod error;
 mod local;
 mod resyncing;
 
@@ -43,10 +44,12 @@ use klamm_storage::GroupId;
 use tokio::sync::Mutex;
 
 use self::deciding::{SourceAnswer, decide_and_apply};
+pub(super) use self::error::HandoverError;
 pub(super) use self::local::offsets_in;
 use self::resyncing::awaits_resync;
 pub(super) use self::resyncing::delete_offsets;
 use super::rounds::Rounds;
+use super::source::RequestError;
 use super::{Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};
 
 /// How often offsets are copied.
@@ -77,7 +80,9 @@ pub(super) struct Groups {
     /// The groups that clients have used since the last round, and that were not found to read a mirror topic at
     /// the source. Their next requests need not wait for the source.
     unmirrored: RefCell<BTreeSet<String>>,
-    /// Why the last round has failed.
+    /// Why the last round could not list the groups of the source.
+    list_error: RefCell<Option<RequestError>>,
+    /// What the last round could not copy.
     pub(super) problem: RefCell<Option<String>>,
     /// Held from a decision until it is carried out, so that old offsets cannot overwrite the final ones.
     decision_lock: Mutex<()>,
@@ -211,7 +216,7 @@ async fn admit(mirror: &Rc<Mirror>, group: &str, purpose: Purpose) -> Result<(),
     // Tools read the offsets of all groups, and should not wait for a source that is known to be down.
     let problem = mirror
         .groups
-        .problem
+        .list_error
         .borrow()
         .clone()
         .filter(|_| purpose == Purpose::Read);
@@ -254,29 +259,30 @@ pub(super) fn coordinator(shard: &Shard, group: &str) -> Option<BrokerId> {
 pub(super) async fn take_all(
     mirror: &Rc<Mirror>,
     groups: impl Iterator<Item = &str>,
-) -> Result<(), String> {
+) -> Result<(), HandoverError> {
     let requests = groups.map(async |group| {
         let coordinator = coordinator(mirror.shard(), group)
-            .ok_or_else(|| format!("{group} has no coordinator at the moment"))?;
+            .ok_or_else(|| HandoverError::NoCoordinator(group.to_owned()))?;
         let taken = reports::ask::<()>(
             mirror,
             coordinator,
             Question::Take(group.to_owned()),
             TAKE_TIMEOUT,
         );
-        taken
-            .await
-            .map_err(|reason| format!("{group} cannot move yet: {reason}"))
+        taken.await.map_err(|error| HandoverError::NotTaken {
+            group: group.to_owned(),
+            error,
+        })
     });
     try_join_all(requests).await.map(drop)
 }
 
 /// Moves a group here, even if it has members at the source.
-pub(super) async fn take(mirror: &Rc<Mirror>, group: &str) -> Result<(), String> {
+pub(super) async fn take(mirror: &Rc<Mirror>, group: &str) -> Result<(), HandoverError> {
     let read_source = read_at_source(mirror, group, None);
     match hand_over(mirror, group, Trigger::Take, None, read_source).await? {
         Admission::Granted => Ok(()),
-        Admission::Postponed { reason } => Err(reason),
+        Admission::Postponed { reason } => Err(HandoverError::Postponed(reason)),
     }
 }
 
@@ -284,7 +290,7 @@ async fn read_at_source(
     mirror: &Mirror,
     id: &str,
     listed: Option<&ListedGroup>,
-) -> Result<GroupSide, String> {
+) -> Result<GroupSide, RequestError> {
     let source = mirror.source()?;
     with_timeout(SOURCE_TIMEOUT, async {
         let mut group = source.group(id, listed).await?;
@@ -336,8 +342,8 @@ async fn hand_over(
     id: &str,
     trigger: Trigger,
     failing: Option<&PartitionSet>,
-    read_source: impl Future<Output = Result<GroupSide, String>>,
-) -> Result<Admission, String> {
+    read_source: impl Future<Output = Result<GroupSide, RequestError>>,
+) -> Result<Admission, HandoverError> {
     // Try without the source first: after a failover, clients must not wait for a source that is probably lost.
     if let Some(handover) = decide_and_apply(mirror, id, trigger, None).await?
         && (handover.home == Some(GroupHome::Here) || trigger != Trigger::Routine)
@@ -345,7 +351,7 @@ async fn hand_over(
         return Ok(handover.into());
     }
     let asked_at = mirror.shard().clock.now();
-    let group = read_source.await;
+    let group = read_source.await.map_err(|error| error.to_string());
     let failing = match (failing, &group) {
         (Some(failing), _) => failing,
         (None, Ok(group)) if !group.offsets.is_empty() => {
@@ -416,13 +422,17 @@ async fn copy_all(mirror: &Rc<Mirror>) {
     }
     .await;
     mirror.groups.unmirrored.take();
+    mirror
+        .groups
+        .list_error
+        .replace(listed.as_ref().err().cloned());
     let GroupList {
         groups: mut listed,
         failure,
     } = match listed {
         Ok(listed) => listed,
         Err(problem) => {
-            mirror.groups.problem.replace(Some(problem));
+            mirror.groups.problem.replace(Some(problem.to_string()));
             return;
         }
     };
@@ -460,7 +470,7 @@ async fn copy_groups(
         if let Err(reason) =
             hand_over(mirror, id, Trigger::Routine, Some(&failing), read_source).await
         {
-            problem.replace(Some(reason));
+            problem.replace(Some(reason.to_string()));
         }
     });
     copying.await;

@@ -21,6 +21,7 @@ use klamm_model::{Backoff, Instant, LeaderEpoch, Offset};
 use klamm_protocol::ErrorCode;
 
 use super::fetching::{self, Fetchers};
+use super::reading::ReadError;
 use super::{Mirror, exporting, wait_for_wakeup};
 
 /// The first pause after a failure. It doubles up to [`RETRY_MAX`].
@@ -147,6 +148,15 @@ impl From<SourceError> for CopyError {
         Self::Retriable {
             kind: error.kind(),
             reason: error.to_string(),
+        }
+    }
+}
+
+impl From<ReadError> for CopyError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Source(error) => error.into(),
+            error => Self::local(error),
         }
     }
 }
@@ -383,7 +393,7 @@ fn start_due_tasks(mirror: &Rc<Mirror>, partitions: &[Rc<LedPartition>]) -> Dura
         let retry_at = led.state.borrow().retry_at.filter(|at| *at > now);
         match (&source, retry_at) {
             _ if !fetches && !exporting::is_wanted(led) => led.state.borrow_mut().problem = None,
-            (Err(reason), _) => led.state.borrow_mut().problem = Some(reason.clone()),
+            (Err(reason), _) => led.state.borrow_mut().problem = Some(reason.to_string()),
             (Ok(_), Some(at)) => sleep_time = sleep_time.min(at.since(now)),
             (Ok(source), None) => {
                 led.is_busy.set(true);

@@ -39,6 +39,7 @@ mod reading;
 mod reports;
 mod rounds;
 mod rules;
+mod source;
 mod survey;
 pub mod verification;
 
@@ -68,6 +69,7 @@ use tokio::sync::{Mutex, Notify};
 pub use self::changes::MirrorError;
 pub use self::forwarding::{ForwardError, ForwardResult};
 pub use self::groups::Purpose;
+use self::source::{NoSource, with_timeout};
 pub use self::survey::{Counts, MirrorSurvey};
 
 /// The mirrors of the cluster, on this broker.
@@ -118,7 +120,7 @@ struct CompiledDefinition {
     /// Why the stored definition cannot be used, if so. `definition` is then empty.
     unreadable: Option<String>,
     /// The client, or why there is none.
-    source: Result<Rc<Source>, String>,
+    source: Result<Rc<Source>, NoSource>,
 }
 
 /// A topic and its link, as they were when the metadata was read.
@@ -237,13 +239,9 @@ impl Context {
         }
     }
 
-    fn secrets_of(&self, definition: &Definition) -> Result<SourceSecrets, String> {
+    fn secrets_of(&self, definition: &Definition) -> Result<SourceSecrets, NoSource> {
         if definition.lacks_secrets {
-            return Err(
-                "a recovery restores no passwords or keys: enter them again with `klamm \
-                mirror set --from-config`"
-                    .to_owned(),
-            );
+            return Err(NoSource::LacksSecrets);
         }
         let Some(sealed) = &definition.sealed else {
             return Ok(SourceSecrets::default());
@@ -255,25 +253,18 @@ impl Context {
             .as_ref()
             .and_then(|secrets| secrets.unseal(sealed));
         let secrets = opened.and_then(|json| serde_json::from_slice(&json).ok());
-        secrets.ok_or_else(|| {
-            "the login was stored with another klamm.cluster.secret: enter it again with \
-            `klamm mirror set --from-config`"
-                .to_owned()
-        })
+        secrets.ok_or(NoSource::OtherClusterSecret)
     }
 
     /// Encrypts a login's secrets with the cluster's secret; `None` if the login has none.
-    fn seal(&self, secrets: &SourceSecrets) -> Result<Option<String>, String> {
+    fn seal(&self, secrets: &SourceSecrets) -> Result<Option<String>, NoSource> {
         if *secrets == SourceSecrets::default() {
             return Ok(None);
         }
         let json = serde_json::to_vec(secrets).expect("it has only texts");
         match &self.shard.config().identity.secrets {
             Some(cluster) => Ok(Some(cluster.seal(&json))),
-            None => Err(
-                "passwords and keys are stored encrypted, so the brokers need klamm.cluster.secret"
-                    .to_owned(),
-            ),
+            None => Err(NoSource::NoClusterSecret),
         }
     }
 }
@@ -308,6 +299,7 @@ impl CompiledDefinition {
                     context.environment(),
                 )
                 .map(Rc::new)
+                .map_err(NoSource::Unusable)
             }),
         };
         Self {
@@ -326,7 +318,7 @@ impl CompiledDefinition {
             definition: Definition::default(),
             selector: Selector::default(),
             unreadable: Some(reason.clone()),
-            source: Err(reason),
+            source: Err(NoSource::Unusable(reason)),
         }
     }
 
@@ -382,16 +374,16 @@ impl Mirror {
     }
 
     /// The client for the source. Fails while the mirror is paused, or its login cannot be used.
-    fn source(&self) -> Result<Rc<Source>, String> {
+    fn source(&self) -> Result<Rc<Source>, NoSource> {
         if self.compiled.borrow().definition.is_paused {
-            return Err("the mirror is paused".to_owned());
+            return Err(NoSource::Paused);
         }
         self.source_even_if_paused()
     }
 
     /// The client for lifting fences and for the checks of a failover. A pause must neither keep the source closed,
     /// nor make it look lost.
-    fn source_even_if_paused(&self) -> Result<Rc<Source>, String> {
+    fn source_even_if_paused(&self) -> Result<Rc<Source>, NoSource> {
         self.compiled.borrow().source.clone()
     }
 
@@ -422,15 +414,4 @@ impl Mirror {
 /// Waits for a signal, but not longer than `limit`.
 async fn wait_for_wakeup(wakeup: &Wakeup, limit: Duration) {
     tokio::time::timeout(limit, wakeup.wait()).await.ok();
-}
-
-/// Gives up on requests to the source after `limit`.
-async fn with_timeout<T, E: ToString>(
-    limit: Duration,
-    request: impl Future<Output = Result<T, E>>,
-) -> Result<T, String> {
-    match tokio::time::timeout(limit, request).await {
-        Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("the source has not answered within {limit:.0?}")),
-    }
 }

@@ -218,7 +218,7 @@ impl Step<'_> {
         &self,
         work: impl AsyncFnOnce(&Source) -> Result<T, StepError>,
     ) -> Result<T, StepError> {
-        let source = self.mirror.source().map_err(StepError::Retry)?;
+        let source = self.mirror.source()?;
         let limit = self
             .time_left()
             .map_or(SOURCE_TIMEOUT, |left| left.max(RETRY_PAUSE));

@@ -10,6 +10,7 @@ use klamm_data_plane::partition::Partition;
 use klamm_data_plane::shard::Shard;
 use klamm_mirror::comparison::committed;
 use klamm_mirror_client::{PartitionKey, Source, SourceError};
+use klamm_model::record_batch::BatchError;
 use klamm_model::{Limit, Offset, RecordBatch};
 
 use super::Context;
@@ -17,26 +18,40 @@ use super::Context;
 /// The size of one read.
 const READ_BYTES: Limit<usize> = Limit::new(1 << 20, 2 << 10);
 
+/// Why batches cannot be read. A later attempt may succeed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReadError {
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    #[error("the source sends impossible data: {0}")]
+    DamagedAtSource(String),
+    #[error(transparent)]
+    Log(#[from] klamm_storage::ReadError),
+    #[error("a batch is damaged: {0}")]
+    Damaged(#[from] BatchError),
+    #[error("the partition is closed")]
+    Closed,
+    #[error("offset {0} is deleted, or the archive does not answer")]
+    NotInArchive(Offset),
+    #[error("offset {0} cannot be read at the moment")]
+    NoProgress(Offset),
+}
+
 /// Reads the first batches of `offsets` from the log: at least one.
 pub(super) async fn from_disk(
     shard: &Shard,
     partition: &Partition,
     offsets: Range<Offset>,
     bytes: usize,
-) -> Result<Vec<RecordBatch>, String> {
-    let read = shard
-        .read_log(partition, offsets, bytes)
-        .await
-        .map_err(|error| error.to_string())?;
-    parse_batches(read.ok_or("the partition is closed")?.records)
+) -> Result<Vec<RecordBatch>, ReadError> {
+    let read = shard.read_log(partition, offsets, bytes).await?;
+    parse_batches(read.ok_or(ReadError::Closed)?.records)
 }
 
-fn parse_batches(mut bytes: Bytes) -> Result<Vec<RecordBatch>, String> {
+fn parse_batches(mut bytes: Bytes) -> Result<Vec<RecordBatch>, ReadError> {
     let batches =
         std::iter::from_fn(|| (!bytes.is_empty()).then(|| RecordBatch::parse(&mut bytes)));
-    batches
-        .collect::<Result<_, _>>()
-        .map_err(|error| format!("a batch is damaged: {error}"))
+    Ok(batches.collect::<Result<_, _>>()?)
 }
 
 /// The offset of the source's first committed record in `offsets`, which end no later than its last stable offset.
@@ -46,7 +61,7 @@ pub(super) async fn first_record_at_source(
     source: &Source,
     key: &PartitionKey,
     offsets: Range<Offset>,
-) -> Result<Option<Offset>, String> {
+) -> Result<Option<Offset>, ReadError> {
     let start = offsets.start;
     let first = Reader::new(Side::Source(source, key), offsets, Isolation::ReadCommitted)
         .peek()
@@ -95,13 +110,13 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<RecordBatch>, String> {
+    pub(super) async fn next(&mut self) -> Result<Option<RecordBatch>, ReadError> {
         self.peek().await?;
         Ok(self.buffered.pop_front())
     }
 
     /// Up to `count` batches, from at most one read. The result is empty only at the end.
-    pub(super) async fn next_run(&mut self, count: usize) -> Result<Vec<RecordBatch>, String> {
+    pub(super) async fn next_run(&mut self, count: usize) -> Result<Vec<RecordBatch>, ReadError> {
         self.peek().await?;
         Ok(self
             .buffered
@@ -110,14 +125,17 @@ impl<'a> Reader<'a> {
     }
 
     /// The first offset of the aborted transactions that are open at `offset`, or `offset` itself if there are none.
-    pub(super) async fn start_of_aborted(side: Side<'a>, offset: Offset) -> Result<Offset, String> {
+    pub(super) async fn start_of_aborted(
+        side: Side<'a>,
+        offset: Offset,
+    ) -> Result<Offset, ReadError> {
         let reader = Self::new(side, offset..offset.plus(1), Isolation::ReadCommitted);
         let aborted = reader.read().await?.aborted.into_iter();
         let starts = aborted.filter_map(|(_, first)| Offset::checked(first));
         Ok(starts.fold(offset, Offset::min))
     }
 
-    async fn read(&self) -> Result<RawRead, String> {
+    async fn read(&self) -> Result<RawRead, ReadError> {
         match self.side {
             Side::Here(context, partition) => self.read_here(context, partition).await,
             Side::Source(source, key) => self.read_at_source(source, key).await,
@@ -125,7 +143,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The first offset of the next batch.
-    async fn peek(&mut self) -> Result<Option<Offset>, String> {
+    async fn peek(&mut self) -> Result<Option<Offset>, ReadError> {
         while self.buffered.is_empty() && !self.offsets.is_empty() {
             let RawRead {
                 mut batches,
@@ -138,9 +156,7 @@ impl<'a> Reader<'a> {
             batches.retain(|batch| {
                 batch.next_offset() > self.offsets.start && batch.base_offset() < self.offsets.end
             });
-            self.offsets.start = next.ok_or_else(|| {
-                format!("offset {} cannot be read at the moment", self.offsets.start)
-            })?;
+            self.offsets.start = next.ok_or(ReadError::NoProgress(self.offsets.start))?;
             let batches = if self.is_committed {
                 committed(batches, &aborted)
             } else {
@@ -161,7 +177,7 @@ impl<'a> Reader<'a> {
     pub(super) async fn next_pair(
         &mut self,
         other: &mut Self,
-    ) -> Result<Option<[Option<RecordBatch>; 2]>, String> {
+    ) -> Result<Option<[Option<RecordBatch>; 2]>, ReadError> {
         let first = [self.peek().await?, other.peek().await?]
             .into_iter()
             .flatten()
@@ -175,7 +191,11 @@ impl<'a> Reader<'a> {
         }))
     }
 
-    async fn read_at_source(&self, source: &Source, key: &PartitionKey) -> Result<RawRead, String> {
+    async fn read_at_source(
+        &self,
+        source: &Source,
+        key: &PartitionKey,
+    ) -> Result<RawRead, ReadError> {
         let fetched = source
             .read(
                 key,
@@ -183,12 +203,11 @@ impl<'a> Reader<'a> {
                 READ_BYTES.get() as i32,
                 self.is_committed,
             )
-            .await
-            .map_err(|error| error.to_string())?;
+            .await?;
         if fetched.parsed.batches.is_empty() {
             return Err(match fetched.parsed.damage {
-                Some(damage) => format!("the source sends impossible data: {damage}"),
-                None => SourceError::NoRecords(self.offsets.start).to_string(),
+                Some(damage) => ReadError::DamagedAtSource(damage),
+                None => SourceError::NoRecords(self.offsets.start).into(),
             });
         }
         Ok(RawRead {
@@ -201,7 +220,7 @@ impl<'a> Reader<'a> {
         &self,
         context: &Context,
         partition: &Rc<Partition>,
-    ) -> Result<RawRead, String> {
+    ) -> Result<RawRead, ReadError> {
         let from = partition.driver().after_gap(self.offsets.start);
         let is_archived = partition.driver().needs_archive(from);
         let (batches, mut aborted) = if is_archived {
@@ -215,9 +234,7 @@ impl<'a> Reader<'a> {
                 .await
                 .ok()
                 .flatten();
-            let read = read.ok_or_else(|| {
-                format!("offset {from} is deleted, or the archive does not answer")
-            })?;
+            let read = read.ok_or(ReadError::NotInArchive(from))?;
             (parse_batches(read.records.records)?, read.aborted)
         } else {
             let end = partition.driver().log_end_offset();
@@ -232,7 +249,7 @@ impl<'a> Reader<'a> {
                 .driver_mut()
                 .log_mut()
                 .aborted_transactions(from, last.next_offset());
-            aborted.extend(here.map_err(|error| error.to_string())?);
+            aborted.extend(here?);
         }
         let aborted = aborted
             .iter()

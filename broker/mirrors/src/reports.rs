@@ -107,13 +107,29 @@ impl Mirrors {
     }
 }
 
+/// Why a broker has not answered a [`Question`].
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AskError {
+    #[error("there is no controller")]
+    NoController,
+    #[error("it is not connected")]
+    Disconnected,
+    #[error("it does not respond")]
+    TimedOut,
+    /// The broker's reason, which travels as a text.
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Malformed(#[from] serde_json::Error),
+}
+
 /// Asks a broker, which may be this one.
 pub(super) async fn ask<T: DeserializeOwned>(
     mirror: &Rc<Mirror>,
     broker: BrokerId,
     subject: Question,
     limit: Duration,
-) -> Result<T, String> {
+) -> Result<T, AskError> {
     let shard = mirror.shard();
     let asking = async {
         if broker == shard.node_id {
@@ -123,7 +139,8 @@ pub(super) async fn ask<T: DeserializeOwned>(
             tasks::spawn(
                 async move { drop(sender.send(Box::pin(answer(&mirror, subject)).await)) },
             );
-            return answered.await.map_err(|error| error.to_string())?;
+            let answer = answered.await.map_err(|_| AskError::Disconnected)?;
+            return answer.map_err(AskError::Refused);
         }
         let query = Query {
             mirror: mirror.name.clone(),
@@ -136,15 +153,15 @@ pub(super) async fn ask<T: DeserializeOwned>(
             .await
         {
             Ok(Answer::Document(document)) => Ok(document),
-            Ok(Answer::Refused { reason, .. }) => Err(reason),
-            Err(error @ NoAnswer::TimedOut) => Err(error.to_string()),
-            _ => Err("it is not connected".to_owned()),
+            Ok(Answer::Refused { reason, .. }) => Err(AskError::Refused(reason)),
+            Err(NoAnswer::TimedOut) => Err(AskError::TimedOut),
+            _ => Err(AskError::Disconnected),
         }
     };
     let document = tokio::time::timeout(limit, asking)
         .await
-        .map_err(|_| "it does not respond".to_owned())??;
-    serde_json::from_slice(&document).map_err(|error| error.to_string())
+        .map_err(|_| AskError::TimedOut)??;
+    Ok(serde_json::from_slice(&document)?)
 }
 
 /// Asks all brokers.
@@ -152,7 +169,7 @@ pub(super) async fn ask_all<T: DeserializeOwned>(
     mirror: &Rc<Mirror>,
     subject: &Question,
     limit: Duration,
-) -> Vec<(BrokerId, Result<T, String>)> {
+) -> Vec<(BrokerId, Result<T, AskError>)> {
     let brokers: Vec<_> = mirror
         .shard()
         .image()
@@ -184,7 +201,7 @@ pub(super) async fn gather(mirror: &Rc<Mirror>, topics: &[String], kind: ReportK
         match report {
             Ok(report) => reports.add(broker.0, report.on_clock(now)),
             Err(reason) => {
-                reports.missing.insert(broker.0, reason);
+                reports.missing.insert(broker.0, reason.to_string());
             }
         }
     }
@@ -205,12 +222,12 @@ pub(super) async fn record_home(
     mirror: &Rc<Mirror>,
     group: &str,
     home: Option<GroupHome>,
-) -> Result<(), String> {
+) -> Result<(), AskError> {
     let controller = &mirror.context.controller;
     let subject = Question::Home(group.to_owned(), home.map(|home| home == GroupHome::Here));
     let applied = ask(
         mirror,
-        controller.reachable().ok_or("there is no controller")?,
+        controller.reachable().ok_or(AskError::NoController)?,
         subject,
         SLOW_ANSWER_TIMEOUT,
     )
@@ -250,7 +267,11 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
             });
             encode(&Vec::from_iter(failing.iter().map(|led| &led.key)))
         }
-        Question::Take(group) => encode(&groups::take(mirror, &group).await?),
+        Question::Take(group) => encode(
+            &groups::take(mirror, &group)
+                .await
+                .map_err(|error| error.to_string())?,
+        ),
         Question::Offsets(topics) => {
             encode(&groups::offsets_in(context, &topics).map_err(|error| error.to_string())?)
         }
@@ -262,7 +283,11 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
             let led = led_partition(mirror, &topic, index)?;
             encode(&exporting::propose_cut(mirror, &led).await?)
         }
-        Question::DeleteOffsets(topic) => encode(&groups::delete_offsets(mirror, &topic).await?),
+        Question::DeleteOffsets(topic) => encode(
+            &groups::delete_offsets(mirror, &topic)
+                .await
+                .map_err(|error| error.to_string())?,
+        ),
     })
 }
 

@@ -1,5 +1,6 @@
 //! Compares the partitions that this broker leads with those of their source.
 
+use std::fmt::Display;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -59,7 +60,7 @@ async fn compare(
     led: &LedPartition,
     result: &mut MirrorVerification,
 ) -> Result<(), String> {
-    let source = mirror.source()?;
+    let source = mirror.source().map_err(|error| error.to_string())?;
     let partition = &led.partition;
     let promoted = partition
         .link()
@@ -168,7 +169,7 @@ async fn replace_keys(
     Ok(())
 }
 
-fn read_error(reason: String) -> String {
+fn read_error(reason: impl Display) -> String {
     format!("not compared to the end: {reason}")
 }
 

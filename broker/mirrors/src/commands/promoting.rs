@@ -174,14 +174,10 @@ impl CommandHandler<'_> {
         topics: &[LinkedTopic],
         fence: Fence,
     ) -> Result<(), MirrorError> {
-        let source = self.mirror.source().map_err(MirrorError::Conflict)?;
-        with_timeout(
-            SOURCE_TIMEOUT,
-            fences::check_and_read_limits(&source, fence, topics),
-        )
-        .await
-        .map(drop)
-        .map_err(MirrorError::Source)
+        let source = self.mirror.source()?;
+        let checking = fences::check_and_read_limits(&source, fence, topics);
+        with_timeout(SOURCE_TIMEOUT, checking).await?;
+        Ok(())
     }
 }
 

@@ -13,11 +13,39 @@ use klamm_metadata::{
 };
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
+use klamm_mirror_client::SourceError;
 use klamm_model::TopicId;
 
 use super::{CommandHandler, SOURCE_TIMEOUT};
 use crate::phases::adopt_topic;
 use crate::{Mirror, MirrorError, with_timeout};
+
+/// Why a topic is not resynced.
+#[derive(Debug, thiserror::Error)]
+enum ResyncRefusal {
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    #[error("the source does not list the topic")]
+    NotAtSource,
+    #[error("the fence of the last promotion is not lifted yet")]
+    FenceNotLifted,
+    #[error("another command or mirror is at work: see `klamm mirror status`")]
+    Busy,
+    #[error("the mirror does not select it")]
+    NotSelected,
+    #[error("the source follows this cluster: promote the topic there first")]
+    SourceFollows,
+    #[error("the source is being resynced, so this is the copy that stays")]
+    SourceIsResynced,
+    #[error(
+        "the source is fenced, so the newest records are here: use `revert`, or `unfence` first"
+    )]
+    SourceIsFenced,
+    #[error("this cluster is fencing the source: use `revert`, or `unfence` first")]
+    SourceIsBeingFenced,
+    #[error("a resync removes records, which needs delete.topic.enable")]
+    DeletionIsDisabled,
+}
 
 impl CommandHandler<'_> {
     pub(super) async fn resync(&mut self) -> Result<(), MirrorError> {
@@ -27,11 +55,9 @@ impl CommandHandler<'_> {
             return Err(MirrorError::Request("name the topics".to_owned()));
         }
         let image = mirror.shard().image();
-        let source = mirror.source().map_err(MirrorError::Conflict)?;
+        let source = mirror.source()?;
         let describing = try_join(source.settings(None, names), source.metadata(Some(names)));
-        let (settings, metadata) = with_timeout(SOURCE_TIMEOUT * 2, describing)
-            .await
-            .map_err(MirrorError::Source)?;
+        let (settings, metadata) = with_timeout(SOURCE_TIMEOUT * 2, describing).await?;
         let mut resync = Resync {
             mirror,
             operation: entropy::seed(),
@@ -39,11 +65,12 @@ impl CommandHandler<'_> {
             taken_over: BTreeSet::new(),
         };
         for (name, settings) in settings {
-            let refused = |reason: &str| MirrorError::Conflict(format!("{name}: {reason}"));
-            let settings = settings.map_err(|error| refused(&error.to_string()))?;
+            let refused =
+                |reason: ResyncRefusal| MirrorError::Conflict(format!("{name}: {reason}"));
+            let settings = settings.map_err(|error| refused(error.into()))?;
             check_source(mirror, &image, &name, &settings).map_err(refused)?;
             let Some(Ok(at_source)) = metadata.topics.get(&name) else {
-                return Err(refused("the source does not list the topic"));
+                return Err(refused(ResyncRefusal::NotAtSource));
             };
             resync
                 .add_topic(&image, &name, &settings, at_source.id)
@@ -89,7 +116,7 @@ impl Resync<'_> {
         name: &str,
         settings: &SourceSettings,
         source_id: TopicId,
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), ResyncRefusal> {
         let Some(topic) = image.topic(name) else {
             return Ok(());
         };
@@ -105,12 +132,12 @@ impl Resync<'_> {
                 // The new link would not know the fence. The source could then yield to a cluster that follows it.
                 if link.is_some_and(|link| link.fence_state != FenceState::Absent) {
                     tracing::debug!("a resync is refused, because a fence is not lifted yet");
-                    return Err("the fence of the last promotion is not lifted yet");
+                    return Err(ResyncRefusal::FenceNotLifted);
                 }
             }
             Some(phase) if phase.is_resyncing() && is_in_this_mirror => return Ok(()),
             Some(_) => {
-                return Err("another command or mirror is at work: see `klamm mirror status`");
+                return Err(ResyncRefusal::Busy);
             }
         }
         let was_following = link.is_some_and(|link| link.phase.is_mirror());
@@ -134,16 +161,16 @@ fn check_source(
     image: &MetadataImage,
     name: &str,
     settings: &SourceSettings,
-) -> Result<(), &'static str> {
+) -> Result<(), ResyncRefusal> {
     if !mirror.compiled().selector.has_topic(name) {
-        return Err("the mirror does not select it");
+        return Err(ResyncRefusal::NotSelected);
     }
     if settings.follows(&mirror.shard().cluster_id()) {
-        return Err("the source follows this cluster: promote the topic there first");
+        return Err(ResyncRefusal::SourceFollows);
     }
     if settings.is_being_resynced() {
         tracing::debug!("a resync is refused, because the source is being resynced");
-        return Err("the source is being resynced, so this is the copy that stays");
+        return Err(ResyncRefusal::SourceIsResynced);
     }
     let link = image
         .link_of(name)
@@ -151,9 +178,7 @@ fn check_source(
     let has_acl_fence =
         link.is_some_and(|link| link.fence == Fence::Acl && link.fence_state != FenceState::Absent);
     if settings.has_size_fence() || has_acl_fence {
-        return Err(
-            "the source is fenced, so the newest records are here: use `revert`, or `unfence` first",
-        );
+        return Err(ResyncRefusal::SourceIsFenced);
     }
     // The request for this fence may be on its way. The mirror would then refuse to copy the topic that it has deleted.
     let is_fencing = link.is_some_and(|link| {
@@ -163,10 +188,10 @@ fn check_source(
     });
     if is_fencing {
         tracing::debug!("a resync is refused, because the source is being fenced");
-        return Err("this cluster is fencing the source: use `revert`, or `unfence` first");
+        return Err(ResyncRefusal::SourceIsBeingFenced);
     }
     if !mirror.shard().config().topics.delete_enabled {
-        return Err("a resync removes records, which needs delete.topic.enable");
+        return Err(ResyncRefusal::DeletionIsDisabled);
     }
     Ok(())
 }

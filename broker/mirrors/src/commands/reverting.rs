@@ -51,7 +51,7 @@ impl CommandHandler<'_> {
             .iter()
             .map(|group| revert_group(self.mirror, group));
         for result in join_all(reverts).await {
-            result.map_err(MirrorError::Conflict)?;
+            result.map_err(|error| MirrorError::Conflict(error.to_string()))?;
         }
         Ok(())
     }
@@ -92,15 +92,13 @@ impl CommandHandler<'_> {
 
     /// Refuses a revert that could not finish, before it lifts the fence.
     async fn check_revert(&self, topics: &[LinkedTopic]) -> Result<(), MirrorError> {
-        let source = self.mirror.source().map_err(MirrorError::Conflict)?;
+        let source = self.mirror.source()?;
         let checking = async {
             fences::check_partitions(&source, topics)
                 .await
                 .and(fences::settings(&source, None, topics).await)
         };
-        let settings = with_timeout(SOURCE_TIMEOUT * 2, checking)
-            .await
-            .map_err(MirrorError::Source)?;
+        let settings = with_timeout(SOURCE_TIMEOUT * 2, checking).await?;
         if let Some(switched) = topics
             .iter()
             .find(|linked| settings[&linked.name()].follows(&self.mirror.shard().cluster_id()))

@@ -72,10 +72,7 @@ impl CommandHandler<'_> {
         &self,
         unlinked: &BTreeMap<String, RecordedFence>,
     ) -> Result<MutexGuard<'_, ()>, MirrorError> {
-        let source = self
-            .mirror
-            .source_even_if_paused()
-            .map_err(MirrorError::Conflict)?;
+        let source = self.mirror.source_even_if_paused()?;
         let lifting = async {
             let fence_lock = fences::lock(self.mirror, &[]).await?;
             let fenced = self.topics_where(|link| {

@@ -126,7 +126,7 @@ impl Export<'_> {
         let mut start = offset;
         for side in self.sides() {
             let of_side = Reader::start_of_aborted(side, offset).await;
-            start = start.min(of_side.map_err(CopyError::local)?);
+            start = start.min(of_side?);
         }
         Ok(start)
     }
@@ -140,11 +140,7 @@ impl Export<'_> {
         let reader = |side| Reader::new(side, offsets.clone(), Isolation::ReadUncommitted);
         let [mut here, mut at_source] = self.sides().map(reader);
         let mut shared = SharedPrefix::new(logs.here.start, logs.is_compacted);
-        while let Some([ours, theirs]) = here
-            .next_pair(&mut at_source)
-            .await
-            .map_err(CopyError::local)?
-        {
+        while let Some([ours, theirs]) = here.next_pair(&mut at_source).await? {
             if shared.add(ours.as_ref(), theirs.as_ref()).is_break() {
                 break;
             }

@@ -108,11 +108,10 @@ impl Export<'_> {
         )
         .next()
         .await;
-        let theirs = theirs.map_err(CopyError::local)?;
+        let theirs = theirs?;
         let ours = committed_reader(self.mirror, self.led, last..own_end)
             .next()
-            .await
-            .map_err(CopyError::local)?;
+            .await?;
         // The mirror makes the same comparison when it follows again. Equal records are not enough: a translated
         // batch would stop it as diverged.
         if ours
@@ -150,8 +149,8 @@ impl Export<'_> {
             Isolation::ReadCommitted,
         );
         let mut translation = Translation::default();
-        let mut next = here.next().await.map_err(CopyError::local)?;
-        while let Some(theirs) = at_source.next().await.map_err(CopyError::local)? {
+        let mut next = here.next().await?;
+        while let Some(theirs) = at_source.next().await? {
             match next.take_if(|ours| have_same_records(ours, &theirs)) {
                 Some(ours) => {
                     translation.add(
@@ -162,7 +161,7 @@ impl Export<'_> {
                         ours.header().record_count(),
                     );
                     from = ours.next_offset();
-                    next = here.next().await.map_err(CopyError::local)?;
+                    next = here.next().await?;
                 }
                 // An earlier attempt may have written this batch, before one side removed records.
                 None if may_lack_records && self.is_from_earlier_attempt(&theirs) => {}
@@ -311,7 +310,7 @@ async fn count_committed(
     };
     let mut reader = committed_reader(mirror, led, start..end);
     let mut count = 0;
-    while let Some(batch) = reader.next().await? {
+    while let Some(batch) = reader.next().await.map_err(|error| error.to_string())? {
         count += match batch.next_offset() <= offsets.end {
             true => i64::from(batch.header().record_count()),
             false => records_of(&batch)?

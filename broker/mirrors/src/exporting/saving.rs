@@ -50,7 +50,7 @@ impl Export<'_> {
         let mut reader = committed_reader(self.mirror, self.led, first..shared.end);
         loop {
             let run = reader.next_run(RUN_BATCHES.get()).await;
-            let mut run = run.map_err(CopyError::local)?;
+            let mut run = run?;
             if run.is_empty() {
                 return Ok(());
             }

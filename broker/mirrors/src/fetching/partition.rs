@@ -178,9 +178,7 @@ impl FollowedPartition {
                     0,
                 )
                 .await;
-                read.map_err(CopyError::local)?
-                    .last()
-                    .map(|batch| *batch.header())
+                read?.last().map(|batch| *batch.header())
             }
             staged => staged,
         };

@@ -11,7 +11,7 @@ use klamm_mirror::handover::{
 use klamm_mirror::report::ReportKind;
 use klamm_model::Instant;
 
-use super::local;
+use super::{HandoverError, local};
 use crate::{Mirror, reports};
 
 /// The source's answer about a group, and the partitions that were failing at about that time.
@@ -34,7 +34,7 @@ pub(super) async fn decide_and_apply(
     id: &str,
     trigger: Trigger,
     answer: Option<&SourceAnswer<'_>>,
-) -> Result<Option<Handover>, String> {
+) -> Result<Option<Handover>, HandoverError> {
     let _decision_lock = mirror.groups.decision_lock.lock().await;
     let mut here = local::read(&mirror.context, id)?;
     if let Some(answer) = answer {
@@ -54,7 +54,10 @@ pub(super) async fn decide_and_apply(
         // The source has given the id to a group of another type, whose members could not join the old copy.
         local::delete_group(&mirror.context, id)
             .await
-            .map_err(|error| format!("{id} cannot change its type: {error}"))?;
+            .map_err(|error| HandoverError::OtherType {
+                group: id.to_owned(),
+                error,
+            })?;
         here = GroupSide::default();
     }
 
@@ -136,7 +139,7 @@ async fn apply(
     home_before: Option<GroupHome>,
     here: &GroupSide,
     handover: &Handover,
-) -> Result<(), String> {
+) -> Result<(), HandoverError> {
     assert!(
         handover.unchecked.is_empty(),
         "`fit_into_copy` checks all offsets"
@@ -150,7 +153,7 @@ async fn apply(
         // Until the home changed, clients could commit here without admission. If one did, the group runs here, and
         // its offsets must not be overwritten.
         if local::read(context, id)?.offsets != here.offsets {
-            return reports::record_home(mirror, id, Some(GroupHome::Here)).await;
+            return Ok(reports::record_home(mirror, id, Some(GroupHome::Here)).await?);
         }
     }
     let changing = async {
@@ -158,10 +161,11 @@ async fn apply(
         local::commit(context, id, here, &handover.commit).await
     };
     changing.await.map_err(|error| match error {
-        GroupError::OffsetMetadataTooLarge => {
-            format!("the offsets of {id} lack their metadata: raise offset.metadata.max.bytes")
-        }
-        error => format!("the offsets of {id} cannot be committed: {error}"),
+        GroupError::OffsetMetadataTooLarge => HandoverError::MetadataTooLarge(id.to_owned()),
+        error => HandoverError::NotCommitted {
+            group: id.to_owned(),
+            error,
+        },
     })?;
     // The source stays the home until the final offsets are committed. Otherwise members would be admitted with old
     // offsets.

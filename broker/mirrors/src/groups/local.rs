@@ -14,11 +14,10 @@ use tokio::sync::oneshot;
 use crate::Context;
 
 /// The state of a group here. Fails if this broker is not its coordinator.
-pub(super) fn read(context: &Context, id: &str) -> Result<GroupSide, String> {
-    let read = context
+pub(super) fn read(context: &Context, id: &str) -> Result<GroupSide, GroupError> {
+    context
         .coordinators
-        .read(id, |groups| side_of(context, groups, id));
-    read.map_err(|error| error.to_string())
+        .read(id, |groups| side_of(context, groups, id))
 }
 
 fn side_of(context: &Context, groups: &GroupCoordinator, id: &str) -> GroupSide {

@@ -5,7 +5,7 @@ use klamm_metadata::MirrorPhase;
 use klamm_mirror::handover::PartitionSet;
 use klamm_mirror::report::OffsetsDeletion;
 
-use super::local;
+use super::{HandoverError, local};
 use crate::Mirror;
 
 /// Whether a group without members has offsets in a topic that is being resynced. A member would take them along.
@@ -27,19 +27,19 @@ pub(super) fn awaits_resync(mirror: &Mirror, group: &str) -> bool {
 pub(crate) async fn delete_offsets(
     mirror: &Mirror,
     topic: &str,
-) -> Result<OffsetsDeletion, String> {
+) -> Result<OffsetsDeletion, HandoverError> {
     let context = &mirror.context;
     let partitions = context.coordinators.active_partitions();
-    let readers = local::offsets_in(context, &[topic.to_owned()]);
+    let readers = local::offsets_in(context, &[topic.to_owned()])?;
     let mut deletion = OffsetsDeletion {
         partitions: partitions.iter().map(|id| id.partition.0).collect(),
         active_groups: Vec::new(),
     };
-    for reader in readers.map_err(|error| error.to_string())? {
+    for reader in readers {
         // A late request must not delete the offsets that have been copied from the source since.
         let link = mirror.shard().image().link_of(topic).cloned();
         if link.is_none_or(|link| link.phase != MirrorPhase::Cutting) {
-            return Err("the topic is not being cut".to_owned());
+            return Err(HandoverError::OtherPhase(MirrorPhase::Cutting));
         }
         let group = local::read(context, &reader.group)?;
         if group.has_members {
@@ -48,8 +48,7 @@ pub(crate) async fn delete_offsets(
         }
         let indexes = group.offsets.get(topic).into_iter().flatten();
         let deleted = PartitionSet::from_iter(indexes.map(|(index, _)| (topic.to_owned(), *index)));
-        let deleting = local::delete(context, &reader.group, &group, &deleted);
-        deleting.await.map_err(|error| error.to_string())?;
+        local::delete(context, &reader.group, &group, &deleted).await?;
     }
     Ok(deletion)
 }

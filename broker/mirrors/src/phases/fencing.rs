@@ -63,10 +63,7 @@ impl Step<'_> {
     /// Opens the source to its producers. The links forget the fence only afterwards, so a crash in between repeats
     /// the request.
     pub(super) async fn lift_fence(&self) -> Result<(), StepError> {
-        let source = self
-            .mirror
-            .source_even_if_paused()
-            .map_err(StepError::Retry)?;
+        let source = self.mirror.source_even_if_paused()?;
         let lifting = async {
             let _fence_lock = fences::lock(self.mirror, self.topics).await?;
             fences::lift(&source, &self.mirror.shard().cluster_id(), self.topics).await

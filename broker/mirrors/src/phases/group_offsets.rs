@@ -7,14 +7,16 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_data_plane::peer::Group;
-use klamm_metadata::{CommandOutcome, GroupHome, MirrorPhase};
+use klamm_metadata::{CommandOutcome, GroupHome, LinkNote, MirrorPhase};
 use klamm_mirror::promotion::StepError;
 use klamm_mirror::report::{GroupOffsets, Question};
 use klamm_mirror_client::{Source, SourceError};
-use klamm_model::PartitionIndex;
+use klamm_model::{BrokerId, PartitionIndex};
 use klamm_protocol::ErrorCode;
 
 use super::{RETRY_PAUSE, SOURCE_TIMEOUT, Step};
+use crate::reports::AskError;
+use crate::source::RequestError;
 use crate::{LinkedTopic, Mirror, fences, groups, reports, topic_names, with_timeout};
 
 /// How long a coordinator may take to list the offsets of its groups.
@@ -26,12 +28,43 @@ pub(super) struct RefusedGroup {
     pub(super) error: SourceError,
 }
 
+/// Why the offsets of groups cannot be read here, or cannot go back to the source.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OffsetsError {
+    #[error("{0} has members here: stop them first")]
+    HasMembers(String),
+    #[error("{group} reads {topic}, which does not follow the source: revert the topic first")]
+    NotFollowing { group: String, topic: String },
+    #[error("{group} reads {topic}; check its offsets at the source, because {note}")]
+    NotTranslated {
+        group: String,
+        topic: String,
+        note: Box<LinkNote>,
+    },
+    #[error("{0} has no offsets in the topics of this mirror")]
+    NoOffsets(String),
+    #[error("the group has no coordinator at the moment")]
+    NoCoordinator,
+    #[error("a partition has no leader")]
+    NoLeader,
+    #[error("broker {} does not name its groups: {error}", broker.0)]
+    SilentCoordinator { broker: BrokerId, error: AskError },
+    #[error(transparent)]
+    Broker(#[from] AskError),
+    #[error(transparent)]
+    Source(#[from] RequestError),
+}
+
+impl From<OffsetsError> for StepError {
+    fn from(error: OffsetsError) -> Self {
+        Self::Retry(error.to_string())
+    }
+}
+
 impl Step<'_> {
     /// Commits the offsets that groups have in the step's topics at the source.
     pub(super) async fn copy_offsets_back(&self) -> Result<Vec<RefusedGroup>, StepError> {
-        let mut groups = offsets_in_topics(self.mirror, &topic_names(self.topics))
-            .await
-            .map_err(StepError::Retry)?;
+        let mut groups = offsets_in_topics(self.mirror, &topic_names(self.topics)).await?;
         // A group that has never moved has its newest offsets at the source.
         let image = self.mirror.shard().image();
         groups.retain(|offsets| {
@@ -41,9 +74,7 @@ impl Step<'_> {
         groups.retain(|offsets| self.mirror.compiled().selector.has_group(&offsets.group));
         if self.link.translates {
             for linked in self.topics {
-                translate_offsets(self.mirror, linked, &mut groups)
-                    .await
-                    .map_err(StepError::Retry)?;
+                translate_offsets(self.mirror, linked, &mut groups).await?;
             }
         }
         self.at_source(async |source| Ok(commit_all(source, &groups).await))
@@ -52,14 +83,14 @@ impl Step<'_> {
 }
 
 /// Moves a stopped group back to the source.
-pub(crate) async fn revert_group(mirror: &Rc<Mirror>, group: &str) -> Result<(), String> {
+pub(crate) async fn revert_group(mirror: &Rc<Mirror>, group: &str) -> Result<(), OffsetsError> {
     let image = mirror.shard().image();
     let topics = mirror.topics(&image);
 
     // 1. Read the group's offsets. They are final only if it has no members.
     let mut offsets = offsets_of_group(mirror, group, &topics).await?;
     if offsets.has_members {
-        return Err(format!("{group} has members here: stop them first"));
+        return Err(OffsetsError::HasMembers(group.to_owned()));
     }
     if image.home_of(&mirror.name, group) == Some(GroupHome::Source) {
         // The offsets here are a copy, and may be older than those at the source.
@@ -70,16 +101,19 @@ pub(crate) async fn revert_group(mirror: &Rc<Mirror>, group: &str) -> Result<(),
     for linked in &topics {
         keep_if_valid_at_source(&mut offsets, linked)?;
     }
-    let source = mirror.source()?;
+    let source = mirror.source().map_err(RequestError::from)?;
     with_timeout(SOURCE_TIMEOUT / 2, commit(&source, &offsets)).await?;
 
     // 3. Change the home last. From then on, the source's offsets overwrite those here, so they have to be current.
-    reports::record_home(mirror, group, Some(GroupHome::Source)).await
+    Ok(reports::record_home(mirror, group, Some(GroupHome::Source)).await?)
 }
 
 /// Keeps a group's offsets in a topic that follows the source, and removes those in a translated one. Fails if the
 /// group cannot continue in that topic at the source.
-fn keep_if_valid_at_source(offsets: &mut GroupOffsets, linked: &LinkedTopic) -> Result<(), String> {
+fn keep_if_valid_at_source(
+    offsets: &mut GroupOffsets,
+    linked: &LinkedTopic,
+) -> Result<(), OffsetsError> {
     let group = &offsets.group;
     let topic = linked.name();
     let link = &linked.link;
@@ -88,15 +122,17 @@ fn keep_if_valid_at_source(offsets: &mut GroupOffsets, linked: &LinkedTopic) -> 
     }
     let is_translated = link.phase == MirrorPhase::Stopped && link.translates;
     if !is_translated {
-        return Err(format!(
-            "{group} reads {topic}, which does not follow the source: revert the topic first"
-        ));
+        return Err(OffsetsError::NotFollowing {
+            group: group.clone(),
+            topic,
+        });
     }
     if let Some(CommandOutcome::OffsetsRefused { .. }) = link.note.outcome {
-        return Err(format!(
-            "{group} reads {topic}; check its offsets at the source, because {}",
-            link.note
-        ));
+        return Err(OffsetsError::NotTranslated {
+            group: group.clone(),
+            topic,
+            note: link.note.clone().into(),
+        });
     }
     // The revert has committed the translated offsets. Those here would skip records there.
     offsets.offsets.remove(&topic);
@@ -107,23 +143,23 @@ async fn offsets_of_group(
     mirror: &Rc<Mirror>,
     group: &str,
     topics: &[LinkedTopic],
-) -> Result<GroupOffsets, String> {
-    let coordinator = groups::coordinator(mirror.shard(), group)
-        .ok_or("the group has no coordinator at the moment")?;
+) -> Result<GroupOffsets, OffsetsError> {
+    let coordinator =
+        groups::coordinator(mirror.shard(), group).ok_or(OffsetsError::NoCoordinator)?;
     let question = Question::Offsets(topic_names(topics));
     let readers: Vec<GroupOffsets> =
         reports::ask(mirror, coordinator, question, OFFSETS_TIMEOUT).await?;
     readers
         .into_iter()
         .find(|offsets| offsets.group == group)
-        .ok_or_else(|| format!("{group} has no offsets in the topics of this mirror"))
+        .ok_or_else(|| OffsetsError::NoOffsets(group.to_owned()))
 }
 
 /// The offsets of all groups in these topics. Fails unless every broker answers that may be a coordinator.
 pub(super) async fn offsets_in_topics(
     mirror: &Rc<Mirror>,
     topics: &[String],
-) -> Result<Vec<GroupOffsets>, String> {
+) -> Result<Vec<GroupOffsets>, OffsetsError> {
     let question = Question::Offsets(topics.to_vec());
     let answers = reports::ask_all::<Vec<GroupOffsets>>(mirror, &question, OFFSETS_TIMEOUT).await;
     let mut groups = Vec::new();
@@ -139,11 +175,7 @@ pub(super) async fn offsets_in_topics(
         .into_iter()
         .filter(|(broker, _)| may_coordinate(*broker))
     {
-        groups.extend(
-            answer.map_err(|reason| {
-                format!("broker {} does not name its groups: {reason}", broker.0)
-            })?,
-        );
+        groups.extend(answer.map_err(|error| OffsetsError::SilentCoordinator { broker, error })?);
     }
     Ok(groups)
 }
@@ -154,7 +186,7 @@ async fn translate_offsets(
     mirror: &Rc<Mirror>,
     linked: &LinkedTopic,
     groups: &mut [GroupOffsets],
-) -> Result<(), String> {
+) -> Result<(), OffsetsError> {
     let mut by_partition = BTreeMap::<i32, Vec<&mut i64>>::new();
     for group in groups {
         let partitions = group.offsets.get_mut(linked.topic.name.as_str());
@@ -171,7 +203,7 @@ async fn translate_offsets(
             .shard()
             .peers
             .leader(partition)
-            .ok_or("a partition has no leader")?;
+            .ok_or(OffsetsError::NoLeader)?;
         let originals = offsets.iter().map(|offset| **offset).collect();
         let question = Question::Translate(linked.name(), index, originals);
         let translated: Vec<i64> =

@@ -90,7 +90,9 @@ impl Step<'_> {
     /// records before that. An empty group stays empty: see [`groups`](crate::groups).
     async fn check_no_readers(&self, linked: &LinkedTopic) -> Result<(), StepError> {
         let groups = offsets_in_topics(self.mirror, &[linked.name()]).await;
-        let groups = groups.map_err(StepError::Abort)?.into_iter();
+        let groups = groups
+            .map_err(|error| StepError::Abort(error.to_string()))?
+            .into_iter();
         let active = groups.filter(|group| group.has_members);
         check_none_active(Vec::from_iter(active.map(|group| group.group)))
     }

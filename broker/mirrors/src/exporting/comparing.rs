@@ -70,7 +70,7 @@ impl Export<'_> {
     /// It is zero for a topic that was following. An operator resyncs such a copy to repair it, so all of it is compared.
     async fn promotion(&self) -> Result<Offset, CopyError> {
         let own = self.linked().and_then(|linked| linked.end);
-        // Below this level the topic is deleted, so nothing may count as shared without a comparison.
+        // Below this level the topic is always deleted, and its source may not tell its promotion.
         let Some(own) = own.filter(|_| self.mirror.shard().image().level() >= LOG_CUTS_LEVEL)
         else {
             return Ok(Offset::ZERO);

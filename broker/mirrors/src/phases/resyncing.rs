@@ -77,10 +77,9 @@ impl Step<'_> {
         settings: &SourceSettings,
     ) -> bool {
         let image = self.mirror.shard().image();
-        // A topic takes an identity only once, and a topic of another origin needs the source's.
+        // Subscriptions and producer ids rely on the origin of a topic. Only a Klamm source can show that both have the same.
         let at_source = settings.identity(linked.link.source_id);
-        let has_identity =
-            at_source.is_none_or(|identity| identity == image.identity_of(linked.topic.id));
+        let has_identity = at_source == Some(image.identity_of(linked.topic.id));
         image.level() >= LOG_CUTS_LEVEL
             && has_identity
             && leaders.iter().all(|leader| leader.can_keep_log)

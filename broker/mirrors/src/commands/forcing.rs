@@ -12,6 +12,7 @@ use klamm_mirror::forcing::ForcedTopic;
 use klamm_mirror::promotion::unread_before_start;
 use klamm_mirror::report::ReportKind;
 use klamm_mirror_client::PartitionKey;
+use klamm_model::TopicId;
 use klamm_protocol::OffsetSpec;
 
 use super::{CommandHandler, LINES_MAX, SOURCE_TIMEOUT, busy_error};
@@ -54,6 +55,11 @@ impl CommandHandler<'_> {
             );
         }
         let forcing = |link: &mut MirrorLink| {
+            // Such a log has records of its own, so it is no copy up to the offset of this promotion. A later resync
+            // would rely on that.
+            if matches!(link.phase, MirrorPhase::Saving | MirrorPhase::Stopped) {
+                link.source_id = TopicId::ZERO;
+            }
             link.phase = MirrorPhase::Forcing;
             link.is_forced = true;
             link.translates = false;

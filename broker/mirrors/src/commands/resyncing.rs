@@ -141,10 +141,12 @@ impl Resync<'_> {
             }
         }
         let was_following = link.is_some_and(|link| link.phase.is_mirror());
+        let was_copied = link.is_some_and(|link| link.source_id == source_id);
         let change = adopt_topic(self.mirror, image, topic, |link| {
-            // The leaders compare all records of a partition without an end. One that was never a copy has its own from the start.
+            // The comparison begins before a partition's end. A copy that was following has none, and is compared whole.
             for partition in &mut link.partitions {
-                partition.end = (!was_following).then(|| partition.end.unwrap_or_default());
+                let promotion = partition.end.filter(|_| was_copied).unwrap_or_default();
+                partition.end = (!was_following).then_some(promotion);
             }
             link.phase = MirrorPhase::Saving;
             link.operation = self.operation;

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use klamm_archive::cutting::state_after_cut;
 use klamm_metadata::image::PROMOTION_SETTING_PREFIX;
 use klamm_metadata::{LOG_CUTS_LEVEL, LinkedPartition};
 use klamm_mirror::copying::SourceSettings;
@@ -33,10 +34,41 @@ impl Export<'_> {
         }
         let logs = self.compared_logs().await?;
         let shared = self.shared_prefix(&logs).await?;
-        Ok(Comparison {
-            kept_end: logs.kept_end(&shared),
-            shared,
-        })
+        let kept_end = match logs.kept_end(&shared) {
+            Some(end) if self.keeps_shared_records(&logs, end).await? => Some(end),
+            _ => None,
+        };
+        Ok(Comparison { shared, kept_end })
+    }
+
+    /// Whether all shared records survive a cut at `end`. A leader that cannot truncate its log begins an empty one, and the
+    /// source may no longer have the records to fill it. A deleted topic can at least be restored from its archive.
+    async fn keeps_shared_records(
+        &self,
+        logs: &ComparedLogs,
+        end: Offset,
+    ) -> Result<bool, CopyError> {
+        let partition = &self.led.partition;
+        if logs.here.start >= logs.source.start || end == logs.here.end {
+            return Ok(true);
+        }
+        let archive = state_after_cut(&self.mirror.context.archiver, partition, end).await;
+        let archive = archive.map_err(CopyError::local)?;
+        let archive_end = archive.map(|state| state.end());
+        if archive_end.unwrap_or(logs.copy_start) >= logs.source.start {
+            return Ok(true);
+        }
+        let first_needed = archive
+            .filter(|state| !state.is_empty())
+            .map_or(end, |state| state.end());
+        let driver = partition.driver();
+        let log = driver.log();
+        let first_entry = log.manifest_of_start().end().offset;
+        Ok(
+            log.damages().is_empty()
+                && log.log_start_offset() <= first_needed
+                && first_entry <= end,
+        )
     }
 
     async fn compared_logs(&self) -> Result<ComparedLogs, CopyError> {

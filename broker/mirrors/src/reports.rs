@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, join_all};
 use klamm_admin_api::UnreachableBroker;
 use klamm_admin_api::mirror::Mirrors as Statuses;
+use klamm_archive::cutting::has_cut_objects;
 use klamm_control_plane::controller::requests::await_known;
 use klamm_data_plane::partition::AckWhen;
 use klamm_data_plane::peer::{Answer, NoAnswer, Request};
@@ -492,6 +493,7 @@ pub(super) fn partition_report(
         exported: led.exported().map(Offset::get),
         shared_end: led.exported().and(state.shared_end).map(Offset::get),
         can_keep_log: led.exported().and(state.kept_end).is_some(),
+        has_cut_objects: has_cut_objects(&mirror.context.archiver, &led.partition),
         has_met_foreign_writes: state.has_met_foreign_writes && led.is_stopped(),
     }
 }

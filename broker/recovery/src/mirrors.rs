@@ -64,11 +64,21 @@ pub(super) fn link_to_json(link: &MirrorLink) -> Option<Value> {
             "name": link.mirror,
             "source_id": link.source_id.to_string(),
             "origin": link.origin,
-            "stopped": (link.phase == MirrorPhase::Stopped).then(|| link.note.to_string()),
+            "stopped": reason_to_stop(link),
             "complete_at": link.complete_at.millis(),
             "partitions": partitions,
         })
     })
+}
+
+/// Why a restored topic must not follow its source.
+fn reason_to_stop(link: &MirrorLink) -> Option<String> {
+    match link.phase {
+        MirrorPhase::Stopped => Some(link.note.to_string()),
+        // The archive may still have records that the source lacks.
+        MirrorPhase::Cutting => Some("a resync was interrupted: run it again".to_owned()),
+        _ => None,
+    }
 }
 
 pub(super) fn parse_link(saved: &Value) -> Option<MirrorLink> {

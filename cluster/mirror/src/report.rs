@@ -160,6 +160,8 @@ pub struct PartitionReport {
     pub shared_end: Option<i64>,
     /// Whether a `resync` can keep the shared records of the log.
     pub can_keep_log: bool,
+    /// Whether the archive may still have records that a `resync` has cut from the log.
+    pub has_cut_objects: bool,
     /// Whether `revert` has stopped at records that somebody else has written to the source.
     pub has_met_foreign_writes: bool,
 }

@@ -76,6 +76,15 @@ async fn start_of_object(
     Ok(found.ok_or(CutError::Unsettled)?.base())
 }
 
+/// Whether the store may still have objects that the last cut of a led partition has given up.
+pub fn has_cut_objects(archiver: &Archiver, partition: &Rc<Partition>) -> bool {
+    // Until the state of the cut is agreed on, the leader knows an older one.
+    partition.config().remote.is_enabled
+        && GivenUp::of(archiver, partition).is_some()
+        && (!partition.driver().can_change_archive()
+            || GivenUp::objects(archiver, &archiver.partition(partition)).is_some())
+}
+
 /// What the last cut of a partition's log has given up.
 #[derive(Clone, Copy)]
 pub(crate) struct GivenUp {

@@ -37,10 +37,10 @@ impl CommandHandler<'_> {
             ));
         }
         // A topic in `Saving` may be forced: a `resync` deletes nothing until its last step, and would wait for a
-        // lost source forever. `Cutting` needs no source, and has yet to delete offsets that would skip records.
+        // lost source forever. An unfinished cut needs no source, and has yet to delete offsets that would skip records.
         let is_busy = |linked: &&LinkedTopic| match linked.link.phase {
             MirrorPhase::Saving => false,
-            MirrorPhase::Cutting => true,
+            MirrorPhase::Cutting => linked.has_unfinished_cut(),
             phase => !phase.is_mirror(),
         };
         if let Some(busy) = topics.iter().find(is_busy) {

@@ -2,10 +2,11 @@
 //!
 //! 1. The leader of each diverged partition proposes what remains of its log and its archive.
 //! 2. One change of the metadata orders all cuts, lifts the other cluster's fence, and records the phase `Cutting`.
-//!    From here on, the resync cannot be cancelled.
+//!    The resync cannot be cancelled until step 5 is done.
 //! 3. The replicas cut their logs as they apply that change: see `klamm_partition::cut`.
 //! 4. The coordinators delete all groups' offsets in the topic, which may lie beyond the cut.
-//! 5. When all partitions have leaders again, the topic follows the source. That also copies the offsets again.
+//! 5. When all partitions have leaders again, the cuts are marked as done.
+//! 6. When the archive has lost the same records, the topic follows the source. That also copies the offsets again.
 //!
 //! A topic without a diverged partition follows at once, and its groups keep their offsets.
 
@@ -115,7 +116,7 @@ impl Step<'_> {
         Ok(PartitionCut { index, proposal })
     }
 
-    /// Steps 4 and 5.
+    /// Steps 4 to 6.
     pub(super) async fn finish_cutting(&self) -> Result<(), StepError> {
         assert_eq!(self.link.phase, MirrorPhase::Cutting);
         let reports = self.reports(ReportKind::Current).await;
@@ -132,28 +133,36 @@ impl Step<'_> {
         reports: &Reports,
     ) -> Result<(), StepError> {
         let leaders = leader_reports(&linked.topic, reports)?;
-        for (partition, leader) in linked.topic.partitions.iter().zip(leaders) {
+        for (partition, leader) in linked.topic.partitions.iter().zip(&leaders) {
             let election = partition.unclean_election;
             if election.is_some_and(|election| leader.epoch < election.leader_epoch.0) {
                 return Err(StepError::Retry("a log is being cut".to_owned()));
             }
         }
+        // This is repeated until the end, because an operator's unclean election can replace a cut before it is done.
         self.delete_offsets(linked).await?;
-        let link_change = linked.link_change(|link| {
+        if linked.has_unfinished_cut() {
+            let completing = self.mirror.context.change(|decider| {
+                let mut decision = decider.replace_links(&[linked.link_change(|_| ())])?;
+                let topic = decider.image.topic_by_id(linked.topic.id);
+                decision
+                    .records
+                    .extend(topic.into_iter().flat_map(|topic| complete_cuts(topic)));
+                Ok(decision)
+            });
+            return Ok(completing.await?);
+        }
+        // A recovery from the archive would otherwise restore a mirror that continues after the cut records.
+        if leaders.iter().any(|leader| leader.has_cut_objects) {
+            return Err(StepError::Retry("the archive is being cut".to_owned()));
+        }
+        let step = self.with_topics(slice::from_ref(linked));
+        let following = step.update_links(|_, link| {
             link.phase = MirrorPhase::Following;
             link.note = LinkNote::default();
         });
-        let finished = self.mirror.context.change(|decider| {
-            let mut decision = decider.replace_links(slice::from_ref(&link_change))?;
-            let topic = decider.image.topic_by_id(linked.topic.id);
-            decision
-                .records
-                .extend(topic.into_iter().flat_map(|topic| complete_cuts(topic)));
-            Ok(decision)
-        });
-        finished.await?;
-        self.with_topics(slice::from_ref(linked))
-            .log("topics are cut, and follow the source");
+        following.await?;
+        step.log("topics are cut, and follow the source");
         Ok(())
     }
 
@@ -179,6 +188,18 @@ impl Step<'_> {
                 "not all coordinators of groups answer".to_owned(),
             )),
         }
+    }
+}
+
+impl LinkedTopic {
+    /// Whether steps 3 to 5 have yet to end.
+    pub(crate) fn has_unfinished_cut(&self) -> bool {
+        let mut cuts = self
+            .topic
+            .partitions
+            .iter()
+            .filter_map(|partition| partition.unclean_election?.cut);
+        cuts.any(|cut| !cut.is_done)
     }
 }
 

@@ -6,6 +6,8 @@ use futures_util::future::LocalBoxFuture;
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::{SourceQuota, SourceSettings};
 use klamm_mirror::fence::BACKUP_SETTING;
+use klamm_mirror::resync::{parse_promotion, promotion_setting};
+use klamm_model::{Offset, TopicId};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::config_codes::{
     BROKER_RESOURCE, GROUP_RESOURCE, SET_ON_GROUP, SET_ON_TOPIC, TOPIC_RESOURCE, operation_for,
@@ -26,7 +28,7 @@ use klamm_protocol::messages::list_config_resources_request::ListConfigResources
 use klamm_protocol::messages::text_of;
 
 use crate::error::printable;
-use crate::{Address, Source, SourceError};
+use crate::{Address, PartitionKey, Source, SourceError};
 
 /// The settings of each topic or group, or why the source has refused them.
 type SettingsByName = BTreeMap<String, Result<SourceSettings, SourceError>>;
@@ -112,18 +114,21 @@ impl Source {
         })
     }
 
-    /// One setting of a topic, which may be one that the source shows only on request.
-    pub fn named_setting<'a>(
+    /// The offset at which a Klamm source was promoted, if it had copied the partition from the topic with the id `own`.
+    pub fn promotion<'a>(
         &'a self,
-        topic: &'a str,
-        name: &'a str,
-    ) -> LocalBoxFuture<'a, Result<Option<String>, SourceError>> {
+        (topic, index): &'a PartitionKey,
+        own: TopicId,
+    ) -> LocalBoxFuture<'a, Result<Option<Offset>, SourceError>> {
         Box::pin(async move {
-            let mut request = describe(TOPIC_RESOURCE, &[topic.to_owned()]);
-            request.resources[0].configuration_keys = Some(vec![text_of(name)]);
+            let name = promotion_setting(*index);
+            let mut request = describe(TOPIC_RESOURCE, std::slice::from_ref(topic));
+            request.resources[0].configuration_keys = Some(vec![text_of(&name)]);
             let response = self.call_any(|_| request.clone()).await?;
-            let mut settings = settings_of(only_result(&response.results)?)?;
-            Ok(settings.values.remove(name))
+            let settings = settings_of(only_result(&response.results)?)?;
+            Ok(settings
+                .get(&name)
+                .and_then(|value| parse_promotion(value, own)))
         })
     }
 

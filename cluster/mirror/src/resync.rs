@@ -5,6 +5,7 @@
 use std::ops::Range;
 
 use klamm_metadata::controller::CutProposal;
+use klamm_metadata::image::PROMOTION_SETTING_PREFIX;
 use klamm_metadata::{LogCut, LogEnd};
 use klamm_model::archive::ArchiveState;
 use klamm_model::{LogIndex, Offset, Term, TopicId};
@@ -28,8 +29,12 @@ pub fn comparison_starts(lowest: Offset, promotion: Offset) -> Vec<Offset> {
     starts.chain([lowest]).collect()
 }
 
-/// The offset in the value of a source's [promotion](klamm_metadata::image::PROMOTION_SETTING_PREFIX), if the source has
-/// copied the topic with the id `own`.
+/// The name of the setting in which a source tells the promotion of a partition.
+pub fn promotion_setting(partition: i32) -> String {
+    format!("{PROMOTION_SETTING_PREFIX}{partition}")
+}
+
+/// The offset in a value of the [`promotion_setting`], if the source has copied the topic with the id `own`.
 pub fn parse_promotion(value: &str, own: TopicId) -> Option<Offset> {
     let (copied, offset) = value.split_once(' ')?;
     let offset = Offset::checked(offset.parse().ok()?)?;

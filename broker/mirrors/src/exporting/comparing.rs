@@ -3,10 +3,9 @@
 use std::ops::Range;
 
 use klamm_archive::cutting::state_after_cut;
-use klamm_metadata::image::PROMOTION_SETTING_PREFIX;
 use klamm_metadata::{LOG_CUTS_LEVEL, LinkedPartition};
 use klamm_mirror::copying::SourceSettings;
-use klamm_mirror::resync::{ComparedLogs, comparison_starts, parse_promotion};
+use klamm_mirror::resync::{ComparedLogs, comparison_starts};
 use klamm_mirror::shared_prefix::SharedPrefix;
 use klamm_model::Offset;
 use klamm_protocol::OffsetSpec;
@@ -107,10 +106,8 @@ impl Export<'_> {
         else {
             return Ok(Offset::ZERO);
         };
-        let name = format!("{PROMOTION_SETTING_PREFIX}{}", self.led.index());
-        let value = self.source.named_setting(self.led.topic(), &name).await?;
         let topic_id = self.led.partition.topic_id();
-        let at_source = value.and_then(|value| parse_promotion(&value, topic_id));
+        let at_source = self.source.promotion(&self.led.key, topic_id).await?;
         Ok(own.max(at_source.unwrap_or_default()))
     }
 

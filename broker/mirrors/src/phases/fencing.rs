@@ -7,6 +7,7 @@
 //! Absent <── lift ──── Unknown <── a revert begins ─── Set
 //! ```
 
+use futures_util::future::try_join_all;
 use klamm_metadata::{Fence, FenceState};
 use klamm_mirror::promotion::StepError;
 use klamm_mirror_client::Source;
@@ -21,7 +22,7 @@ const FAILURES_PER_NOTE: u32 = 6;
 struct FenceCandidates {
     /// The source still has the topic that was mirrored.
     unchanged: Vec<LinkedTopic>,
-    /// The source's topic was created again, or has become a mirror of this cluster. It must not be fenced.
+    /// The source's topic was created again, or has been a mirror of this cluster since. It must not be fenced.
     replaced: Vec<LinkedTopic>,
     /// Why the source has not described the remaining topics.
     error: StepError,
@@ -133,7 +134,10 @@ impl Step<'_> {
             let name = linked.name();
             match settings.remove(&name).zip(metadata.topics.remove(&name)) {
                 Some((Ok(settings), Ok(topic))) => {
-                    if settings.follows(&cluster_id) || !linked.is_copy_of(topic.id) {
+                    let is_replaced = settings.follows(&cluster_id)
+                        || !linked.is_copy_of(topic.id)
+                        || settings.is_klamm() && self.has_source_taken_over(linked).await?;
+                    if is_replaced {
                         candidates.replaced.push(linked.clone());
                     } else {
                         candidates.unchanged.push(linked.clone());
@@ -146,6 +150,27 @@ impl Step<'_> {
             }
         }
         Ok(candidates)
+    }
+
+    /// Whether the source has copied records from after the promotion here, and has then been promoted itself.
+    async fn has_source_taken_over(&self, linked: &LinkedTopic) -> Result<bool, StepError> {
+        let name = linked.name();
+        self.at_source(async |source| {
+            let lookups = (0..)
+                .zip(&linked.link.partitions)
+                .map(async |(index, partition)| {
+                    let at_source = source
+                        .promotion(&(name.clone(), index), linked.topic.id)
+                        .await?;
+                    Ok(at_source
+                        .zip(partition.end)
+                        .is_some_and(|(at_source, here)| at_source > here))
+                });
+            let are_later = try_join_all(lookups).await;
+            let are_later = are_later.map_err(|error| fences::step_error(&error))?;
+            Ok(are_later.contains(&true))
+        })
+        .await
     }
 
     /// Sets the fences that are recorded. If there are none, records the others for the next attempt.

@@ -23,7 +23,7 @@ use klamm_control_plane::controller::{self, Controller};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::tasks::{self, AbortOnDrop};
 use klamm_metadata::controller::{Decision, DeletedTopic, DeletionRights, TopicRef};
-use klamm_metadata::{Controller as Decider, Refusal, ReplayImage, ReplayState};
+use klamm_metadata::{Controller as Decider, MetadataRecord, Refusal, ReplayImage, ReplayState};
 use klamm_model::{Instant, Principal, TopicId};
 use klamm_protocol::ErrorCode;
 use serde_json::Value;
@@ -286,19 +286,31 @@ pub fn delete_topics(
     let mut decision = decider.delete_topics(topics, rights_on);
     let deleted = decision.reply.iter().filter(|topic| topic.outcome.is_ok());
     let deleted = BTreeSet::from_iter(deleted.map(|topic| topic.id));
+    let failures = fail_unfinished(replays, decider, &deleted, TOPIC_DELETED);
+    decision.records.extend(failures);
+    decision
+}
+
+/// The records that fail the unfinished replays of these topics, whose offsets are about to get other records.
+pub fn fail_unfinished(
+    replays: &Replays,
+    decider: &Decider<'_>,
+    topics: &BTreeSet<TopicId>,
+    reason: &str,
+) -> Vec<MetadataRecord> {
+    let mut records = Vec::new();
     for (name, replay) in decider.image.replays() {
         let is_unfinished = matches!(replay.state, ReplayState::Running | ReplayState::Paused);
-        if is_unfinished && source_id(replays, replay).is_some_and(|id| deleted.contains(&id)) {
+        if is_unfinished && source_id(replays, replay).is_some_and(|id| topics.contains(&id)) {
             tracing::debug!(
                 replay = name,
                 "a replay fails, because its topic is deleted"
             );
-            let failed = decider.move_replay(name, ReplayState::Failed, TOPIC_DELETED.to_owned());
-            let failed = failed.expect("it exists, and is not done");
-            decision.records.extend(failed.records);
+            let failed = decider.move_replay(name, ReplayState::Failed, reason.to_owned());
+            records.extend(failed.expect("it exists, and is not done").records);
         }
     }
-    decision
+    records
 }
 
 /// The id of the topic from which a replay copies, if that exists.

@@ -24,10 +24,14 @@ use klamm_mirror::promotion::{StepError, leader_reports};
 use klamm_mirror::report::{OffsetsDeletion, PartitionReport, Question, ReportKind, Reports};
 use klamm_mirror::resync::ProposedCut;
 use klamm_model::PartitionIndex;
+use klamm_supervisor::replays;
 
 use super::resyncing::check_none_active;
 use super::{SOURCE_TIMEOUT, Step};
 use crate::{LinkedTopic, reports};
+
+/// Why a replay of the topic fails.
+const TOPIC_CUT: &str = "a resync has removed records from its topic: start a new replay";
 
 /// The cut of one partition.
 struct PartitionCut {
@@ -64,6 +68,13 @@ impl Step<'_> {
             let records = &mut decision.records;
             for cut in &cuts {
                 records.push(decider.cut_log(linked.topic.id, cut.index, &cut.proposal)?);
+            }
+            if !cuts.is_empty() {
+                let topics = BTreeSet::from([linked.topic.id]);
+                let replays = &self.mirror.context.replays;
+                records.extend(replays::fail_unfinished(
+                    replays, decider, &topics, TOPIC_CUT,
+                ));
             }
             // The size fence would refuse the producers whose batches the mirror forwards.
             let mut changes = without_fence(decider.image, &name);

@@ -286,7 +286,7 @@ pub(crate) const STEPS: &[Step] = &[
         .parts(&["records. aws. mqtt. fences. security. quotas. kills.", "push. push_secrets. functions.", "agents. bad_network. roaming. slow_links."])
         .takes(320, 210).reads(PIPELINE_FILES).watches(&["broker/ingest", "protocol/mqtt", "cluster/push", "broker/push-worker"])
         .needs(&[PYTHON, UTIL_LINUX, CURL, OPENSSL, NODE, JAVA, MAVEN, GO, MOSQUITTO, MOSQUITTO_CLIENTS, LOGGERS]),
-    mirror("mirror", &["copying. options.", "fences. manual.", "groups. commands.", "failures. moving.", "msk. slow_sources.", "permissions. security.", "standby. pushing."])
+    mirror("mirror", &["copying. options.", "fences. manual.", "groups. commands.", "failures. moving.", "msk. slow_sources.", "permissions. security.", "standby. pushing. resyncing."])
         .what("applications move from Apache Kafka and back while brokers are killed; logins; a standby")
         .takes(1500, 1020),
     mirror("mirror-operator", &["operating.a_migration operating.a_careless", "operating.a_standby", "operating.a_wildcard operating.the_primary"])

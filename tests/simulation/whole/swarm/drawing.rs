@@ -52,6 +52,9 @@ const WITH_TABLE: &str =
 /// How long the first part of an old cluster's plan lasts.
 const YOUTH_MS: u64 = 10_000;
 
+/// A resync without faults has ended within this time.
+const FAULT_AFTER_RESYNC_MS: u64 = 2_500;
+
 struct Draft {
     random: Random,
     selection: Selection,
@@ -89,6 +92,11 @@ pub(in super::super) fn draw(seed: u64, selection: Selection) -> Plan {
     draft.draw_limits();
     draft.plan.steps.sort_by_key(|step| step.at);
     draft.plan
+}
+
+fn action_named(name: &str) -> &'static Action {
+    let action = ACTIONS.iter().find(|action| action.name == name);
+    action.expect("it is in the table")
 }
 
 impl Draft {
@@ -240,6 +248,9 @@ impl Draft {
             self.add_some(&faults, begin_ms..end_ms, pause_ms);
             self.region = Region::West;
         }
+        if self.random.one_in(2) {
+            self.draw_disaster(begin_ms..end_ms);
+        }
         if self.selects(2) {
             self.plan.features.insert(Feature::Devices);
         }
@@ -259,6 +270,46 @@ impl Draft {
         if !self.plan.has(Feature::Acls) && self.selects(2) {
             self.plan.features.insert(Feature::TopicAcls);
         }
+    }
+
+    /// Lets the regions diverge, and resyncs one of them beside a fault. Random commands rarely come in this order.
+    fn draw_disaster(&mut self, period_ms: std::ops::Range<u64>) {
+        let cut_ms = self.between(period_ms.start, period_ms.start.midpoint(period_ms.end));
+        let failover_ms = cut_ms + self.between(100, 1_500);
+        let resync_ms = cut_ms + self.between(3_500, 6_000);
+        if resync_ms + FAULT_AFTER_RESYNC_MS >= period_ms.end {
+            return;
+        }
+        if self.plan.has(Feature::Archive) {
+            self.add_named(period_ms.start, "archive-mirrored");
+        }
+        // After a drill, the east gives its records up instead.
+        let resynced = self.any_of(&[Region::West, Region::West, Region::East]);
+        let fence = match resynced {
+            Region::West => self.any_of(&["size", "none"]),
+            Region::East => "none",
+        };
+        self.add_step(
+            cut_ms,
+            "cut-regions",
+            "region=west broker=all for=3000".to_owned(),
+        );
+        self.add_step(
+            failover_ms,
+            "failover",
+            format!("region=east topics=all fence={fence}"),
+        );
+        self.add_step(failover_ms, "move-producers", "to=west,east".to_owned());
+        self.add_step(
+            resync_ms,
+            "resync",
+            format!("region={} topics=all", resynced.name()),
+        );
+        let faults = self.select(&[Kind::Fault, Kind::LastingFault]);
+        let fault_ms = resync_ms + self.between(0, FAULT_AFTER_RESYNC_MS);
+        self.region = resynced;
+        self.add_any(fault_ms, &faults);
+        self.region = Region::West;
     }
 
     /// Some of the actions of these kinds, but at least one.
@@ -299,8 +350,15 @@ impl Draft {
     }
 
     fn add_named(&mut self, at_ms: u64, name: &str) {
-        let action = ACTIONS.iter().find(|action| action.name == name);
-        self.add(at_ms, action.expect("it is in the table"));
+        self.add(at_ms, action_named(name));
+    }
+
+    fn add_step(&mut self, at_ms: u64, name: &str, arguments: String) {
+        self.plan.steps.push(Step {
+            at: Duration::from_millis(at_ms),
+            action: action_named(name),
+            arguments,
+        });
     }
 
     fn add(&mut self, at_ms: u64, action: &'static Action) {

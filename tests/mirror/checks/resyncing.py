@@ -11,7 +11,7 @@ from runner.programs import eventually
 SHARED_RECORDS = 20_000
 SEGMENT_BYTES = 1 << 20
 COPIED_BYTES = 'klamm_mirror_bytes_total{mirror="east"}'
-SENT_BYTES = 'klamm_fetched_bytes_total'
+SENT_BYTES = "klamm_fetched_bytes_total"
 ARCHIVED = {
     "remote_storage_enable": "true",
     "segment_bytes": SEGMENT_BYTES,

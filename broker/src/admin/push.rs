@@ -265,6 +265,7 @@ fn describe(broker: &Broker, name: &str, push: &PushImage, progress: PushProgres
     let definition = definition.unwrap_or_default();
     let credentials = secrets::credentials(&broker.shard, &definition);
     let stands_by = sharing::stands_by(&image, &definition);
+    let awaits_resync = sharing::awaits_resync(&image, &definition);
     let denial = definition.options.to.parse().ok().and_then(|destination| {
         let allowed = broker.shard.config().push.allow.check(&destination);
         allowed.err().map(|denial| denial.to_string())
@@ -282,6 +283,10 @@ fn describe(broker: &Broker, name: &str, push: &PushImage, progress: PushProgres
         _ if let Some(pause) = &push.pause => (PushState::Paused, Some(pause.to_string())),
         // Nobody has checked a copy's destination against this cluster's settings.
         _ if stands_by => (PushState::Standby, denial),
+        _ if awaits_resync => (
+            PushState::Starting,
+            Some("its topic is being resynced".to_owned()),
+        ),
         _ if let Err(error) = &credentials => (PushState::Failing, Some(error.to_string())),
         None => (
             PushState::Failing,

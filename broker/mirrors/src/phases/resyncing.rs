@@ -21,6 +21,7 @@ use klamm_mirror::first_names;
 use klamm_mirror::promotion::{StepError, check_fully_exported, leader_reports};
 use klamm_mirror::report::{PartitionReport, ReportKind, Reports};
 use klamm_mirror_client::Source;
+use klamm_push::GROUP_PREFIX;
 use klamm_supervisor::replays;
 
 use super::Step;
@@ -50,9 +51,8 @@ impl Step<'_> {
         reports: &Reports,
     ) -> Result<(), StepError> {
         let leaders = leader_reports(&linked.topic, reports)?;
-        if leaders.iter().any(|leader| leader.has_diverged()) {
-            self.check_no_readers(linked).await?;
-        }
+        let has_diverged = leaders.iter().any(|leader| leader.has_diverged());
+        self.check_no_readers(linked, has_diverged).await?;
         // The source may have begun a resync of its own since the command checked it. Each side asks only after all its
         // replicas show its resync. So at least one sees that of the other, and they cannot both give up their records.
         let settings = self
@@ -87,13 +87,30 @@ impl Step<'_> {
 
     /// Checks that no group with offsets in a diverged topic has a member. It would keep its position, and skip the source's
     /// records before that. An empty group stays empty: see [`groups`](crate::groups).
-    async fn check_no_readers(&self, linked: &LinkedTopic) -> Result<(), StepError> {
+    ///
+    /// Subscriptions stop by themselves, and have to be empty in any topic. A member from before a crash counts until its
+    /// session ends. The group would keep its old offsets then, and repeat all that the source has delivered since.
+    async fn check_no_readers(
+        &self,
+        linked: &LinkedTopic,
+        has_diverged: bool,
+    ) -> Result<(), StepError> {
+        if !has_diverged && self.mirror.shard().image().pushes().next().is_none() {
+            return Ok(());
+        }
         let groups = offsets_in_topics(self.mirror, &[linked.name()]).await;
-        let groups = groups
-            .map_err(|error| StepError::Abort(error.to_string()))?
-            .into_iter();
-        let active = groups.filter(|group| group.has_members);
-        check_none_active(Vec::from_iter(active.map(|group| group.group)))
+        let groups = groups.map_err(|error| StepError::Abort(error.to_string()))?;
+        let active = groups.into_iter().filter(|group| group.has_members);
+        let (subscriptions, others): (Vec<_>, Vec<_>) = active
+            .map(|group| group.group)
+            .partition(|group| group.starts_with(GROUP_PREFIX));
+        if has_diverged {
+            check_none_active(others)?;
+        }
+        match subscriptions.first() {
+            None => Ok(()),
+            Some(group) => Err(StepError::Retry(format!("{group} still has members"))),
+        }
     }
 
     /// Checks that the source still has the topic that the leaders have compared, and is not giving it up. Returns its settings.
@@ -154,7 +171,7 @@ pub(super) fn check_none_active(groups: Vec<String>) -> Result<(), StepError> {
     match groups.is_empty() {
         true => Ok(()),
         false => Err(StepError::Abort(format!(
-            "these groups would skip records: stop their members or pause their subscriptions, or move them to the source: {}",
+            "these groups would skip records: stop their members, or move them to the source: {}",
             first_names(groups)
         ))),
     }

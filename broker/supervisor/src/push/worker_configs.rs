@@ -11,7 +11,7 @@ use klamm_push::{Subscription, WorkerConfig};
 
 use super::changes::definition_of;
 use super::secrets;
-use super::sharing::stands_by;
+use super::sharing::{awaits_resync, stands_by};
 use super::topic_ids::{bind_to_topics, ids_of};
 use crate::jobs;
 
@@ -87,8 +87,8 @@ impl WorkerConfigs {
         ))
     }
 
-    /// `None` while the topic does not exist or belongs to another cluster, or if definition or credentials cannot be read.
-    /// The status says so.
+    /// `None` while the topic does not exist, belongs to another cluster or is being resynced, or if definition or
+    /// credentials cannot be read. The status says so.
     fn subscription(
         &mut self,
         image: &MetadataImage,
@@ -100,7 +100,7 @@ impl WorkerConfigs {
         let Ok(credentials) = secrets::credentials(&self.shard, &definition) else {
             return Ok(None);
         };
-        if stands_by(image, &definition) {
+        if stands_by(image, &definition) || awaits_resync(image, &definition) {
             return Ok(None);
         }
         // Neither a new standby nor another encryption of the credentials should restart the subscription.

@@ -1,6 +1,7 @@
 //! Copies topics and their settings from the source, on the controller.
 
 mod creating;
+mod new_standby;
 mod watching;
 
 use std::cell::RefCell;
@@ -17,6 +18,7 @@ use klamm_model::{Instant, Limit, TopicId};
 use tokio::sync::Notify;
 
 pub(super) use self::creating::new_topic;
+pub(super) use self::new_standby::compare_source_copy;
 use super::rounds::Rounds;
 use super::{
     CompiledDefinition, LinkedTopic, Mirror, MirrorError, fences, rules, wait_for_wakeup,
@@ -78,6 +80,13 @@ impl TopicCopier {
             .iter()
             .flatten()
             .any(|(_, summary)| summary.follows_here)
+    }
+
+    /// Whether the source is known to copy this topic from this cluster.
+    fn is_topic_followed(&self, topic: &str) -> bool {
+        let summaries = self.summaries.borrow();
+        let summary = summaries.as_ref().and_then(|all| all.get(topic));
+        summary.is_some_and(|summary| summary.follows_here)
     }
 
     /// The topics whose settings the source shows, if it is a Klamm cluster.
@@ -201,6 +210,7 @@ impl Round<'_> {
 
         self.update_described_topics(classified.described).await?;
         self.count_late_records(&classified.linked, &topics).await;
+        self.note_new_standbys(&topics).await?;
         self.record_complete_times().await
     }
 

@@ -44,7 +44,7 @@ use klamm_mirror::report::{ReportKind, Reports};
 use klamm_mirror_client::Source;
 use klamm_model::Instant;
 
-pub(super) use self::group_offsets::revert_group;
+pub(super) use self::group_offsets::{offsets_in_topics, revert_group};
 pub(super) use self::yielding::adopt_topic;
 use super::{LinkedTopic, Mirror, MirrorError, reports, topic_names, wait_for_wakeup};
 

@@ -27,7 +27,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::leading::{self, LedPartition};
-use super::{Mirror, MirrorError, Mirrors, exporting, groups};
+use super::{Mirror, MirrorError, Mirrors, copying, exporting, groups};
 
 /// How long a broker may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -283,6 +283,11 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
         Question::Cut(topic, index) => {
             let led = led_partition(mirror, &topic, index)?;
             encode(&exporting::propose_cut(mirror, &led).await?)
+        }
+        Question::SourceCopy(topic, index) => {
+            let led = led_partition(mirror, &topic, index)?;
+            let compared = copying::compare_source_copy(mirror, &led).await;
+            encode(&compared.map_err(|error| error.to_string())?)
         }
         Question::DeleteOffsets(topic) => encode(
             &groups::delete_offsets(mirror, &topic)

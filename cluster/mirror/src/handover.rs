@@ -201,6 +201,11 @@ impl MirroredGroup<'_> {
         let has_own_progress =
             || self.here.has_members || differences.is_ahead_here || self.has_read_after_force();
         let handover = match (self.home(), trigger) {
+            (None | Some(GroupHome::Here), Trigger::Routine)
+                if !reads_mirror && self.has_moved_to_standby(source, &differences) =>
+            {
+                Handover::keep_copying(differences.changed)
+            }
             (None, Trigger::Routine | Trigger::JoinOrCommit) if !reads_mirror => {
                 Handover::default()
             }
@@ -209,11 +214,6 @@ impl MirroredGroup<'_> {
             (Some(_), Trigger::Routine) if is_gone => Handover::default(),
             (Some(GroupHome::Here), Trigger::Routine) if reads_mirror => {
                 self.decide_after_move(source, differences)
-            }
-            (Some(GroupHome::Here), Trigger::Routine)
-                if self.has_moved_to_standby(source, &differences) =>
-            {
-                Handover::keep_copying(differences.changed)
             }
             (Some(GroupHome::Here), _) => Handover::with_home(GroupHome::Here),
             (None | Some(GroupHome::Source), _) => {

@@ -42,6 +42,19 @@ pub enum Question {
     Cut(String, i32),
     /// Asks the receiver to delete its groups' offsets in this topic. The answer is an [`OffsetsDeletion`].
     DeleteOffsets(String),
+    /// Asks the leader of this promoted topic and partition for the [`SourceCopy`].
+    SourceCopy(String, i32),
+}
+
+/// What the end of the source's log shows about a promoted partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SourceCopy {
+    /// The source has copied records that were written here after the promotion.
+    Current,
+    /// The source has no later record that could be compared.
+    Old,
+    /// The source has records of its own.
+    Diverged,
 }
 
 /// What a broker has done about [`Question::DeleteOffsets`].

@@ -156,7 +156,7 @@ async fn offsets_of_group(
 }
 
 /// The offsets of all groups in these topics. Fails unless every broker answers that may be a coordinator.
-pub(super) async fn offsets_in_topics(
+pub(crate) async fn offsets_in_topics(
     mirror: &Rc<Mirror>,
     topics: &[String],
 ) -> Result<Vec<GroupOffsets>, OffsetsError> {

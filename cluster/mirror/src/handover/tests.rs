@@ -416,15 +416,21 @@ fn an_offset_that_only_this_cluster_has_keeps_its_group_here() {
 #[test]
 fn a_group_that_runs_on_the_standby_is_copied_although_it_has_not_committed_there_before_the_switch()
  {
-    let check_after_switch = |here, source| {
+    let check_with_home = |home, here, source| {
         let mut switched = situation(MirrorPhase::Promoted, false);
         let id = switched.image.topic("orders").unwrap().id;
         let mut link = MirrorLink::clone(switched.image.link(id).unwrap());
         link.fence = Fence::Switch;
         let record = MetadataRecord::link(id, Some(&link.into()));
         switched.image.apply(&record).unwrap();
-        check_in(switched, Some(Here), here, Some(source), Routine)
+        check_in(switched, home, here, Some(source), Routine)
     };
+    // The group has begun here, so the mirror does not know it yet.
+    assert_eq!(
+        check_with_home(None, idle(20), active(500)),
+        (Some(500), Some(Source), false)
+    );
+    let check_after_switch = |here, source| check_with_home(Some(Here), here, source);
     let stays = (None, Some(Here), false);
     assert_eq!(
         check_after_switch(idle(20), active(500)),

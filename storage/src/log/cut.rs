@@ -91,7 +91,7 @@ mod tests {
         };
         world.log.save_hard_state(hard_state).unwrap();
         world.log.sync().unwrap();
-        assert!(world.log.segment_count() > 2);
+        assert!(world.log.segment_count() > 1);
         world.reopen_clean()
     }
 

@@ -129,11 +129,27 @@ fn a_run_gives_the_same_trace_twice() {
     }
 }
 
+/// The plans with a standby take as long as all others together, so they run beside them.
 #[test]
-fn kept_plans_pass_and_reach_their_marks() {
+fn kept_plans_with_a_standby_pass_and_reach_their_marks() {
+    check_kept_plans(has_standby);
+}
+
+#[test]
+fn kept_plans_without_a_standby_pass_and_reach_their_marks() {
+    check_kept_plans(|path| !has_standby(path));
+}
+
+fn has_standby(path: &Path) -> bool {
+    let text = std::fs::read_to_string(path).expect("the plan can be read");
+    text.lines().any(|line| line == "feature standby")
+}
+
+fn check_kept_plans(is_selected: fn(&Path) -> bool) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("simulation/plans");
     let entries = std::fs::read_dir(folder).expect("the folder exists");
-    for path in entries.map(|entry| entry.expect("the folder can be read").path()) {
+    let paths = entries.map(|entry| entry.expect("the folder can be read").path());
+    for path in paths.filter(|path| is_selected(path)) {
         let mut plan = read_plan(&path);
         assert!(!plan.marks.is_empty(), "{} names no mark", path.display());
         let mut timings = plan.timing..plan.timing + TIMINGS_MAX;

@@ -297,40 +297,58 @@ async fn read_at_source(
         // With members at the source, even a group that has moved here may take the source's offsets again.
         let has_moved = mirror.shard().image().home_of(&mirror.name, id) == Some(GroupHome::Here);
         if !has_moved || group.has_members {
-            drop_diverged_offsets(mirror, &source, &mut group).await?;
+            group = without_diverged_offsets(mirror, &source, id, listed, group).await?;
         }
         Ok::<_, SourceError>(group)
     })
     .await
 }
 
-/// Drops a group's offsets in the switched topics that the source has stopped following.
+/// Drops a group's offsets in the switched topics that the source does not follow.
 ///
-/// After a switch, a group may go on reading the source's copy. If that copy is promoted by force, its offsets
-/// refer to other records. The settings are read after the offsets, so a promotion in between cannot go unnoticed.
-async fn drop_diverged_offsets(
+/// After a switch, a group may go on reading the source's copy. If that copy is promoted by force or resynced, its offsets
+/// may refer to other records. So the source has to follow both before and after the offsets are read: in between, a
+/// promotion can begin, or a resync can delete them and end.
+async fn without_diverged_offsets(
     mirror: &Mirror,
     source: &Source,
-    group: &mut GroupSide,
-) -> Result<(), SourceError> {
+    id: &str,
+    listed: Option<&ListedGroup>,
+    mut group: GroupSide,
+) -> Result<GroupSide, SourceError> {
     let image = mirror.shard().image();
-    let is_switched = |topic: &&String| {
-        image
-            .link_of(topic)
-            .is_some_and(|link| link.fence == Fence::Switch && !link.phase.is_mirror())
+    let switched_topics = |group: &GroupSide| {
+        let is_switched = |topic: &&String| {
+            let link = image.link_of(topic);
+            link.is_some_and(|link| link.fence == Fence::Switch && !link.phase.is_mirror())
+        };
+        Vec::from_iter(group.offsets.keys().filter(is_switched).cloned())
     };
-    let switched = Vec::from_iter(group.offsets.keys().filter(is_switched).cloned());
-    let settings = source.existing_settings(&switched).await?;
-    for topic in switched {
-        let still_follows = settings
-            .get(&topic)
-            .is_some_and(|settings| settings.follows(&mirror.shard().cluster_id()));
-        if !still_follows {
+    let mut followed = followed_topics(mirror, source, &switched_topics(&group)).await?;
+    if !followed.is_empty() {
+        group = source.group(id, listed).await?;
+        followed = followed_topics(mirror, source, &followed).await?;
+    }
+    for topic in switched_topics(&group) {
+        if !followed.contains(&topic) {
             group.offsets.remove(&topic);
             group.assigned.insert(topic);
         }
     }
-    Ok(())
+    Ok(group)
+}
+
+/// Those of these topics that the source copies from this cluster, and is not resyncing.
+async fn followed_topics(
+    mirror: &Mirror,
+    source: &Source,
+    topics: &[String],
+) -> Result<Vec<String>, SourceError> {
+    let cluster_id = mirror.shard().cluster_id();
+    let settings = source.existing_settings(topics).await?.into_iter();
+    let followed = settings
+        .filter(|(_, settings)| settings.follows(&cluster_id) && !settings.is_being_resynced());
+    Ok(followed.map(|(topic, _)| topic).collect())
 }
 
 /// Decides about a group, and carries the decision out.

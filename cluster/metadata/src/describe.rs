@@ -113,14 +113,13 @@ impl Describer<'_> {
         let id = self.image.topic(name).ok_or(Refusal::UnknownTopic)?.id;
         let mut entries =
             topic_entries(self.image.configs(ResourceKind::Topic, name), &self.layers);
-        match self.image.link_of(name) {
-            Some(link) if link.phase.is_mirror() => {
+        if let Some(link) = self.image.link_of(name) {
+            if link.phase.is_mirror() {
                 entries.push(read_only(&ORIGIN, link.origin.clone()));
             }
-            Some(link) if link.phase == crate::MirrorPhase::Saving => {
+            if link.phase.is_resyncing() {
                 entries.push(read_only(&RESYNC, link.origin.clone()));
             }
-            _ => {}
         }
         let identity = self.image.identity_of(id);
         entries.extend((identity != id).then(|| read_only(&IDENTITY, identity.to_string())));

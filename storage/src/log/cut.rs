@@ -27,7 +27,8 @@ impl Log {
         if offset >= self.log_end_offset() {
             return Ok(CutOutcome::Cut);
         }
-        let Some(index) = self.index_of_batch(offset)? else {
+        let index = self.index_of_batch(offset)?;
+        let Some(index) = index.filter(|index| *index >= self.first_index()) else {
             return Ok(CutOutcome::Impossible);
         };
         // The commit goes first. Otherwise a crash could leave it beyond the end, where other entries will stand.

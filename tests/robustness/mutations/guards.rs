@@ -790,8 +790,8 @@ pub(crate) const GUARDS: &[Guard] = &[
         name: "resync-awaits-groups",
         loses: "a member keeps its position in a resynced topic, and skips records",
         file: "broker/mirrors/src/phases/resyncing.rs",
-        guard: "self.check_no_readers(linked).await?;",
-        without: "self.check_no_readers(linked).await.ok();",
+        guard: "self.check_no_readers(linked, has_diverged).await?;",
+        without: "self.check_no_readers(linked, has_diverged).await.ok();",
         noticed_by: Simulation::Swarm,
     },
     Guard {

@@ -452,7 +452,7 @@ const ARCHIVE_PARTS: &[&str] = &[
 const ARCHIVE_IN_PYTHON: &str = "python3 tests/archive directory. releases. openapi. \
     finalizing. switching. iceberg. compacted. glue_schemas.";
 
-const MIRRORS_OF_KLAMM: &str = "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands in_use lowered revoked tasks_at_klamm";
+const MIRRORS_OF_KLAMM: &str = "python3 tests/mirror --jobs 2 from_klamm disaster the_ids wrong_commands in_use lowered revoked tasks_at_klamm of_a_drill";
 
 const PIPELINE_IN_PYTHON: &str =
     "python3 tests/pipeline records. aws.boto3 security. functions. follows_its_device";

@@ -47,7 +47,7 @@ use self::deciding::{SourceAnswer, decide_and_apply};
 pub(super) use self::error::HandoverError;
 pub(super) use self::local::offsets_in;
 use self::resyncing::awaits_resync;
-pub(super) use self::resyncing::delete_offsets;
+pub(super) use self::resyncing::{delete_offsets, return_groups};
 use super::rounds::Rounds;
 use super::source::RequestError;
 use super::{Mirror, Mirrors, reports, wait_for_wakeup, with_timeout};

@@ -289,6 +289,11 @@ async fn answer(mirror: &Rc<Mirror>, subject: Question) -> Result<Bytes, String>
             let compared = copying::compare_source_copy(mirror, &led).await;
             encode(&compared.map_err(|error| error.to_string())?)
         }
+        Question::ReturnGroups(topic) => encode(
+            &groups::return_groups(mirror, &topic)
+                .await
+                .map_err(|error| error.to_string())?,
+        ),
         Question::DeleteOffsets(topic) => encode(
             &groups::delete_offsets(mirror, &topic)
                 .await

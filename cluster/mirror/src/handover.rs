@@ -325,6 +325,14 @@ impl MirroredGroup<'_> {
         {
             return Some(format!("the group reads {topic}, which is not mirrored"));
         }
+        // The source's offsets in such a topic are not copied yet.
+        let is_resynced = |topic: &&str| {
+            self.link(topic)
+                .is_some_and(|link| link.phase.is_resyncing())
+        };
+        if let Some(topic) = source.topics().into_iter().find(is_resynced) {
+            return Some(format!("the group reads {topic}, which is being resynced"));
+        }
         let partition = differences.left_out.as_ref()?;
         Some(format!(
             "the group reads {partition}, which is not being copied"

@@ -40,8 +40,11 @@ pub enum Question {
     Failing,
     /// Asks the leader of this topic and partition for its [`ProposedCut`](crate::resync::ProposedCut).
     Cut(String, i32),
-    /// Asks the receiver to delete its groups' offsets in this topic. The answer is an [`OffsetsDeletion`].
+    /// Asks the receiver to delete its groups' offsets in this topic. The answer is an [`ExaminedGroups`].
     DeleteOffsets(String),
+    /// Asks the receiver to make the source the home of its idle groups that read this topic on both sides. The answer is
+    /// an [`ExaminedGroups`].
+    ReturnGroups(String),
     /// Asks the leader of this promoted topic and partition for the [`SourceCopy`].
     SourceCopy(String, i32),
 }
@@ -57,12 +60,12 @@ pub enum SourceCopy {
     Diverged,
 }
 
-/// What a broker has done about [`Question::DeleteOffsets`].
+/// What a broker has done about [`Question::DeleteOffsets`] or [`Question::ReturnGroups`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct OffsetsDeletion {
+pub struct ExaminedGroups {
     /// The partitions of the offsets topic whose groups it has examined.
     pub partitions: Vec<i32>,
-    /// The groups that keep their offsets, because they have members.
+    /// The groups that it has left alone, because they have members.
     pub active_groups: Vec<String>,
 }
 

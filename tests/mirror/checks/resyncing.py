@@ -1,7 +1,9 @@
 """A resync keeps what both sides have: in the log, in the archive and in the table."""
 
+import contextlib
 import secrets
 
+from confluent_kafka import AcknowledgeType, ShareConsumer
 from testbed import Testbed
 
 from harness.duck import Duck
@@ -93,3 +95,86 @@ def resync(west, east, new_values):
     west.mirror("verify", "east")
     west.cluster.klamm("cluster", "health", "--wait", "2m")
     return copied
+
+
+def standby_in_a_drill(bed, prepare, **settings):
+    """`west` has ten jobs, of which `prepare` lets a group do some. `east` has copied both, and is promoted by force."""
+    west, east = bed.klamm(), bed.klamm()
+    west.create("jobs", **settings)
+    west.write("jobs", range(10), key=str)
+    prepare(west)
+    east.follow(west, name="west")
+    west.follow(east, "--skip-existing", name="east")
+    east.wait_for_copy(west, "jobs")
+    east.wait_for("the group is copied", lambda status: status["groups"], "west")
+    east.mirror("promote", "west", "--force", "--fence", "none")
+    return west, east
+
+
+def end_drill(east):
+    east.mirror("resync", "west", "jobs", "--execute")
+    east.wait_for_topic("jobs", "west", state="following", lag_records=0)
+
+
+def test_the_offsets_of_a_drill_are_replaced_even_if_nothing_was_written():
+    with Testbed() as bed:
+        _, east = standby_in_a_drill(bed, lambda west: west.commit("billing", "jobs", 3))
+        east.commit("billing", "jobs", 10)
+        end_drill(east)
+        eventually("the primary's offset is back", lambda: east.offsets("billing", "jobs") == {0: 3})
+
+
+def share_worker(side):
+    worker = ShareConsumer(side.client | {"group.id": "workers", "share.acknowledgement.mode": "explicit"})
+    worker.subscribe(["jobs"])
+    return contextlib.closing(worker)
+
+
+def work(worker, accepted, last=9):
+    """Accepts these jobs and releases the others, until the job `last` has arrived. Returns the jobs that have arrived."""
+    arrived = set()
+
+    def has_last():
+        for job in worker.poll(0.5):
+            arrived.add(int(job.value()))
+            worker.acknowledge(job, AcknowledgeType.ACCEPT if int(job.value()) in accepted else AcknowledgeType.RELEASE)
+        worker.commit_sync()
+        return last in arrived
+
+    eventually(f"job {last} arrives", has_last)
+    return arrived
+
+
+def do_three_jobs(west):
+    west.configure("workers", "share.auto.offset.reset", "earliest", kind="group")
+    with share_worker(west) as worker:
+        work(worker, accepted=range(3))
+    west.configure("workers", "share.auto.offset.reset", "latest", kind="group")
+
+
+def check_share_group_after_drill(written, **settings):
+    with Testbed() as bed:
+        west, east = standby_in_a_drill(bed, do_three_jobs, **settings)
+        east.write("jobs", written, key=str)
+        with share_worker(east) as worker:
+            work(worker, accepted=range(4, 100), last=max([9, *written]))
+            if settings:
+                east.mirror("resync", "west", "jobs", "--execute")
+                east.wait_for_topic("jobs", "west", reason="would skip records")
+        end_drill(east)
+        west.write("jobs", range(10, 20), key=str)
+        east.mirror("promote", "west", "--fence", "switch")
+        with share_worker(east) as worker:
+            assert work(worker, accepted=range(20), last=19) == set(range(3, 20))
+
+
+def test_a_share_group_forgets_the_acknowledgements_of_a_drill():
+    check_share_group_after_drill(written=[])
+
+
+def test_a_share_group_forgets_the_acknowledgements_beyond_a_cut():
+    check_share_group_after_drill(written=[90, 91])
+
+
+def test_a_compacted_topic_is_not_deleted_under_a_share_group():
+    check_share_group_after_drill(written=[], cleanup_policy="compact")

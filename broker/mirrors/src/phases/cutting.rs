@@ -14,14 +14,13 @@ use std::collections::BTreeSet;
 use std::slice;
 
 use futures_util::future::{join_all, try_join_all};
-use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_data_plane::peer::Group;
 use klamm_metadata::controller::{CutProposal, complete_cuts};
 use klamm_metadata::{LinkNote, MetadataImage, MirrorPhase, ResourceKind};
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::{BACKUP_SETTING, SIZE_SETTING, is_size_fence, with_backup};
 use klamm_mirror::promotion::{StepError, leader_reports};
-use klamm_mirror::report::{OffsetsDeletion, PartitionReport, Question, ReportKind, Reports};
+use klamm_mirror::report::{PartitionReport, Question, ReportKind, Reports};
 use klamm_mirror::resync::ProposedCut;
 use klamm_model::PartitionIndex;
 use klamm_supervisor::replays;
@@ -151,7 +150,10 @@ impl Step<'_> {
             }
         }
         // This is repeated until the end, because an operator's unclean election can replace a cut before it is done.
-        self.delete_offsets(linked).await?;
+        let active_groups = self
+            .ask_coordinators(&Question::DeleteOffsets(linked.name()))
+            .await?;
+        check_none_active(active_groups)?;
         if linked.has_unfinished_cut() {
             let completing = self.mirror.context.change(|decider| {
                 let mut decision = decider.replace_links(&[linked.link_change(|_| ())])?;
@@ -175,30 +177,6 @@ impl Step<'_> {
         following.await?;
         step.log("topics are cut, and follow the source");
         Ok(())
-    }
-
-    /// Fails unless the coordinator of each partition of the offsets topic has deleted its part.
-    async fn delete_offsets(&self, linked: &LinkedTopic) -> Result<(), StepError> {
-        let question = Question::DeleteOffsets(linked.name());
-        let answers =
-            reports::ask_all::<OffsetsDeletion>(self.mirror, &question, SOURCE_TIMEOUT).await;
-        let mut examined = BTreeSet::new();
-        let mut active_groups = Vec::new();
-        for deletion in answers.into_iter().filter_map(|(_, answer)| answer.ok()) {
-            examined.extend(deletion.partitions);
-            active_groups.extend(deletion.active_groups);
-        }
-        check_none_active(active_groups)?;
-        let image = self.mirror.shard().image();
-        let partition_count = image
-            .topic(OFFSETS_TOPIC)
-            .map_or(0, |topic| topic.partitions.len());
-        match examined.len() >= partition_count {
-            true => Ok(()),
-            false => Err(StepError::Abort(
-                "not all coordinators of groups answer".to_owned(),
-            )),
-        }
     }
 }
 

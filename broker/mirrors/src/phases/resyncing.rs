@@ -4,12 +4,15 @@
 //! 2. The leaders find the first difference, and save the records from there on in `TOPIC.unmirrored`: see `exporting::saving`.
 //! 3. Once all of them are saved, the controller checks that no group reads them, and that the source keeps the others.
 //!    Until then, nothing is lost if the command ends.
-//! 4. If all leaders can keep the shared records, the logs are cut: see [`cutting`](super::cutting).
-//! 5. Otherwise the topic is deleted. The next round of [`copying`](crate::copying) finds it missing, and creates it again.
+//! 4. The idle groups that read the topic on both sides get the source as their home, so that they take its offsets.
+//! 5. If all leaders can keep the shared records, the logs are cut: see [`cutting`](super::cutting).
+//! 6. Otherwise the topic is deleted. The next round of [`copying`](crate::copying) finds it missing, and creates it again.
 
+use std::collections::BTreeSet;
 use std::slice;
 
 use futures_util::future::join_all;
+use klamm_coordinator::OFFSETS_TOPIC;
 use klamm_metadata::controller::{Decision, DeletionRights, TopicRef};
 use klamm_metadata::{
     CommandOutcome, Configs, Controller as Decider, LOG_CUTS_LEVEL, LinkNote, MetadataImage,
@@ -18,15 +21,16 @@ use klamm_metadata::{
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::{BACKUP_SETTING, with_backup};
 use klamm_mirror::first_names;
+use klamm_mirror::handover::OffsetKind;
 use klamm_mirror::promotion::{StepError, check_fully_exported, leader_reports};
-use klamm_mirror::report::{PartitionReport, ReportKind, Reports};
+use klamm_mirror::report::{ExaminedGroups, PartitionReport, Question, ReportKind, Reports};
 use klamm_mirror_client::Source;
 use klamm_push::GROUP_PREFIX;
 use klamm_supervisor::replays;
 
-use super::Step;
 use super::group_offsets::offsets_in_topics;
-use crate::{LinkedTopic, Mirror, fences};
+use super::{SOURCE_TIMEOUT, Step};
+use crate::{LinkedTopic, Mirror, fences, reports};
 
 impl Step<'_> {
     pub(super) async fn finish_saving(&self) -> Result<(), StepError> {
@@ -44,7 +48,7 @@ impl Step<'_> {
         join_all(finishing).await.into_iter().collect()
     }
 
-    /// Steps 3 to 5.
+    /// Steps 3 to 6.
     async fn give_up_own_records(
         &self,
         linked: &LinkedTopic,
@@ -58,7 +62,16 @@ impl Step<'_> {
         let settings = self
             .at_source(async |source| self.check_source_keeps(source, linked).await)
             .await?;
-        if self.can_keep_topic(linked, &leaders, &settings) {
+        let can_keep_topic = self.can_keep_topic(linked, &leaders, &settings);
+        if !can_keep_topic {
+            self.check_no_share_members(linked).await?;
+        }
+        // Brokers of earlier levels do not know the question.
+        if self.mirror.shard().image().level() >= LOG_CUTS_LEVEL {
+            let question = Question::ReturnGroups(linked.name());
+            self.ask_coordinators(&question).await?;
+        }
+        if can_keep_topic {
             return self.cut_logs(linked, &leaders, &settings).await;
         }
         let context = &self.mirror.context;
@@ -110,6 +123,43 @@ impl Step<'_> {
         match subscriptions.first() {
             None => Ok(()),
             Some(group) => Err(StepError::Retry(format!("{group} still has members"))),
+        }
+    }
+
+    /// Checks that no share group has members in a topic that is to be deleted. Their position is stored with the topic's
+    /// id, so they would begin the new copy at its end.
+    async fn check_no_share_members(&self, linked: &LinkedTopic) -> Result<(), StepError> {
+        let groups = offsets_in_topics(self.mirror, &[linked.name()]).await;
+        let groups = groups.map_err(|error| StepError::Abort(error.to_string()))?;
+        let active = groups
+            .into_iter()
+            .filter(|group| group.has_members && group.kind == OffsetKind::ShareStart);
+        check_none_active(active.map(|group| group.group).collect())
+    }
+
+    /// Fails unless the coordinator of each partition of the offsets topic has done its part. Returns the groups that were
+    /// left alone, because they have members.
+    pub(super) async fn ask_coordinators(
+        &self,
+        question: &Question,
+    ) -> Result<Vec<String>, StepError> {
+        let answers =
+            reports::ask_all::<ExaminedGroups>(self.mirror, question, SOURCE_TIMEOUT).await;
+        let mut partitions = BTreeSet::new();
+        let mut active_groups = Vec::new();
+        for examined in answers.into_iter().filter_map(|(_, answer)| answer.ok()) {
+            partitions.extend(examined.partitions);
+            active_groups.extend(examined.active_groups);
+        }
+        let image = self.mirror.shard().image();
+        let partition_count = image
+            .topic(OFFSETS_TOPIC)
+            .map_or(0, |topic| topic.partitions.len());
+        match partitions.len() >= partition_count {
+            true => Ok(active_groups),
+            false => Err(StepError::Abort(
+                "not all coordinators of groups answer".to_owned(),
+            )),
         }
     }
 

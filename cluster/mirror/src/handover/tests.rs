@@ -445,3 +445,13 @@ fn a_group_that_runs_on_the_standby_is_copied_although_it_has_not_committed_ther
     assert_eq!(check_after_switch(idle(20), active(10)), stays);
     assert_eq!(check_after_switch(active(20), active(500)), stays);
 }
+
+#[test]
+fn a_group_whose_offsets_a_cut_has_deleted_waits_for_those_of_the_source() {
+    let cutting = situation(MirrorPhase::Cutting, false);
+    let here = GroupSide::default();
+    assert_eq!(
+        check_in(cutting, Some(Source), here, Some(idle(7)), JoinOrCommit),
+        (None, Some(Source), true)
+    );
+}

@@ -285,7 +285,7 @@ fn describe(broker: &Broker, name: &str, push: &PushImage, progress: PushProgres
         _ if stands_by => (PushState::Standby, denial),
         _ if awaits_resync => (
             PushState::Starting,
-            Some("its topic is being resynced".to_owned()),
+            Some("its topic or its dead letters are being resynced".to_owned()),
         ),
         _ if let Err(error) = &credentials => (PushState::Failing, Some(error.to_string())),
         None => (

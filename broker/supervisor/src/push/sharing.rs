@@ -75,11 +75,13 @@ pub fn stands_by(image: &MetadataImage, definition: &Definition) -> bool {
         .is_some_and(|source| definition.shared_with.contains(source))
 }
 
-/// Whether a `resync` of the subscription's topic is at work. Even one that is not shared stops then, so that its group
-/// can take the primary's offsets.
+/// Whether a `resync` is at work on the subscription's topic, or on its dead letters, which a redrive reads. Even one that
+/// is not shared stops then, so that its group can take the primary's offsets.
 pub fn awaits_resync(image: &MetadataImage, definition: &Definition) -> bool {
-    let link = image.link_of(&definition.options.topic);
-    link.is_some_and(|link| link.phase.is_resyncing())
+    let options = &definition.options;
+    let topics = [Some(&options.topic), options.dead_letters.as_ref()];
+    let mut links = topics.into_iter().filter_map(|topic| image.link_of(topic?));
+    links.any(|link| link.phase.is_resyncing())
 }
 
 /// The offer for each subscription, by its name.

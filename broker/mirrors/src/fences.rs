@@ -184,6 +184,23 @@ pub(super) async fn lift(
     }
 }
 
+/// Lifts the ACL fences of topics whose links are about to forget their fence. Other fences end when the source's topic is
+/// replaced or begins to follow, but an ACL that has arrived late would stay for ever.
+pub(super) async fn lift_forgotten_acls(
+    mirror: &Mirror,
+    source: &Source,
+    topics: &[LinkedTopic],
+) -> Result<(), StepError> {
+    let mut fenced = Vec::from_iter(with_fence(topics, Fence::Acl).cloned());
+    fenced.retain(|linked| linked.link.fence_state != FenceState::Absent);
+    if fenced.is_empty() {
+        return Ok(());
+    }
+    tracing::debug!("ACL fences are lifted before they are forgotten");
+    let _fence_lock = lock(mirror, &fenced).await?;
+    lift(source, &mirror.shard().cluster_id(), &fenced).await
+}
+
 /// A topic of the source, with its name.
 struct NamedTopic {
     name: String,

@@ -17,7 +17,7 @@ use super::{Round, SOURCE_TIMEOUT, SourceTopics};
 use crate::leading::LedPartition;
 use crate::phases::offsets_in_topics;
 use crate::reading::{Isolation, ReadError, Reader, Side};
-use crate::{LinkedTopic, Mirror, MirrorError, reports};
+use crate::{LinkedTopic, Mirror, MirrorError, fences, reports};
 
 impl Round<'_> {
     pub(super) async fn note_new_standbys(
@@ -42,6 +42,9 @@ impl Round<'_> {
             if self.has_offsets_to_lower(linked).await {
                 continue;
             }
+            fences::lift_forgotten_acls(self.mirror, self.source, slice::from_ref(linked))
+                .await
+                .map_err(|error| MirrorError::Source(error.to_string()))?;
             let noting = self
                 .mirror
                 .context

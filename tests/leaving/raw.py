@@ -1,5 +1,7 @@
 """A client that sends exactly the request that it is given, to the broker that should get it."""
 
+from typing import NamedTuple
+
 import formats
 import wire
 
@@ -8,6 +10,11 @@ from runner.programs import eventually
 EARLIEST = -2
 LATEST = -1
 TIMEOUT_MS = 60_000
+
+
+class Transaction(NamedTuple):
+    producer: formats.Producer
+    offset: int
 
 
 def on(topic, index=0, **fields):
@@ -113,19 +120,22 @@ class RawClient:
             partition["records"] = formats.read(partition["records"])
         return response
 
-    def transact(self, topic, codec, records, commits):
-        """Writes one transaction as a current producer, and waits for its marker."""
-        name = f"{topic}-writer"
-
-        def coordinate(api, **fields):
-            return self.insist(lambda: self.coordinator(name, kind=1), api, 0, transactional_id=name, **fields)
-
-        given = coordinate(wire.INIT_PRODUCER_ID, timeout=TIMEOUT_MS)
-        identity = {"producer": given["producer"], "epoch": given["epoch"]}
-        coordinate(wire.ADD_PARTITIONS_TO_TXN, topics=[{"name": topic, "partitions": [0]}], **identity)
-        batch = formats.current_batch(codec, records, formats.Producer(given["producer"], given["epoch"], 0))
-        written = only(self.produce(7, topic, batch, transactional_id=name))
+    def begin(self, topic, codec, records):
+        """Writes records in a new transaction, as a current producer does."""
+        given = self._coordinate(topic, wire.INIT_PRODUCER_ID, timeout=TIMEOUT_MS)
+        producer = formats.Producer(given["producer"], given["epoch"], 0)
+        topics = [{"name": topic, "partitions": [0]}]
+        self._coordinate(topic, wire.ADD_PARTITIONS_TO_TXN, producer=producer.id, epoch=producer.epoch, topics=topics)
+        written = only(self.produce(7, topic, formats.current_batch(codec, records, producer), transactional_id=topic))
         assert written["error"] == 0, written
-        coordinate(wire.END_TXN, commits=commits, **identity)
-        eventually("the marker is written", lambda: self.offset_at(topic, 0, LATEST) > written["offset"] + len(records))
-        return written["offset"]
+        return Transaction(producer, written["offset"])
+
+    def transact(self, topic, codec, records, commits):
+        """Writes a whole transaction, waits for its marker, and returns its first offset."""
+        producer, offset = self.begin(topic, codec, records)
+        self._coordinate(topic, wire.END_TXN, producer=producer.id, epoch=producer.epoch, commits=commits)
+        eventually("the marker is written", lambda: self.offset_at(topic, 0, LATEST) > offset + len(records))
+        return offset
+
+    def _coordinate(self, name, api, **fields):
+        return self.insist(lambda: self.coordinator(name, kind=1), api, 0, transactional_id=name, **fields)

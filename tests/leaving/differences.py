@@ -13,7 +13,8 @@ from formats import NO_TIME
 from raw import EARLIEST, LATEST, RawClient
 
 STARTED = int(time.time() * 1000)
-TOPIC = 2
+SET_ON_TOPIC = 1
+OTHER_DEFAULTS = set()
 
 
 class Exchange(NamedTuple):
@@ -93,6 +94,15 @@ def offsets_of_segments(exchange):
             kafka["offsets"] = [exact if exact >= 0 else exchange.oracle.offset_at(topic, asked["index"], LATEST)]
 
 
+def flags_of_defaults(exchange):
+    oracle = exchange.oracle
+    later = oracle.ask(oracle.controller(), wire.DESCRIBE_CONFIGS, 1, with_synonyms=False, **exchange.request)
+    for resource, (kafka, _) in zip(later["resources"], exchange.settings(), strict=False):
+        own = {setting["name"] for setting in resource["settings"] if setting["source"] == SET_ON_TOPIC}
+        for setting in kafka:
+            setting["is_default"] = setting["name"] not in own
+
+
 def further_settings(exchange):
     for kafka, klamm in exchange.settings():
         common = {setting["name"] for setting in kafka} & {setting["name"] for setting in klamm}
@@ -103,7 +113,7 @@ def further_settings(exchange):
 def defaults_of_settings(exchange):
     for kafka, klamm in exchange.settings():
         for theirs, ours in zip(kafka, klamm, strict=False):
-            if theirs["is_default"] and ours["is_default"]:
+            if theirs["name"] in OTHER_DEFAULTS and theirs["is_default"] and ours["is_default"]:
                 theirs["value"] = ours["value"]
 
 
@@ -135,6 +145,12 @@ DIFFERENCES = [
         offsets_of_segments,
         "Kafka lists the segments that were last changed before a time. Replicas and the archive have no common "
         "segments, so Klamm returns the one exact offset that version 1 finds, or the end.",
+    ),
+    Difference(
+        wire.DESCRIBE_CONFIGS,
+        flags_of_defaults,
+        "Kafka 3.9 never sets `is_default`, so old topic managers take every setting for the topic's own. Klamm sets "
+        "it for those that version 1 does not report as set on the topic.",
     ),
     Difference(wire.DESCRIBE_CONFIGS, further_settings, "Each has settings that the other lacks. None of them is set."),
     Difference(wire.DESCRIBE_CONFIGS, defaults_of_settings, "Klamm has the defaults of Kafka 4."),

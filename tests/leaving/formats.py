@@ -108,6 +108,8 @@ def compress(magic, codec, content):
 
 
 def read(content):
+    """Clients treat null like no records, and Kafka sends either."""
+    content = content or b""
     records, sizes = [], []
     stream = io.BytesIO(content)
     while len(header := stream.read(12)) == 12:

@@ -65,7 +65,8 @@ class RawClient:
 
         def succeeds():
             response = self.ask(port(), api, version, **fields)
-            return (only(response) if "topics" in response else response)["error"] == 0 and response
+            results = [result for topic in response.get("topics", []) for result in topic["partitions"]] or [response]
+            return all(result.get("error") == 0 for result in results) and response
 
         return eventually(f"{api.name} succeeds", succeeds)
 

@@ -4,6 +4,7 @@ A layout lists fields as `name:type`. `[…]` is an array of structures, or of v
 exists since version 2, and `name@0-1` only in these versions. Nothing here comes from Klamm's code.
 """
 
+import functools
 import io
 import re
 import socket
@@ -31,9 +32,10 @@ PRODUCE = Api(
 )  # fmt: skip
 FETCH = Api(
     "Fetch", 1,
-    """replica:i32 wait:i32 min_bytes:i32 max_bytes@3:i32
+    """replica:i32 wait:i32 min_bytes:i32 max_bytes@3:i32 isolation@4:i8
     topics:[name:str partitions:[index:i32 offset:i64 max_bytes:i32]]""",
-    "throttle@1:i32 topics:[name:str partitions:[index:i32 error:i16 high_watermark:i64 records:bytes]]",
+    """throttle@1:i32 topics:[name:str partitions:[index:i32 error:i16 high_watermark:i64
+    last_stable@4:i64 aborted@4:[producer:i64 offset:i64] records:bytes]]""",
 )  # fmt: skip
 LIST_OFFSETS = Api(
     "ListOffsets", 2,
@@ -122,9 +124,10 @@ DELETE_ACLS = Api(
 )  # fmt: skip
 DESCRIBE_CONFIGS = Api(
     "DescribeConfigs", 32,
-    "resources:[kind:i8 name:str settings:[str]]",
+    "resources:[kind:i8 name:str settings:[str]] with_synonyms@1:bool",
     """throttle:i32 resources:[error:i16 message:str kind:i8 name:str
-    settings:[name:str value:str is_read_only:bool is_default:bool is_sensitive:bool]]""",
+    settings:[name:str value:str is_read_only:bool is_default@0-0:bool source@1:i8 is_sensitive:bool
+        synonyms@1:[name:str value:str source:i8]]]""",
 )  # fmt: skip
 ALTER_REPLICA_LOG_DIRS = Api(
     "AlterReplicaLogDirs", 34,
@@ -171,6 +174,14 @@ class Connection:
         self._socket.sendall(encode("bytes", header + body))
 
     def receive(self, api, version):
+        if not (frame := self.receive_frame()):
+            return None
+        response = decode(parse(api.response, version), frame)
+        assert not frame.read(), f"the response to {api.name} {version} has too many bytes"
+        return response
+
+    def receive_frame(self):
+        """Returns the body of the next response as a stream, or `None` if the broker closes the connection."""
         try:
             size = self._input.read(4)
         except ConnectionResetError:
@@ -179,15 +190,14 @@ class Connection:
             return None
         frame = io.BytesIO(self._input.read(int.from_bytes(size)))
         assert decode("i32", frame) == self._sent, "the response belongs to another request"
-        response = decode(parse(api.response, version), frame)
-        assert not frame.read(), f"the response to {api.name} {version} has too many bytes"
-        return response
+        return frame
 
     def close(self):
         self._input.close()
         self._socket.close()
 
 
+@functools.cache
 def parse(layout, version):
     """Returns the type of a layout. A type is a name, a dictionary of types, or a list with the type of its items."""
     words = iter(re.findall(r"[\w@-]+:?|[][]", layout))

@@ -130,8 +130,7 @@ def settings(pair):
         names = ["auto.create.topics.enable", "delegation.token.secret.key", "log.flush.interval.ms"]
         resources = [{"kind": BROKER, "name": str(broker), "settings": names}]
         (found,) = client.ask(client.port_of(broker), wire.DESCRIBE_CONFIGS, 0, resources=resources)["resources"]
-        # Which settings can change at run time does not depend on the version.
-        return {setting.pop("name"): setting | {"is_read_only": None} for setting in found["settings"]}
+        return {setting["name"]: [setting["value"], setting["is_sensitive"]] for setting in found["settings"]}
 
     pair.compare("DescribeConfigs 0, a broker", of_broker)
 

@@ -12,7 +12,6 @@ from testbed import Testbed
 from watching import log_lines, series
 
 from harness.records import BEGINNING
-from harness.store import Directory
 from runner.programs import eventually
 
 
@@ -98,7 +97,7 @@ def test_kafka_go_and_kafka_node_manage_topics():
 
 def test_an_old_consumer_passes_a_marker_at_the_end_of_an_archived_object():
     with Testbed() as bed:
-        klamm = bed.klamm(3, Directory(bed.directory).settings())
+        klamm = bed.klamm(3, {"klamm.archive.url": f"dir:{bed.directory}/archive"})
         client = RawClient(bed, klamm)
         klamm.cluster.create("orders", segment_bytes=1 << 20, local_retention_ms=1)
         client.wait_for("orders")

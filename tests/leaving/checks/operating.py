@@ -16,7 +16,6 @@ from watching import log_lines, values, wait_for_gauge
 
 from harness.cluster import Broker
 from harness.process import free_port
-from harness.store import Directory
 from runner.programs import LIMIT_SECONDS, eventually
 
 HOUR = 3600
@@ -70,7 +69,7 @@ def test_the_lag_is_reported_in_seconds_and_without_deleted_records():
 
 def test_the_lag_in_seconds_includes_records_that_are_only_in_the_archive():
     with Testbed() as bed:
-        klamm = bed.klamm(3, Directory(bed.directory).settings())
+        klamm = bed.klamm(3, {"klamm.archive.url": f"dir:{bed.directory}/archive"})
         client = RawClient(bed, klamm)
         klamm.cluster.create("orders", segment_bytes=1 << 20, local_retention_ms=1)
         client.wait_for("orders")
@@ -120,7 +119,7 @@ def remove_settings(side, topic, *names):
 
 
 def reassign(client, topic, replicas):
-    """Sends AlterPartitionReassignments 0 for the first partition. Returns its error code, and the rest of the response."""
+    """Sends AlterPartitionReassignments 0 for the first partition. Returns its error code, and what follows."""
     # This version has compact arrays and tagged fields, which `wire` lacks. The first byte ends the header.
     name = bytes([len(topic) + 1]) + topic.encode()
     brokers = bytes([len(replicas) + 1]) + b"".join(wire.encode("i32", broker) for broker in replicas)

@@ -26,7 +26,7 @@ SETTINGS = {
         "message.timestamp.difference.max.ms": "3600000",
     },
 }
-WRITERS = {old.SARAMA_0_10: "snappy", old.KAFKA_NODE: "gzip", old.KAFKA_PYTHON_0_9: "none"}
+WRITERS = {old.SARAMA_0_10: "gzip", old.KAFKA_NODE: "gzip", old.KAFKA_PYTHON_0_9: "none"}
 READERS = {"billing": old.SARAMA, "shipping": old.KAFKA_NODE, "audit": old.LIBRDKAFKA}
 
 

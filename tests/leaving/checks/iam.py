@@ -8,6 +8,7 @@ import os
 import re
 import shlex
 import shutil
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from recipes import manual, programs
@@ -149,9 +150,18 @@ def test_each_recipe_keeps_working_while_its_tokens_expire():
     def check(cluster, sts, echo):
         # One token expires while the client is busy, and another while it is idle.
         pauses = [200] * (TOKEN_SECONDS * 6) + [TOKEN_SECONDS * 1100, 0]
-        assert_echoed(echo(sts, pauses), len(pauses))
+        with ThreadPoolExecutor(1) as pool:
+            running = pool.submit(echo, sts, pauses)
+            eventually(
+                "the first token has expired",
+                lambda: running.done() or (sts.expiries and sts.expiries[0] < time.time()),
+                LIMIT_SECONDS + TOKEN_SECONDS,
+            )
+            earlier = cluster.logins("accepted")
+        assert_echoed(running.result(), len(pauses))
         assert cluster.logins("refused") == 0, cluster.log()[-3000:]
-        assert cluster.logins("accepted") >= 3
+        assert cluster.logins("accepted") > earlier, "the login has outlasted its token"
+        assert max(sts.expiries) > sts.expiries[0] + TOKEN_SECONDS, "the client has got no new token"
         return f"{cluster.logins('accepted')} logins"
 
     return with_each_recipe(check)

@@ -31,6 +31,8 @@ class Sts(http.server.ThreadingHTTPServer):
         self.seconds = seconds
         # If set, tokens have expired although the response says otherwise. A client would not send them if it knew.
         self.is_stale = False
+        # When each token that was issued expires, in seconds since 1970.
+        self.expiries = []
         self.url = f"http://127.0.0.1:{self.server_port}"
         (self._statement,) = policy["Statement"]
         self._key = ec.generate_private_key(ec.SECP384R1())
@@ -109,6 +111,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     def _issue(self, audience):
         now = int(time.time())
+        self.server.expiries.append(now + self.server.seconds)
         expiry = datetime.datetime.fromtimestamp(now + self.server.seconds, datetime.UTC)
         body = f"""<GetWebIdentityTokenResponse xmlns="{NAMESPACE}">
           <GetWebIdentityTokenResult>

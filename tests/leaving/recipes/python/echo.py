@@ -1,15 +1,18 @@
 """After each pause, writes a record and reads it back. Arguments: ADDRESS MILLISECONDS..."""
 
+import os
 import sys
 import time
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaError, Producer
 from login import LOGIN
 
 
 def fail(error, _record=None):
     if error:
-        raise KafkaException(error)
+        print(error, file=sys.stderr)
+        # `flush` does not pass on an exception from `error_cb`.
+        os._exit(1)
 
 
 def fail_if_refused(error):

@@ -16,6 +16,8 @@ READ, WRITE = 3, 4
 DENY, ALLOW = 2, 3
 LITERAL, PREFIXED = 3, 4
 
+# AddRaftVoter and RemoveRaftVoter change the quorum of KRaft, which Klamm does not have.
+FOR_KRAFT = {(80, 0), (81, 0)}
 IN_ZOOKEEPER = {(wire.OFFSET_COMMIT.key, 0), (wire.OFFSET_FETCH.key, 0)}
 
 
@@ -25,7 +27,7 @@ def listed_versions(pair):
         return {(api["key"], version) for api in apis for version in range(api["min"], api["max"] + 1)}
 
     missing = versions(pair.kafka) - versions(pair.klamm)
-    if missing != IN_ZOOKEEPER:
+    if missing != IN_ZOOKEEPER | FOR_KRAFT:
         pair.mismatches.append(f"ApiVersions: Klamm lacks these keys and versions: {sorted(missing)}")
 
 

@@ -196,14 +196,14 @@ def test_an_action_with_a_malformed_body_changes_nothing():
         mirror = json.loads(klamm.mirror("status", "old", "--output", "json"))
         push = json.loads(klamm.cluster.klamm("push", "status", "billing", "--output", "json"))
         replay = json.loads(klamm.cluster.klamm("replay", "status", "again", "--output", "json"))
-        return [found["state"] == "paused" for found in [mirror["topics"][0], push, replay]]
+        return [mirror["is_paused"], push["state"] == "paused", replay["state"] == "paused"]
 
     with Testbed() as bed:
         source = bed.klamm()
         klamm = bed.klamm(settings={"klamm.push.allow": "127.0.0.1"})
         source.create("orders")
         klamm.follow(source)
-        klamm.wait_for_topic("orders", state="mirroring")
+        klamm.wait_for_copy(source, "orders")
         klamm.create("own")
         klamm.write("own", range(1000))
         klamm.cluster.klamm("push", "create", "billing", "--topic", "own", "--to", f"http://127.0.0.1:{free_port()}/")

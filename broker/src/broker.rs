@@ -40,6 +40,7 @@ use klamm_supervisor::replays::Replays;
 use crate::access::AuditLog;
 use crate::accounts::Accounts;
 use crate::admin_channel::AdminChannel;
+use crate::refused_clients::RefusedClients;
 use crate::schema_validation::SchemaValidation;
 use crate::sharing::ShareQueues;
 use crate::zone_traffic::ZoneTraffic;
@@ -84,6 +85,8 @@ pub(crate) struct Broker {
     pub(crate) device_ports: RefCell<Vec<String>>,
     /// Passes requests of other brokers to those ports, once they are open.
     pub(crate) mqtt_sessions: OnceCell<klamm_ingest::SessionsHandle>,
+    pub(crate) refused_clients: RefusedClients,
+    converter: OnceCell<Workers>,
     /// Limits the log lines about failed logins on HTTP ports.
     refused_logins: LogLimit,
 }
@@ -130,6 +133,8 @@ impl Broker {
             web_ports: RefCell::default(),
             device_ports: RefCell::default(),
             mqtt_sessions: OnceCell::new(),
+            refused_clients: RefusedClients::default(),
+            converter: OnceCell::new(),
             refused_logins: LogLimit::default(),
             audit_log: Rc::new(AuditLog::new(&shard)),
             operations: Rc::new(Operations::new(

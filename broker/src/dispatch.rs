@@ -18,7 +18,7 @@ use klamm_data_plane::net::ReplySlot;
 use klamm_data_plane::net::connection::FrameHandler;
 use klamm_data_plane::tasks;
 use klamm_model::Instant;
-use klamm_protocol::{DecodeError, Request, RequestHeader};
+use klamm_protocol::{ApiKey, DecodeError, Request, RequestHeader};
 
 pub(crate) use self::forwarded::ForwardedRequests;
 use self::forwarding::ControllerConnections;
@@ -28,6 +28,7 @@ use crate::access::Client;
 use crate::broker::Broker;
 use crate::handler;
 use crate::handler::call::Call;
+use crate::refused_clients::RefusedClient;
 
 /// Receives the frames of all client connections.
 pub(crate) struct Dispatcher {
@@ -113,7 +114,7 @@ impl Dispatcher {
             }
             Err(error) => {
                 self.broker.shard.counters().refused(Refusal::Request);
-                refuse(&error, frame, slot);
+                refuse(&self.broker, &error, frame, slot);
             }
         }
         None
@@ -167,17 +168,23 @@ fn is_for_controller(request: &Request) -> bool {
 
 /// Handles a request that cannot be decoded, as Kafka does: an unsupported version of ApiVersions
 /// gets a response, anything else closes the connection.
-fn refuse(error: &DecodeError, frame: Bytes, slot: ReplySlot) {
+#[cold]
+fn refuse(broker: &Broker, error: &DecodeError, frame: Bytes, slot: ReplySlot) {
     match error {
         DecodeError::UnsupportedApiVersions { correlation_id, .. } => {
             let answer =
                 klamm_protocol::api_versions::unsupported_api_versions_response(*correlation_id);
             slot.send(answer.into_pieces());
         }
-        DecodeError::Unsupported { .. } | DecodeError::Malformed { .. } => {
+        DecodeError::Unsupported { key, version } | DecodeError::Malformed { key, version, .. } => {
             let client_id = klamm_protocol::request::client_id_of(frame);
-            let client = slot.connection().peer;
-            tracing::warn!(%client, client_id, %error, "request refused");
+            let request = match ApiKey::from_code(*key) {
+                Some(api) => format!("{api} v{version}"),
+                None => format!("API {key} v{version}"),
+            };
+            let client = RefusedClient::new(slot.connection(), client_id.as_deref(), &request);
+            let now = broker.shard.clock.now();
+            broker.refused_clients.note(&client, error, now);
             slot.close();
         }
     }

@@ -21,6 +21,7 @@ mod gateway;
 mod handler;
 mod ingest;
 mod peer_port;
+mod refused_clients;
 mod registry;
 mod registry_host;
 mod relay_store;

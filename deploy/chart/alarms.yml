@@ -164,6 +164,13 @@ groups:
           summary: The lag of {{ $labels.group }} in {{ $labels.topic }} has grown for 15 minutes
           action: Tell the group's owner; `klamm group describe {{ $labels.group }}` shows members and partitions.
 
+      - alert: KlammClientRefused
+        expr: max by (cluster, address, library, request) (klamm_refused_clients) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: The brokers cannot serve {{ $labels.request }} of {{ $labels.library }} at {{ $labels.address }}
+          action: Look for `a client is refused` in the broker's log, and tell the client's owner.
+
       # The broker measures the 14 days, because a restart of Prometheus would reset `for: 14d`.
       - alert: KlammUpgradeNotFinalized
         expr: max by (cluster) (klamm_version_pending_seconds) > 14 * 86400

@@ -52,6 +52,7 @@ const BROKER: &[Layer] = &[
     &[
         ("access", "what clients may do"),
         ("accounts", "what clients log in with"),
+        ("refused_clients", "names the clients that cannot be served"),
         ("registry", "the topic of the schema registry"),
         ("schema_validation", "the schema ids that topics accept"),
         ("sharing", "hands out records to share groups"),

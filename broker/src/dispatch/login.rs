@@ -37,6 +37,7 @@ use klamm_settings::{BrokerConfig, SaslConfig};
 
 use super::order::order_of;
 use crate::broker::Broker;
+use crate::refused_clients::RefusedClient;
 
 /// How soon a client may log in again. Clients that do so all the time would only cost time.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -114,10 +115,13 @@ impl Logins {
             .filter(|mechanism| sasl.mechanisms.contains(mechanism))
         else {
             let name = ClaimedName::new(&request.mechanism);
-            self.report(
-                &slot,
-                &format!("sasl.enabled.mechanisms lacks the client's mechanism={name}"),
-            );
+            let reason = format!("sasl.enabled.mechanisms lacks the client's mechanism={name}");
+            self.report(&slot, &reason);
+            let request = format!("SaslHandshake {}", &*request.mechanism);
+            let client =
+                RefusedClient::new(slot.connection(), header.client_id.as_deref(), &request);
+            let now = self.broker.shard.clock.now();
+            self.broker.refused_clients.note(&client, &reason, now);
             let response = handshake(ErrorCode::UnsupportedSaslMechanism, &sasl.mechanisms);
             return self.refuse(slot, encode(header, response));
         };

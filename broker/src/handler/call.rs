@@ -2,6 +2,7 @@
 
 mod metered;
 
+use std::fmt::Display;
 use std::ops::{Deref, DerefMut};
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use self::metered::MeteredCall;
 use super::cluster::Origin;
 use crate::access::{AuditedRequest, Auditor, Client, Rights};
 use crate::broker::Broker;
+use crate::refused_clients::RefusedClient;
 
 impl Client {
     /// The client at the other end of the connection.
@@ -151,6 +153,14 @@ impl Call {
             listener: self.listener(),
             client: self.rights.client.address.ip(),
         }
+    }
+
+    /// Tells the operator that this client cannot be served, however often it asks.
+    pub(crate) fn note_refusal(&self, reason: impl Display) {
+        let request = format!("{} v{}", self.header.api_key, self.version());
+        let client = RefusedClient::new(self.slot.connection(), Some(self.client_id()), &request);
+        let now = self.broker.shard.clock.now();
+        self.broker.refused_clients.note(&client, &reason, now);
     }
 
     /// Notes where the records of the response come from.

@@ -26,6 +26,7 @@ use self::archive::ArchiveSurvey;
 use self::cluster::ClusterSurvey;
 use self::transactions::TransactionSurvey;
 use crate::broker::Broker;
+use crate::refused_clients::RefusedClient;
 
 /// The gauges of one scrape.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +43,7 @@ pub(crate) struct Survey {
     pub(crate) log_dirs: Vec<LogDirSurvey>,
     pub(crate) connections: u64,
     pub(crate) connections_max: u64,
+    pub(crate) refused_clients: Vec<RefusedClient>,
     pub(crate) memory_budget_bytes: u64,
     pub(crate) request_bytes: u64,
     pub(crate) request_bytes_max: u64,
@@ -96,6 +98,7 @@ pub(crate) async fn take(broker: &Broker) -> Survey {
     let mut survey = Survey {
         connections: net.quota.total() as u64,
         connections_max: net.quota.total_max() as u64,
+        refused_clients: broker.refused_clients.list(now),
         memory_budget_bytes: shard.config().memory.total_bytes() as u64,
         request_bytes: net.budget.used_bytes() as u64,
         request_bytes_max: net.budget.limit_bytes() as u64,

@@ -265,6 +265,13 @@ const BROKER: &[Metric] = &[
     })
     .labels(&["reason"])
     .says("Connections that the broker refused or closed, by reason. `address_limit`: one IP address had too many connections. `address_rate`: one IP address opened too many connections per second. `handshake`: the TLS handshake failed, and the broker's log has details. `login`: the client failed to log in. `accept_failed`: the broker could not accept the connection, usually for lack of file descriptors. `frame`: the data was not a Kafka request, or was too large. `request`: a request was malformed or unsupported. `slow`: a request took longer than `klamm.request.receive.timeout.ms` to arrive. `unread`: the client did not read its responses, and the broker exceeded `klamm.queued.max.response.bytes`."),
+    gauge("klamm_refused_clients", |from, to| {
+        for client in &from.survey.refused_clients {
+            to.add(&[&client.address.to_string(), &client.library, &client.request], 1);
+        }
+    })
+    .labels(&["address", "library", "request"])
+    .says("1 for each client that has sent a request in the last 10 minutes which the broker cannot serve: an unknown version, a malformed request, a login mechanism that is not enabled, or a fetch whose records cannot be converted. `library` is the client id if the library does not tell its name. At most 20 clients are listed."),
     counter("klamm_logins_total", |from, to| {
         for ((listener, mechanism), counts) in from.counters.logins.read() {
             to.add(&[&listener, mechanism, "accepted"], counts.accepted);

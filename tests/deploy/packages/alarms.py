@@ -13,8 +13,8 @@ from service import installed
 SERIES = re.compile(r"\b(?:klamm|process)_\w+")
 # A single broker has no other brokers.
 ONLY_IN_CLUSTERS = {"klamm_peer_up", "klamm_peer_down_seconds"}
-# Without subscriptions, mirrors and ports for devices, there are none of these.
-ONLY_IN_USE = ("klamm_push_", "klamm_mirror_", "klamm_ingest_")
+# Without subscriptions, mirrors, ports for devices and refused clients, there are none of these.
+ONLY_IN_USE = ("klamm_push_", "klamm_mirror_", "klamm_ingest_", "klamm_refused_clients")
 # Prometheus derives these from the history of each broker's series.
 ONLY_IN_CLOUDWATCH = {"klamm_not_ready_seconds", "klamm_peer_down_seconds", "klamm_recent_loss"}
 

@@ -69,8 +69,8 @@ fn invalid_frames_end_the_connection_and_are_logged() {
         "api=Metadata version=99 supported=",
     );
     check(
-        &framed(&[0, 2, 0, 0, 0, 0, 0, 1, 0, 3, b'o', b'l', b'd']),
-        "client_id=\"old\"",
+        &framed(&[0, 8, 0, 0, 0, 0, 0, 1, 0, 3, b'o', b'l', b'd']),
+        "library=\"old\" request=\"OffsetCommit v0\"",
     );
     broker.assert_no_errors();
 }

@@ -13,7 +13,7 @@ use std::io::{self, Read, Write};
 use bytes::{BufMut, Bytes, BytesMut};
 
 pub use self::frame::UnreadableFrame;
-pub(crate) use self::frame::repaired_lz4;
+pub(crate) use self::frame::{legacy_lz4, repaired_lz4};
 pub use crate::record_batch::Compression;
 
 /// Number of bytes decompressed at a time, and the smallest allocation.

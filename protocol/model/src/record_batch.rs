@@ -38,7 +38,7 @@ pub use aborted::{AbortedRange, CommittedFilter};
 pub use builder::BatchBuilder;
 pub use facts::{RecordFacts, RecordFactsIter};
 pub use header::{BatchHeader, Compression, TimestampType};
-pub use legacy::LegacyError;
+pub use legacy::{LegacyError, LegacyFormat, LegacyWriter, UnconvertibleBatch};
 pub use marker::Marker;
 pub use records::{Header, Record, RecordError, Records};
 pub use retain::without_empty_batches;

@@ -87,18 +87,27 @@ fn check_lz4(bytes: &[u8]) -> Result<(), &'static str> {
     check_lz4_blocks(blocks, if has_checksums { 4 } else { 0 })
 }
 
-/// Checks the blocks. Java misreads an empty block.
 /// An LZ4 frame of record format 0, with the header checksum that other programs expect.
 pub(crate) fn repaired_lz4(frame: &[u8]) -> Vec<u8> {
+    with_lz4_checksum_from(frame, 4)
+}
+
+/// An LZ4 frame for record format 0, whose header checksum also covers the magic number (KAFKA-3160).
+pub(crate) fn legacy_lz4(frame: &[u8]) -> Vec<u8> {
+    with_lz4_checksum_from(frame, 0)
+}
+
+fn with_lz4_checksum_from(frame: &[u8], start: usize) -> Vec<u8> {
     let mut frame = frame.to_vec();
     let has_content_size = frame.get(4).is_some_and(|flags| flags & (1 << 3) != 0);
     let end = if has_content_size { 14 } else { 6 };
     if frame.len() > end {
-        frame[end] = (xxh32(&frame[4..end]) >> 8) as u8;
+        frame[end] = (xxh32(&frame[start..end]) >> 8) as u8;
     }
     frame
 }
 
+/// Checks the blocks. Java misreads an empty block.
 fn check_lz4_blocks(mut rest: &[u8], checksum_bytes: usize) -> Result<(), &'static str> {
     const UNCOMPRESSED: u32 = 1 << 31;
     loop {

@@ -1,4 +1,5 @@
-//! Converts entries of the record formats 0 and 1, which old topics of other clusters still contain.
+//! Reads the record formats 0 and 1, which old producers send, and old topics of other clusters still contain. [`writing`]
+//! has the other direction.
 //!
 //! ```text
 //! offset i64, size i32, CRC-32 u32, magic i8, attributes i8, timestamp i64 (format 1), key, value
@@ -7,10 +8,13 @@
 //! entries. In format 1 their offsets are relative, and the outer entry has the offset of the last one.
 //! Source: Kafka's `LegacyRecord` and `AbstractLegacyRecordBatch`.
 
+mod writing;
+
 use bytes::{Buf, Bytes};
 
+pub use self::writing::{LegacyFormat, LegacyWriter, UnconvertibleBatch};
 use super::{BatchBuilder, BatchHeader, Compression, RecordBatch};
-use crate::compression::repaired_lz4;
+use crate::compression::{InflateError, repaired_lz4};
 use crate::{ByteReader, LeaderEpoch, Offset, Timestamp};
 
 /// Why an entry of an old format cannot be converted.
@@ -22,11 +26,24 @@ pub enum LegacyError {
     /// The entry is damaged.
     #[error("an entry of an old record format has {0}")]
     Malformed(&'static str),
+    /// The checksum does not match the bytes.
+    #[error("an entry of an old record format has a wrong checksum")]
+    Checksum,
+    /// The decompressed entries exceed the caller's limit.
+    #[error("entries of an old record format are larger than allowed max_bytes={0}")]
+    TooLarge(usize),
 }
 
-use LegacyError::{Malformed, Truncated};
+use LegacyError::{Checksum, Malformed, TooLarge, Truncated};
 
 const CODEC_BITS: u8 = 0b111;
+/// The codecs of the old formats, in the order of their numbers.
+const CODECS: [Compression; 4] = [
+    Compression::None,
+    Compression::Gzip,
+    Compression::Snappy,
+    Compression::Lz4,
+];
 const LOG_APPEND_TIME: u8 = 1 << 3;
 
 struct Entry {
@@ -48,13 +65,7 @@ impl RecordBatch {
     /// An entry always gives the same batch.
     pub fn parse_legacy(bytes: &mut Bytes, inflated_bytes_max: usize) -> Result<Self, LegacyError> {
         let outer = Entry::take(bytes)?;
-        let codec = match outer.attributes & CODEC_BITS {
-            0 => Compression::None,
-            1 => Compression::Gzip,
-            2 => Compression::Snappy,
-            3 => Compression::Lz4,
-            _ => return Err(Malformed("an unknown codec")),
-        };
+        let codec = outer.codec()?;
         let last = outer.offset;
         let magic = outer.magic;
         let append_time =
@@ -104,9 +115,64 @@ impl RecordBatch {
         }
         Ok(batch)
     }
+
+    /// Makes one batch of all entries that a producer has sent, with the codec of the last compressed one. Their offsets
+    /// are ignored, as is an incomplete entry at the end. Adds the number of decompressed bytes to `inflated_bytes`.
+    ///
+    /// Records without a timestamp get `now`, so that retention, tables and lookups by time work for them.
+    pub fn of_produced_entries(
+        mut bytes: Bytes,
+        now: Timestamp,
+        inflated_bytes_max: usize,
+        inflated_bytes: &mut usize,
+    ) -> Result<Self, LegacyError> {
+        let mut builder = BatchBuilder::new();
+        let mut batch_codec = Compression::None;
+        let mut bytes_left = inflated_bytes_max;
+        let mut append = |entry: Entry| {
+            let timestamp = Some(entry.timestamp).filter(|time| *time != Timestamp::NONE);
+            let key = entry.key.as_deref();
+            builder.append(timestamp.unwrap_or(now), key, entry.value.as_deref(), &[]);
+        };
+        loop {
+            let length_before = bytes.len();
+            let outer = match Entry::take(&mut bytes) {
+                Err(Truncated) => break,
+                taken => taken?,
+            };
+            let codec = outer.codec()?;
+            if codec == Compression::None {
+                let left = bytes_left.checked_sub(length_before - bytes.len());
+                bytes_left = left.ok_or(TooLarge(inflated_bytes_max))?;
+                append(outer);
+                continue;
+            }
+            let inflated = outer.inflated(codec, bytes_left);
+            // If decompression has failed, it is unknown how far it got.
+            *inflated_bytes += inflated.as_ref().map_or(bytes_left, Bytes::len);
+            let mut inner = inflated?;
+            bytes_left -= inner.len();
+            batch_codec = codec;
+            append(Entry::take_inner(&mut inner)?);
+            while !inner.is_empty() {
+                append(Entry::take_inner(&mut inner)?);
+            }
+        }
+        if builder.is_empty() {
+            return Err(Truncated);
+        }
+        let builder = builder.compression(batch_codec, batch_codec.default_level());
+        Ok(builder.build())
+    }
 }
 
 impl Entry {
+    fn codec(&self) -> Result<Compression, LegacyError> {
+        let number = usize::from(self.attributes & CODEC_BITS);
+        let codec = CODECS.get(number).copied();
+        codec.ok_or(Malformed("an unknown codec"))
+    }
+
     fn take(bytes: &mut Bytes) -> Result<Self, LegacyError> {
         let mut head = bytes
             .get(..BatchHeader::LOG_OVERHEAD_BYTES)
@@ -121,7 +187,7 @@ impl Entry {
         let mut checksum = flate2::Crc::new();
         checksum.update(checked);
         if checksum.sum() != u32::from_be_bytes(*stored) {
-            return Err(Malformed("a wrong checksum"));
+            return Err(Checksum);
         }
         Self::fields(offset, body.slice(4..)).ok_or(Malformed("fields that do not fit its size"))
     }
@@ -167,7 +233,10 @@ impl Entry {
         };
         codec
             .inflate(&value, bytes_max)
-            .map_err(|_| Malformed("contents that are damaged or too large"))
+            .map_err(|error| match error {
+                InflateError::TooLarge(max) => TooLarge(max),
+                InflateError::Damaged { .. } => Malformed("damaged contents"),
+            })
     }
 }
 
@@ -232,7 +301,7 @@ mod tests {
     fn damage_is_an_error() {
         let mut flipped = entry(7, (1, 0), b"v");
         *flipped.last_mut().unwrap() ^= 1;
-        assert_eq!(converted(flipped), Err(Malformed("a wrong checksum")));
+        assert_eq!(converted(flipped), Err(Checksum));
         assert_eq!(
             converted(entry(7, (1, 0), b"v")[..20].to_vec()),
             Err(Truncated)
@@ -250,9 +319,29 @@ mod tests {
             Err(Malformed("incomplete contents"))
         );
         let many = Vec::from_iter(0..100);
-        assert_eq!(
-            converted(wrapped(99, 1, &many)),
-            Err(Malformed("contents that are damaged or too large"))
-        );
+        assert_eq!(converted(wrapped(99, 1, &many)), Err(TooLarge(1_000)));
+    }
+
+    fn produced(entries: &[Vec<u8>]) -> Result<RecordBatch, LegacyError> {
+        RecordBatch::of_produced_entries(entries.concat().into(), Timestamp(5), 1_000, &mut 0)
+    }
+
+    #[test]
+    fn the_entries_of_a_producer_become_one_batch() {
+        let cut_off = entry(0, (1, 0), b"v")[..20].to_vec();
+        let entries = [entry(9, (0, 0), b"v"), wrapped(0, 1, &[3, 3]), cut_off];
+        let batch = produced(&entries).unwrap();
+        assert_eq!(batch.header().compression(), Some(Compression::Gzip));
+        let records = batch.records(1_000).unwrap().map(Result::unwrap);
+        let records = records.map(|record| (record.offset.get(), record.timestamp.millis()));
+        assert_eq!(Vec::from_iter(records), [(0, 5), (1, 1_003), (2, 1_003)]);
+    }
+
+    #[test]
+    fn the_limit_applies_to_all_entries_of_a_producer_together() {
+        let half = wrapped(0, 1, &[0; 15]);
+        assert!(produced(std::slice::from_ref(&half)).is_ok());
+        assert!(matches!(produced(&[half.clone(), half]), Err(TooLarge(_))));
+        assert_eq!(produced(&[]), Err(Truncated));
     }
 }

@@ -533,8 +533,9 @@ impl Round<'_> {
     ) -> Result<(), MirrorError> {
         let context = &self.mirror.context;
         let name = linked.name();
-        let changes = settings.changes(&self.defaults(), &self.compiled.definition.settings);
         let image = context.shard.image();
+        let overrides = &self.compiled.definition.settings;
+        let changes = settings.changes(&self.defaults(), overrides, image.level());
         let current = image.configs(klamm_metadata::ResourceKind::Topic, &name);
         if changes
             .iter()

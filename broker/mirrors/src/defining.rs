@@ -8,8 +8,11 @@ use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::mirror::{MirrorChange, MirrorOptions};
 use klamm_metadata::controller::Decision;
 use klamm_metadata::image::{COPIED_SETTINGS, SUCCESSOR_SETTING};
-use klamm_metadata::{GroupHome, MetadataImage, MirrorPhase, NewTopic, TOPIC_SETTINGS};
+use klamm_metadata::{
+    GroupHome, MetadataImage, MirrorPhase, NewTopic, ResourceKind, TOPIC_SETTINGS,
+};
 use klamm_mirror::copying::SourceSettings;
+use klamm_mirror::copying::{SettingChange, copied_changes};
 use klamm_mirror::{Definition, check_name, first_names};
 use klamm_mirror_client::{Source, SourceError, SourceMetadata};
 
@@ -130,7 +133,6 @@ impl Mirrors {
                     ..MirrorChange::default()
                 },
             };
-            let changes = setting_changes(&options);
             let changed = self.context.change(|decider| {
                 let mut records = Vec::new();
                 for linked in mirror
@@ -141,7 +143,7 @@ impl Mirrors {
                     records.extend(decider.configure_mirror_topic(
                         linked.topic.name.as_str(),
                         &linked.link,
-                        &changes,
+                        &setting_changes(&options, decider.image, linked.topic.name.as_str()),
                     )?);
                 }
                 let edited = mirror.decide_edit(decider, |current| {
@@ -347,7 +349,7 @@ impl Mirrors {
             if image.topic(&topic).is_some() {
                 unlinked.existing.push(topic);
             } else {
-                let changes = settings.changes(&defaults, &definition.settings);
+                let changes = settings.changes(&defaults, &definition.settings, image.level());
                 unlinked
                     .new
                     .push(new_topic(shard, &topic, &at_source, changes));
@@ -401,16 +403,26 @@ fn apply_setting(
     Ok(())
 }
 
-/// The changes that new options make to the settings of existing mirror topics.
-fn setting_changes(options: &MirrorOptions) -> Vec<(String, Option<String>)> {
-    // A removed override of a copied setting needs no change here: the next round replaces it with the source's
-    // value.
-    let removed = options
-        .settings
-        .iter()
-        .filter(|(key, value)| value.is_none() && !COPIED_SETTINGS.contains(&key.as_str()));
-    removed
-        .chain(options.settings.iter().filter(|(_, value)| value.is_some()))
-        .map(|(key, value)| (key.clone(), value.clone()))
-        .collect()
+/// The changes that new options make to the settings of an existing mirror topic.
+fn setting_changes(
+    options: &MirrorOptions,
+    image: &MetadataImage,
+    topic: &str,
+) -> Vec<SettingChange> {
+    let current = image.configs(ResourceKind::Topic, topic);
+    let mut changes = Vec::new();
+    for (name, value) in &options.settings {
+        match value {
+            _ if !COPIED_SETTINGS.contains(&name.as_str()) => {
+                changes.push((name.clone(), value.clone()))
+            }
+            Some(value) => {
+                let is_own = current.contains_key(name);
+                changes.extend(copied_changes(name, Some(value), is_own, image.level()));
+            }
+            // The next round replaces a removed override with the source's value.
+            None => {}
+        }
+    }
+    changes
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use klamm_metadata::setting::{Effect, Setting, SupportLevel, Table, Unit};
-use klamm_metadata::topic_config::OBSOLETE_SETTINGS;
+use klamm_metadata::topic_config::{OBSOLETE_SETTINGS, obsolete};
 use klamm_metadata::{CLIENT_METRICS_SETTINGS, GROUP_SETTINGS, TOPIC_SETTINGS};
 
 use super::table::PARTS;
@@ -70,12 +70,10 @@ A row such as `controller.quorum.*` covers only the settings that have no row of
 ";
 
 const OBSOLETE: &str = "\
-When MirrorMaker copies a topic from Kafka 3 or Confluent, the topic may have the following settings. Kafka 4 rejects
-these settings, but Klamm accepts them so that the topic can be created. The controller logs a warning and discards the
-values.
+A topic from Kafka 3, Amazon MSK or Confluent may have the following settings. Kafka 4 rejects them. Klamm stores them, so
+that MirrorMaker and topic managers keep working, and shows them only on the topics that have them. The controller logs a
+warning for those without effect. Below [feature level](upgrading.md#versions) 22, all of them are discarded.
 
-| Name | Why it has no effect |
-|---|---|
 ";
 
 /// The whole page.
@@ -96,16 +94,14 @@ pub fn settings_page() -> String {
         heading(&mut page, title);
         resource(&mut page, table_of);
     }
-    obsolete(&mut page);
+    obsolete_settings(&mut page);
     page
 }
 
-fn obsolete(page: &mut String) {
+fn obsolete_settings(page: &mut String) {
     heading(page, "Obsolete settings of a topic");
     page.push_str(OBSOLETE);
-    for (name, reason) in OBSOLETE_SETTINGS {
-        let _ = writeln!(page, "| `{name}` | {reason} |");
-    }
+    table(page, OBSOLETE_SETTINGS.rows(), false);
 }
 
 fn heading(page: &mut String, title: &str) {
@@ -113,7 +109,8 @@ fn heading(page: &mut String, title: &str) {
 }
 
 fn resource(page: &mut String, rows: &Table) {
-    table(page, rows.rows(), false);
+    let current = rows.rows().filter(|row| obsolete(row.name).is_none());
+    table(page, current, false);
 }
 
 fn table<'a>(page: &mut String, rows: impl Iterator<Item = &'a Setting>, with_effect: bool) {

@@ -15,7 +15,7 @@ use crate::image::{MetadataImage, ResourceKind};
 use crate::layers::{BrokerLayers, ConfigSource, ConfigSynonym};
 use crate::refusal::Refusal;
 use crate::setting::{Kind, Setting, Table, setting};
-use crate::topic_config::{Configs, TOPIC_SETTINGS};
+use crate::topic_config::{Configs, TOPIC_SETTINGS, fallbacks, inherited_setting, obsolete};
 
 /// One setting of a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +54,8 @@ static PROMOTION: Setting = setting("klamm.mirror.promotion.*", Kind::String, No
     .says("The id of the topic from which this partition was copied, and the offset at which it was promoted.");
 static IDENTITY: Setting = setting(crate::image::IDENTITY_SETTING, Kind::String, None)
     .says("The id that this topic has in the cluster from which it was first mirrored.");
+static INHERITED: Setting = setting("klamm.inherited.*", Kind::String, None)
+    .says("The value that this topic had at the source of its mirror. It applies unless the topic has the setting itself.");
 static OTHER_SECRET: Setting = setting("*", Kind::Password, None).at_once().says(NOT_OURS);
 
 fn read_only(row: &'static Setting, value: String) -> ConfigEntry {
@@ -272,7 +274,53 @@ impl Describer<'_> {
 
 /// The settings of a topic with these overrides.
 pub fn topic_entries(overrides: &Configs, layers: &BrokerLayers<'_>) -> Vec<ConfigEntry> {
-    entries_of(&TOPIC_SETTINGS, overrides, ConfigSource::Topic, layers)
+    let mut entries = entries_of(&TOPIC_SETTINGS, overrides, ConfigSource::Topic, layers);
+    for fallback in fallbacks(overrides) {
+        if let Some(entry) = entries
+            .iter_mut()
+            .find(|entry| entry.name == fallback.setting)
+        {
+            add_fallback(entry, fallback.stored_name, fallback.value);
+        }
+    }
+    // These names have no row of their own.
+    let further = overrides.iter().filter_map(|(name, text)| {
+        let (row, source) = match inherited_setting(name) {
+            Some(_) => (&INHERITED, FALLBACK_SOURCE),
+            None => (
+                obsolete(name).filter(|row| row.name != name)?,
+                ConfigSource::Topic,
+            ),
+        };
+        Some(ConfigEntry {
+            row,
+            name: name.clone(),
+            value: shown(row, text),
+            source,
+            read_only: false,
+            synonyms: Vec::new(),
+        })
+    });
+    entries.extend(further);
+    entries
+}
+
+/// Topic managers leave values of this source alone. Kafka has no source of its own for them.
+const FALLBACK_SOURCE: ConfigSource = ConfigSource::StaticBroker;
+
+/// Adds a value that ranks directly below the topic's own.
+fn add_fallback(entry: &mut ConfigEntry, name: &str, text: &str) {
+    let synonym = ConfigSynonym {
+        name: name.to_owned(),
+        value: shown(entry.row, text),
+        source: FALLBACK_SOURCE,
+    };
+    let has_own = entry.source == ConfigSource::Topic;
+    if !has_own {
+        entry.value.clone_from(&synonym.value);
+        entry.source = FALLBACK_SOURCE;
+    }
+    entry.synonyms.insert(usize::from(has_own), synonym);
 }
 
 fn entries_of(

@@ -10,6 +10,7 @@ use klamm_model::record_batch::{Compression, TimestampType};
 use crate::layers::BrokerLayers;
 use crate::setting::{ConfigError, Value};
 
+mod inherited;
 mod obsolete;
 mod relay;
 mod remote;
@@ -18,7 +19,9 @@ mod tables;
 mod throttled;
 mod validation;
 
-pub use obsolete::{OBSOLETE_SETTINGS, obsolete};
+pub(crate) use inherited::fallbacks;
+pub use inherited::{TIMESTAMP_BOUNDS, inherited_name, inherited_setting};
+pub use obsolete::{OBSOLETE_SETTINGS, TIMESTAMP_DIFFERENCE_SETTING, obsolete};
 pub use relay::{RELAY_SETTING, RelayMode, RelayRefusal};
 pub use remote::{RemoteConfig, RemoteRefusal};
 pub use table::TOPIC_SETTINGS;
@@ -76,6 +79,8 @@ pub struct TopicConfig {
     pub message_timestamp_before_max_ms: i64,
     /// `message.timestamp.after.max.ms`; `i64::MAX` means no limit.
     pub message_timestamp_after_max_ms: i64,
+    /// `message.downconversion.enable`.
+    pub converts_for_old_consumers: bool,
     /// `delete.retention.ms`.
     pub delete_retention_ms: u64,
     /// `min.compaction.lag.ms`.
@@ -151,8 +156,11 @@ impl TopicConfig {
     #[must_use]
     pub fn with(&self, overrides: &Configs) -> Self {
         let mut config = self.clone();
+        let fallbacks = fallbacks(overrides).map(|fallback| (fallback.setting, fallback.value));
         // Apply `internal.segment.bytes` last, since it takes precedence over `segment.bytes`.
-        for (name, text) in overrides.iter().rev() {
+        let own = overrides.iter().rev();
+        let own = own.map(|(name, text)| (name.as_str(), text.as_str()));
+        for (name, text) in fallbacks.chain(own) {
             let row = TOPIC_SETTINGS.get(name);
             if let Some((row, Ok(value))) = row.map(|row| (row, row.parse(text))) {
                 config.set(row.name, &value);
@@ -168,7 +176,8 @@ impl TopicConfig {
     /// The first problem found.
     pub fn check(&self, overrides: &Configs) -> Result<(), ConfigError> {
         for (name, text) in overrides {
-            TOPIC_SETTINGS.check("topic", name, text)?;
+            let setting = inherited_setting(name).unwrap_or(name);
+            TOPIC_SETTINGS.check("topic", setting, text)?;
         }
         let config = self.with(overrides);
         if config.min_compaction_lag_ms > config.max_compaction_lag_ms {
@@ -219,6 +228,7 @@ impl TopicConfig {
         message_timestamp_type: TimestampType::CreateTime,
         message_timestamp_before_max_ms: 0,
         message_timestamp_after_max_ms: 0,
+        converts_for_old_consumers: false,
         delete_retention_ms: 0,
         min_compaction_lag_ms: 0,
         max_compaction_lag_ms: 0,
@@ -260,6 +270,9 @@ impl TopicConfig {
                 self.message_timestamp_before_max_ms = number(value)
             }
             "message.timestamp.after.max.ms" => self.message_timestamp_after_max_ms = number(value),
+            obsolete::CONVERSION_SETTING => {
+                self.converts_for_old_consumers = *value == Value::Boolean(true)
+            }
             "delete.retention.ms" => self.delete_retention_ms = unsigned(value),
             "min.compaction.lag.ms" => self.min_compaction_lag_ms = unsigned(value),
             "max.compaction.lag.ms" => self.max_compaction_lag_ms = unsigned(value),
@@ -413,6 +426,7 @@ mod tests {
         let mut names: Vec<_> = TOPIC_SETTINGS.rows().map(|row| row.name).collect();
         // Kafka 4.4 has 37 visible topic settings, and one for tests. The others are Klamm's and Confluent's.
         names.retain(|name| !name.starts_with("klamm.") && !name.starts_with("confluent."));
+        names.retain(|name| obsolete(name).is_none());
         assert_eq!(names.len(), 38);
         names.sort_unstable();
         names.dedup();

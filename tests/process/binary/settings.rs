@@ -268,7 +268,7 @@ fn obsolete_settings_of_topics_and_refused_creations_are_logged() {
         line.contains("mirrored") && line.contains("message.format.version"),
         "{line}"
     );
-    let setting = "message.downconversion.enable";
+    let setting = "confluent.tier.enable";
     assert_eq!(client.alter(TOPIC, "mirrored", setting, Some("false")), 0);
     broker.says(setting);
 

@@ -6,6 +6,8 @@ use std::time::Duration;
 use klamm_data_plane::log_limit::LogLimits;
 use klamm_data_plane::shard::Shard;
 use klamm_metadata::controller::CreateReply;
+use klamm_metadata::image::INHERITED_SETTINGS_LEVEL;
+use klamm_metadata::setting::{Setting, SupportLevel};
 use klamm_metadata::topic_config::{ValidationSettings, obsolete};
 use klamm_metadata::{Refusal, ResourceKind, SCHEMAS_LEVEL};
 use klamm_model::Instant;
@@ -43,10 +45,12 @@ impl Warnings {
         }
     }
 
-    /// Warns if a setting that a topic was given is discarded.
+    /// Warns if a setting that a topic was given has no effect.
     pub fn of_setting(&self, shard: &Shard, topic: &str, setting: &str) {
         let validation = || Some((setting, why_validation_is_discarded(shard, topic, setting)?));
-        if let Some((pattern, reason)) = obsolete(setting).or_else(validation)
+        let old =
+            obsolete(setting).and_then(|row| Some((row.name, why_without_effect(shard, row)?)));
+        if let Some((pattern, reason)) = old.or_else(validation)
             && let Some(times) = self.settings.count(pattern, shard.clock.now())
         {
             tracing::warn!(
@@ -56,6 +60,14 @@ impl Warnings {
                 "a setting of a topic has no effect: {reason}"
             );
         }
+    }
+}
+
+fn why_without_effect(shard: &Shard, obsolete: &Setting) -> Option<&'static str> {
+    match obsolete.support {
+        SupportLevel::Ignored(reason) => Some(reason),
+        _ => (shard.image().level() < INHERITED_SETTINGS_LEVEL)
+            .then_some("it needs a finalized upgrade; set it again after that"),
     }
 }
 

@@ -157,12 +157,16 @@ impl Round<'_> {
             .into_iter()
             .flatten()
             .map(|(key, value)| (key.clone(), Some(value.clone())));
-        let copied = described.settings.changes(defaults, &definition.settings);
+        let level = self.mirror.shard().image().level();
+        let initial = described.settings.initial_settings().into_iter();
+        let copied = described
+            .settings
+            .changes(defaults, &definition.settings, level);
         new_topic(
             self.mirror.shard(),
             &described.name,
             &described.topic,
-            before_resync.chain(copied),
+            initial.chain(before_resync).chain(copied),
         )
     }
 

@@ -77,7 +77,8 @@ impl Step<'_> {
             }
             // The size fence would refuse the producers whose batches the mirror forwards.
             let mut changes = without_fence(decider.image, &name);
-            changes.extend(settings.changes(&defaults, &compiled.definition.settings));
+            let level = decider.image.level();
+            changes.extend(settings.changes(&defaults, &compiled.definition.settings, level));
             records.extend(decider.configure_mirror_topic(&name, &linked.link, &changes)?);
             records.push(linked.switch_request_removal());
             Ok(decision)

@@ -7,12 +7,12 @@ use klamm_model::{BrokerId, TopicName};
 use super::{Controller, Decision};
 use crate::client_metrics::{CLIENT_METRICS_SETTINGS, Subscription};
 use crate::group_config::{GROUP_SETTINGS, GroupDefaults};
-use crate::image::{CLIENT_METRICS_LEVEL, ConfigResource, ResourceKind};
+use crate::image::{CLIENT_METRICS_LEVEL, ConfigResource, INHERITED_SETTINGS_LEVEL, ResourceKind};
 use crate::layers::BrokerLayers;
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 use crate::setting::{CONNECTION_LIMITS, ConfigError, Kind, Problem, Setting, Value};
-use crate::topic_config::{Configs, TOPIC_SETTINGS, obsolete};
+use crate::topic_config::{Configs, TOPIC_SETTINGS, inherited_name, inherited_setting, obsolete};
 
 /// The requested changes of one resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +73,14 @@ impl Controller<'_> {
         resources: &[AlterResource<(String, Option<String>)>],
         validate_only: bool,
     ) -> Decision<AlterReply> {
-        self.alter(resources, validate_only, |_, pairs| replaced(pairs))
+        self.alter(resources, validate_only, |resource, pairs| {
+            let mut configs = self.image.configs(resource.kind, &resource.name).clone();
+            // Like the defaults of the brokers, inherited values are not among the settings that a client replaces.
+            let is_topic = resource.kind == ResourceKind::Topic;
+            configs.retain(|name, _| is_topic && inherited_setting(name).is_some());
+            configs.extend(replaced(pairs)?);
+            Ok(configs)
+        })
     }
 
     fn alter<C>(
@@ -100,7 +107,7 @@ impl Controller<'_> {
                 Some(_) => self.resource(*kind, name).and_then(|resource| {
                     let mut wanted = configs(&resource, changes)?;
                     if resource.kind == ResourceKind::Topic {
-                        wanted.retain(|key, _| obsolete(key).is_none());
+                        self.check_level_for_names(&mut wanted)?;
                         self.discard_unavailable_validation(&resource.name, &mut wanted);
                     }
                     self.check(&resource, &wanted, &records)?;
@@ -126,6 +133,20 @@ impl Controller<'_> {
             records.clear();
         }
         Decision { records, reply }
+    }
+
+    /// Keeps names out of a topic's settings that older brokers would not know. Like those brokers, this discards the obsolete
+    /// ones.
+    pub(super) fn check_level_for_names(&self, wanted: &mut Configs) -> Result<(), Refusal> {
+        if self.image.level() < INHERITED_SETTINGS_LEVEL {
+            wanted.retain(|name, _| obsolete(name).is_none());
+        }
+        match wanted.keys().any(|name| inherited_setting(name).is_some()) {
+            true => self
+                .image
+                .require_level(INHERITED_SETTINGS_LEVEL, "An inherited value"),
+            false => Ok(()),
+        }
     }
 
     /// The resource, if its kind can be configured and its name is valid.
@@ -228,7 +249,8 @@ impl Controller<'_> {
                 key,
             }
         })?;
-        let mut list = match configs.get(&change.key) {
+        let inherited = || configs.get(&inherited_name(&change.key));
+        let mut list = match configs.get(&change.key).or_else(inherited) {
             Some(text) => parts(text),
             None => self.default_list(kind, row),
         };

@@ -10,7 +10,7 @@ use crate::image::{
 };
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
-use crate::topic_config::Configs;
+use crate::topic_config::{Configs, inherited_name};
 
 /// The limit of mirrors. On every broker, each mirror has connections to all brokers of its source.
 const MIRRORS_MAX: usize = 32;
@@ -174,6 +174,7 @@ impl Controller<'_> {
                 None => wanted.remove(key),
             };
         }
+        self.check_level_for_names(&mut wanted)?;
         let records = self.difference(&resource, &wanted);
         if records.is_empty() || self.image.link_of(topic) != Some(link) {
             return Ok(Vec::new());
@@ -195,10 +196,9 @@ impl Controller<'_> {
     /// Refuses settings that the mirror would overwrite.
     pub(super) fn check_own_settings(&self, topic: &str, wanted: &Configs) -> Result<(), Refusal> {
         let current = self.image.configs(ResourceKind::Topic, topic);
-        match COPIED_SETTINGS
-            .iter()
-            .all(|key| current.get(*key) == wanted.get(*key))
-        {
+        let is_kept = |name: &str| current.get(name) == wanted.get(name);
+        let mut copied = COPIED_SETTINGS.into_iter();
+        match copied.all(|name| is_kept(name) && is_kept(&inherited_name(name))) {
             true => Ok(()),
             false => self.check_own_topic(topic),
         }

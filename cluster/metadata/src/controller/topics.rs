@@ -11,7 +11,7 @@ use crate::image::{ConfigResource, PartitionImage, ResourceKind, TRANSACTIONS_LE
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 use crate::setting::ConfigError;
-use crate::topic_config::{Configs, obsolete};
+use crate::topic_config::Configs;
 
 /// The topic whose leaders coordinate transactions.
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
@@ -255,7 +255,7 @@ impl Controller<'_> {
     ) -> Result<CreatedTopic, Refusal> {
         let name = self.check_name(&topic.name)?;
         let mut configs = non_null(&topic.configs)?;
-        configs.retain(|key, _| obsolete(key).is_none());
+        self.check_level_for_names(&mut configs)?;
         self.discard_unavailable_validation(&topic.name, &mut configs);
         let config = self.topic_defaults.with(&configs);
         let resource = ConfigResource::new(ResourceKind::Topic, topic.name.as_str());

@@ -76,6 +76,9 @@ pub const LOG_STARTS_LEVEL: u16 = 20;
 pub const IDENTITIES_LEVEL: u16 = 21;
 /// The level of [`KLAMM_VERSION`] from which on a `resync` can cut logs. An older broker could not read the order.
 pub const LOG_CUTS_LEVEL: u16 = 22;
+/// The level of [`KLAMM_VERSION`] from which on topics store inherited values and obsolete settings. An older broker would
+/// apply its own defaults, and refuse each later change of the topic's settings.
+pub const INHERITED_SETTINGS_LEVEL: u16 = 22;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

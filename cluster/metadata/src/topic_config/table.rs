@@ -1,6 +1,7 @@
 //! The table of topic settings: all settings of Kafka 4.4 (`LogConfig`, `TopicConfig`) with their
 //! defaults and ranges, the broker settings that provide their defaults, and Klamm's own.
 
+use super::obsolete::OBSOLETE;
 use super::validation::VALIDATION;
 use super::{RELAY_SETTING, RelayMode};
 use crate::setting::{Kind, Setting, Synonym, Table, Unit, ValidValues, setting};
@@ -15,6 +16,7 @@ pub static TOPIC_SETTINGS: Table = Table::new(&[
     REMOTE,
     TABLES,
     VALIDATION,
+    OBSOLETE,
 ]);
 
 /// Kafka's value for "never": the largest 64-bit number.

@@ -11,7 +11,7 @@ use klamm_metadata::image::COPIED_SETTINGS;
 use klamm_metadata::setting::SupportLevel;
 
 use super::{Findings, Survey, TopicSurvey};
-use crate::copying::SourceSettings;
+use crate::copying::{SourceSettings, is_copied_once};
 
 /// The default of `klamm.mirror.bytes.per.second`, for three brokers.
 const COPY_BYTES_PER_SECOND: u64 = 3 * (64 << 20);
@@ -170,7 +170,7 @@ pub(super) fn settings(survey: &Survey, findings: &mut Findings) {
         "topics",
         with_two_replicas,
         "with two replicas, Klamm needs both to write",
-        "give them three: mirror topics get default.replication.factor",
+        "mirror topics get three; change the replication factor in the files of topic managers, too",
     );
     let unclean = topics_where(survey, |topic| {
         setting(topic, "unclean.leader.election.enable") == Some("true")
@@ -199,7 +199,7 @@ pub(super) fn settings(survey: &Survey, findings: &mut Findings) {
         "topics",
         with_old_format,
         "records of format 0 or 1 are converted to format 2, with the same offsets",
-        "nothing, unless consumers are older than Kafka 0.11",
+        "nothing: old consumers get them in their own format",
     );
     report_own_settings(survey, findings);
     report_hanging_transactions(survey, findings);
@@ -271,7 +271,7 @@ fn difference(name: &str, value: &str) -> Option<(String, &'static str)> {
             format!("Klamm refuses {name}={value}, and uses its default"),
             "choose a value with --set",
         ),
-        Some(_) if COPIED_SETTINGS.contains(&name) => return None,
+        Some(_) if COPIED_SETTINGS.contains(&name) || is_copied_once(name) => return None,
         Some(_) => (
             format!("{name}={value} is not copied"),
             "use --set if it is still needed",

@@ -29,3 +29,51 @@ fn a_groups_settings_follow_only_what_the_source_changes() {
     assert_eq!(check(["own", "", "a"]), None);
     assert_eq!(check(["own", "a", "a"]), None);
 }
+
+#[test]
+fn only_the_sources_own_settings_become_the_topics_own() {
+    let configs = |pairs: &[(&str, &str)]| {
+        Configs::from_iter(
+            pairs
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
+        )
+    };
+    let nothing = Configs::new();
+    let defaults = TopicConfig::defaults(&klamm_metadata::BrokerLayers {
+        dynamic: &nothing,
+        dynamic_default: &nothing,
+        fixed: &nothing,
+        table: &TOPIC_SETTINGS,
+    });
+    let settings = SourceSettings {
+        values: configs(&[
+            ("cleanup.policy", "delete"),
+            ("retention.ms", "30"),
+            ("retention.bytes", "-1"),
+            ("min.insync.replicas", "2"),
+        ]),
+        own: ["cleanup.policy", "min.insync.replicas"]
+            .map(str::to_owned)
+            .into(),
+    };
+    let stored = |level| {
+        let changes = settings.changes(&defaults, &configs(&[("segment.ms", "7")]), level);
+        let all = settings.initial_settings().into_iter().chain(changes);
+        Configs::from_iter(all.filter_map(|(name, value)| Some((name, value?))))
+    };
+    let own = [("cleanup.policy", "delete"), ("min.insync.replicas", "2")];
+    let inherited = [
+        ("klamm.inherited.retention.ms", "30"),
+        ("klamm.inherited.segment.ms", "7"),
+    ];
+    assert_eq!(
+        stored(INHERITED_SETTINGS_LEVEL),
+        configs(&[own, inherited].concat())
+    );
+    let pinned = [("retention.ms", "30"), ("segment.ms", "7")];
+    assert_eq!(
+        stored(INHERITED_SETTINGS_LEVEL - 1),
+        configs(&[own, pinned].concat())
+    );
+}

@@ -38,18 +38,22 @@ fn with_topic() -> World {
 }
 
 #[test]
-fn obsolete_topic_settings_are_accepted_and_not_stored() {
+fn obsolete_topic_settings_are_stored_as_written() {
     let pair = |key: &str, value: &str| (key.to_owned(), Some(value.to_owned()));
     for (key, value) in [
         ("message.format.version", "2.8-IV1"),
         ("message.downconversion.enable", "false"),
         ("message.timestamp.difference.max.ms", "1000"),
+        ("remote.log.msk.disable.policy", "Delete"),
         ("confluent.tier.enable", "false"),
     ] {
         let mut world = World::new();
         let check = |world: &World, policy| {
             let stored = world.image.configs(ResourceKind::Topic, "t");
-            assert_eq!(*stored, configs(&[("cleanup.policy", policy)]), "{key}");
+            assert_eq!(
+                *stored,
+                configs(&[("cleanup.policy", policy), (key, value)])
+            );
         };
         let created = world.create(NewTopic {
             configs: vec![pair(key, value), pair("cleanup.policy", "compact")],
@@ -711,4 +715,43 @@ fn validated(name: &str) -> NewTopic {
         configs: vec![(VALIDATION.to_owned(), Some("true".to_owned()))],
         ..NewTopic::with_defaults(name)
     }
+}
+
+#[test]
+fn an_inherited_value_survives_a_replacement_and_ranks_below_the_topics_own() {
+    let mut world = World::new();
+    let created = world.create(NewTopic {
+        configs: vec![(
+            "klamm.inherited.retention.ms".to_owned(),
+            Some("30".to_owned()),
+        )],
+        ..NewTopic::with_defaults("t")
+    });
+    assert_eq!(told(created).0, 0);
+    let mut retention_after = |own: Option<&str>| {
+        let own = own.map(|value| ("retention.ms".to_owned(), Some(value.to_owned())));
+        let resource = AlterResource {
+            kind: TOPIC,
+            name: "t".to_owned(),
+            changes: Vec::from_iter(own),
+        };
+        let mut reply = world.with(|controller| controller.alter_configs(&[resource], false));
+        assert_eq!(told(reply.remove(0).2).0, 0);
+        world.with(|controller| {
+            let stored = controller.image.configs(ResourceKind::Topic, "t");
+            let entries = crate::describe::topic_entries(stored, &controller.layers);
+            let entry = entries
+                .iter()
+                .find(|entry| entry.name == "retention.ms")
+                .unwrap();
+            let retention = controller.topic_defaults.with(stored).retention_ms.unwrap();
+            assert_eq!(entry.value, Some(retention.to_string()));
+            crate::controller::Decision {
+                records: Vec::new(),
+                reply: (retention, entry.source == crate::ConfigSource::Topic),
+            }
+        })
+    };
+    assert_eq!(retention_after(Some("5")), (5, true));
+    assert_eq!(retention_after(None), (30, false));
 }

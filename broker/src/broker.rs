@@ -16,12 +16,14 @@ use klamm_archive::Archiver;
 use klamm_control_plane::controller::Controller;
 use klamm_control_plane::controller::older_copy::OlderCopy;
 use klamm_control_plane::coordinator::Coordinators;
+use klamm_data_plane::background::Priority;
 use klamm_data_plane::counters::history::History;
 use klamm_data_plane::entropy;
 use klamm_data_plane::log_limit::LogLimit;
 use klamm_data_plane::quota::{QuotaManager, Window};
 use klamm_data_plane::shard::Shard;
 use klamm_data_plane::telemetry::Subscriptions;
+use klamm_data_plane::workers::Workers;
 use klamm_maintenance::cleaner::Cleaner;
 use klamm_maintenance::log_copies::Copies;
 use klamm_maintenance::log_dir_moves::Mover;
@@ -171,6 +173,13 @@ impl Broker {
             registry_inbox: Cell::new(Some(registry_inbox)),
             log,
         }
+    }
+
+    /// The thread that converts records from and to the old formats. There is only one, with a low priority, so that old
+    /// clients take neither the workers nor much memory from current ones.
+    pub(crate) fn converter(&self) -> &Workers {
+        let start = || Workers::single("klamm-convert", Priority::Low);
+        self.converter.get_or_init(start)
     }
 
     /// The numbers of the open ports that are not for Kafka clients.

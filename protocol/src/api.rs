@@ -3,18 +3,19 @@
 //! The answer to ApiVersions and the dispatch of requests both use it, so that everything
 //! advertised is served. (Some APIs are advertised only while they are in use.) An API is listed once its
 //! handler supports the whole range of versions. The ranges are those of Kafka 4.4 without unstable
-//! versions.
+//! versions, and the older ones that Kafka 3.9 serves. Only version 0 of OffsetCommit and OffsetFetch is missing, which
+//! keeps offsets in ZooKeeper.
 
 /// An API and its versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Api {
     /// The API.
     pub key: ApiKey,
-    /// The lowest version that ApiVersions advertises.
-    pub advertised_min: i16,
-    /// The lowest version that is decoded. Only for Produce does it differ from the advertised one.
-    pub accepted_min: i16,
-    /// The highest version, both advertised and decoded.
+    /// The lowest version.
+    pub min: i16,
+    /// The lowest of these versions that Kafka 4 has kept (KIP-896). The `kafka-protocol` crate knows no older ones.
+    pub kafka_4_min: i16,
+    /// The highest version.
     pub max: i16,
     /// The first flexible version, with compact types and tagged fields (KIP-482); `None` if there
     /// is none.
@@ -22,7 +23,7 @@ pub struct Api {
 }
 
 macro_rules! apis {
-    ($($code:literal $key:ident $min:literal..=$max:literal $flexible:expr;)+) => {
+    ($($code:literal $key:ident $min:literal..=$max:literal $flexible:expr $(, Kafka4 $kept:literal)?;)+) => {
         /// An API that Klamm serves.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
@@ -45,7 +46,13 @@ macro_rules! apis {
             pub const fn api(self) -> &'static Api {
                 match self {
                     $(Self::$key => {
-                        const ROW: Api = Api::row(ApiKey::$key, $min, $max, $flexible);
+                        const ROW: Api = Api {
+                            key: ApiKey::$key,
+                            min: $min,
+                            kafka_4_min: [$($kept,)? $min][0],
+                            max: $max,
+                            flexible_from: $flexible,
+                        };
                         &ROW
                     })+
                 }
@@ -58,11 +65,11 @@ macro_rules! apis {
 }
 
 apis! {
-    0 Produce 0..=13 Some(9);
-    1 Fetch 4..=18 Some(12);
-    2 ListOffsets 1..=11 Some(6);
+    0 Produce 0..=13 Some(9), Kafka4 3;
+    1 Fetch 0..=18 Some(12), Kafka4 4;
+    2 ListOffsets 0..=11 Some(6), Kafka4 1;
     3 Metadata 0..=13 Some(9);
-    8 OffsetCommit 2..=10 Some(8);
+    8 OffsetCommit 1..=10 Some(8), Kafka4 2;
     9 OffsetFetch 1..=10 Some(6);
     10 FindCoordinator 0..=6 Some(3);
     11 JoinGroup 0..=9 Some(6);
@@ -73,29 +80,29 @@ apis! {
     16 ListGroups 0..=5 Some(3);
     17 SaslHandshake 0..=1 None;
     18 ApiVersions 0..=5 Some(3);
-    19 CreateTopics 2..=7 Some(5);
-    20 DeleteTopics 1..=6 Some(4);
+    19 CreateTopics 0..=7 Some(5), Kafka4 2;
+    20 DeleteTopics 0..=6 Some(4), Kafka4 1;
     21 DeleteRecords 0..=2 Some(2);
     22 InitProducerId 0..=5 Some(2);
-    23 OffsetForLeaderEpoch 2..=4 Some(4);
+    23 OffsetForLeaderEpoch 0..=4 Some(4), Kafka4 2;
     24 AddPartitionsToTxn 0..=5 Some(3);
     25 AddOffsetsToTxn 0..=4 Some(3);
     26 EndTxn 0..=5 Some(3);
-    27 WriteTxnMarkers 1..=2 Some(1);
+    27 WriteTxnMarkers 0..=2 Some(1), Kafka4 1;
     28 TxnOffsetCommit 0..=6 Some(3);
-    29 DescribeAcls 1..=3 Some(2);
-    30 CreateAcls 1..=3 Some(2);
-    31 DeleteAcls 1..=3 Some(2);
-    32 DescribeConfigs 1..=4 Some(4);
+    29 DescribeAcls 0..=3 Some(2), Kafka4 1;
+    30 CreateAcls 0..=3 Some(2), Kafka4 1;
+    31 DeleteAcls 0..=3 Some(2), Kafka4 1;
+    32 DescribeConfigs 0..=4 Some(4), Kafka4 1;
     33 AlterConfigs 0..=2 Some(2);
-    34 AlterReplicaLogDirs 1..=2 Some(2);
-    35 DescribeLogDirs 1..=5 Some(2);
+    34 AlterReplicaLogDirs 0..=2 Some(2), Kafka4 1;
+    35 DescribeLogDirs 0..=5 Some(2), Kafka4 1;
     36 SaslAuthenticate 0..=2 Some(2);
     37 CreatePartitions 0..=3 Some(2);
-    38 CreateDelegationToken 1..=3 Some(2);
-    39 RenewDelegationToken 1..=2 Some(2);
-    40 ExpireDelegationToken 1..=2 Some(2);
-    41 DescribeDelegationToken 1..=3 Some(2);
+    38 CreateDelegationToken 0..=3 Some(2), Kafka4 1;
+    39 RenewDelegationToken 0..=2 Some(2), Kafka4 1;
+    40 ExpireDelegationToken 0..=2 Some(2), Kafka4 1;
+    41 DescribeDelegationToken 0..=3 Some(2), Kafka4 1;
     42 DeleteGroups 0..=3 Some(2);
     43 ElectLeaders 0..=2 Some(2);
     44 IncrementalAlterConfigs 0..=1 Some(1);
@@ -130,28 +137,15 @@ apis! {
     92 DeleteShareGroupOffsets 0..=0 Some(0);
 }
 
-/// The lowest Produce version that is served. Lower ones are advertised anyway, because librdkafka
-/// uses the range to detect which message formats and codecs a broker supports (KAFKA-18659).
-const PRODUCE_ACCEPTED_MIN: i16 = 3;
-
 impl Api {
-    const fn row(key: ApiKey, min: i16, max: i16, flexible_from: Option<i16>) -> Self {
-        let accepted_min = match key {
-            ApiKey::Produce => PRODUCE_ACCEPTED_MIN,
-            _ => min,
-        };
-        Self {
-            key,
-            advertised_min: min,
-            accepted_min,
-            max,
-            flexible_from,
-        }
-    }
-
     /// Whether a request of this version is decoded.
     pub const fn accepts(&self, version: i16) -> bool {
-        self.accepted_min <= version && version <= self.max
+        self.min <= version && version <= self.max
+    }
+
+    /// Whether only Kafka 3 and earlier have this version.
+    pub const fn is_removed_in_kafka_4(&self, version: i16) -> bool {
+        version < self.kafka_4_min
     }
 
     /// Whether this version is flexible, with compact types and tagged fields.
@@ -192,15 +186,8 @@ mod tests {
         for api in APIS {
             assert_eq!(ApiKey::from_code(api.key.code()), Some(api.key));
             assert_eq!(api.key.api(), api);
-            assert!(api.advertised_min <= api.accepted_min && api.accepted_min <= api.max);
+            assert!(api.min <= api.kafka_4_min && api.kafka_4_min <= api.max);
         }
         assert_eq!(ApiKey::from_code(4), None);
-    }
-
-    #[test]
-    fn quirk_6_produce_is_advertised_from_version_0_and_served_from_3() {
-        let produce = ApiKey::Produce.api();
-        assert_eq!((produce.advertised_min, produce.accepted_min), (0, 3));
-        assert!(!produce.accepts(2) && produce.accepts(3) && produce.accepts(13));
     }
 }

@@ -98,7 +98,7 @@ pub fn api_versions_response(
         .map(|api| {
             ApiVersion::default()
                 .with_api_key(api.key.code())
-                .with_min_version(api.advertised_min)
+                .with_min_version(api.min)
                 .with_max_version(api.max)
         })
         .collect();
@@ -141,7 +141,7 @@ pub fn unsupported_api_versions_response(correlation_id: i32) -> EncodedResponse
     writer.int32(correlation_id);
     writer.int16(ErrorCode::UnsupportedVersion.code());
     writer.count(1);
-    for field in [api.key.code(), api.advertised_min, api.max] {
+    for field in [api.key.code(), api.min, api.max] {
         writer.int16(field);
     }
     EncodedResponse::of_writer(writer)

@@ -50,7 +50,7 @@ macro_rules! versions {
         fn the_versions_are_served() {
             for (key, version) in [$((kafka::$request::KEY, $version)),+] {
                 let api = crate::ApiKey::from_code(key).expect("served").api();
-                assert!((api.accepted_min..=api.max).contains(&version), "{api:?}");
+                assert!((api.min..=api.max).contains(&version), "{api:?}");
             }
         }
     };

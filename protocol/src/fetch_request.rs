@@ -1,4 +1,4 @@
-//! The Fetch request, versions 4 to 18.
+//! The Fetch request, versions 0 to 18.
 
 use kafka_protocol::protocol::StrBytes;
 use klamm_model::TopicId;
@@ -77,6 +77,11 @@ const TOPIC_IDS_FROM: i16 = 13;
 const REPLICA_STATE_FROM: i16 = 15;
 
 impl FetchRequest {
+    /// The first version that limits the whole response, and whose clients vary the order of their partitions (KIP-74).
+    pub const MAX_BYTES_FROM: i16 = 3;
+    /// The first version with record batches and transactions. Earlier ones need the record formats 0 and 1.
+    pub const BATCHES_FROM: i16 = 4;
+
     pub(crate) fn decode(reader: &mut Reader, version: i16) -> Result<Self, Fault> {
         let replica_id = if version < REPLICA_STATE_FROM {
             reader.int32()?
@@ -89,8 +94,16 @@ impl FetchRequest {
             replica_epoch: -1,
             max_wait_ms: reader.int32()?,
             min_bytes: reader.int32()?,
-            max_bytes: reader.int32()?,
-            isolation_level: reader.int8()?,
+            max_bytes: if version >= Self::MAX_BYTES_FROM {
+                reader.int32()?
+            } else {
+                i32::MAX
+            },
+            isolation_level: if version >= Self::BATCHES_FROM {
+                reader.int8()?
+            } else {
+                0
+            },
             session_id: if version >= 7 { reader.int32()? } else { 0 },
             session_epoch: if version >= 7 { reader.int32()? } else { -1 },
             topics: reader.array(3, |reader| FetchTopic::decode(reader, version))?,

@@ -1,4 +1,4 @@
-//! The Fetch response, versions 4 to 18. Record bytes are inserted between the encoded fields, and
+//! The Fetch response, versions 0 to 18. Record bytes are inserted between the encoded fields, and
 //! copied only if they are few.
 
 use bytes::Bytes;
@@ -116,7 +116,9 @@ impl FetchResponse {
     }
 
     pub(crate) fn encode(&self, writer: &mut Writer, version: i16) {
-        writer.int32(self.throttle_time_ms);
+        if version >= 1 {
+            writer.int32(self.throttle_time_ms);
+        }
         if version >= 7 {
             writer.int16(self.error_code);
             writer.int32(self.session_id);
@@ -173,11 +175,13 @@ impl FetchablePartition {
         writer.int32(self.index);
         writer.int16(self.error_code);
         writer.int64(self.high_watermark);
-        writer.int64(self.last_stable_offset);
-        if version >= 5 {
-            writer.int64(self.log_start_offset);
+        if version >= 4 {
+            writer.int64(self.last_stable_offset);
+            if version >= 5 {
+                writer.int64(self.log_start_offset);
+            }
+            self.encode_aborted(writer);
         }
-        self.encode_aborted(writer);
         if version >= 11 {
             writer.int32(self.preferred_read_replica);
         }

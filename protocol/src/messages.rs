@@ -4,7 +4,7 @@
 //! messages have the same names. Klamm has its own Produce and Fetch messages
 //! (for speed), and its own ApiVersions and WriteTxnMarkers requests, DeleteGroups response and
 //! TxnOffsetCommit messages, and those in [`share`] and [`streams`] (with fields that the crate does
-//! not know).
+//! not know). Versions that Kafka 4 has removed use the crate's structs, too.
 //!
 //! The crate's structs are `#[non_exhaustive]`: start with `default()` and set fields. Fields that
 //! a version lacks are left out when the answer is encoded. Only where versions differ in structure

@@ -1,4 +1,4 @@
-//! The Produce request, versions 3 to 13. Record bytes are shared with the receive buffer.
+//! The Produce request, versions 0 to 13. Record bytes are shared with the receive buffer.
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -43,6 +43,9 @@ pub struct ProducePartition {
 const TOPIC_IDS_FROM: i16 = 13;
 
 impl ProduceRequest {
+    /// The first version with record batches and transactions. Earlier ones have the record formats 0 and 1.
+    pub const BATCHES_FROM: i16 = 3;
+
     /// The number of partitions of all topics.
     pub fn partition_count(&self) -> usize {
         self.topics.iter().map(|topic| topic.partitions.len()).sum()
@@ -50,7 +53,10 @@ impl ProduceRequest {
 
     pub(crate) fn decode(reader: &mut Reader, version: i16) -> Result<Self, Fault> {
         let request = Self {
-            transactional_id: reader.nullable_text()?,
+            transactional_id: match version >= Self::BATCHES_FROM {
+                true => reader.nullable_text()?,
+                false => None,
+            },
             acks: reader.int16()?,
             timeout_ms: reader.int32()?,
             topics: reader.array(3, |reader| ProduceTopic::decode(reader, version))?,

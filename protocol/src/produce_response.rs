@@ -1,10 +1,11 @@
-//! The Produce response, versions 3 to 13.
+//! The Produce response, versions 0 to 13.
 
 use kafka_protocol::protocol::StrBytes;
 use klamm_model::TopicId;
 
 use crate::ErrorCode;
 use crate::fetch_response::{LeaderIdAndEpoch, NodeEndpoint};
+use crate::produce_request::ProduceRequest;
 use crate::wire::Writer;
 
 /// The answer to a Produce request.
@@ -71,7 +72,9 @@ impl ProduceResponse {
             });
             writer.no_tags();
         });
-        writer.int32(self.throttle_time_ms);
+        if version >= 1 {
+            writer.int32(self.throttle_time_ms);
+        }
         if version >= Self::LEADER_HINTS_FROM && !self.node_endpoints.is_empty() {
             writer.unsigned(1);
             writer.tag(0, |field| {
@@ -86,9 +89,18 @@ impl ProduceResponse {
 impl ProducedPartition {
     fn encode(&self, writer: &mut Writer, version: i16) {
         writer.int32(self.index);
-        writer.int16(self.error.code());
+        let error = match self.error {
+            // Such old clients would give up, instead of trying again.
+            ErrorCode::KafkaStorageError if version < ProduceRequest::BATCHES_FROM => {
+                ErrorCode::NotLeaderOrFollower
+            }
+            error => error,
+        };
+        writer.int16(error.code());
         writer.int64(self.base_offset);
-        writer.int64(self.log_append_time_ms);
+        if version >= 2 {
+            writer.int64(self.log_append_time_ms);
+        }
         if version >= 5 {
             writer.int64(self.log_start_offset);
         }

@@ -305,7 +305,7 @@ mod tests {
     fn every_version_of_a_refusal_has_the_error_and_no_other() {
         let code = ErrorCode::ClusterAuthorizationFailed.code();
         for api in APIS {
-            for version in api.accepted_min..=api.max {
+            for version in api.min..=api.max {
                 let mut is_refusable = false;
                 let mut codes = BTreeSet::new();
                 for seed in 0..SEEDS {

@@ -12,6 +12,7 @@
 //! [`DECODE_BYTES_PER_FRAME_BYTE`]: crate::wire::DECODE_BYTES_PER_FRAME_BYTE
 
 mod offsets;
+mod old_versions;
 pub(crate) mod shape;
 
 #[cfg(any(test, feature = "sample"))]
@@ -82,7 +83,7 @@ fn api_of(key: i16) -> String {
 
 fn versions_of(key: i16) -> String {
     let api = ApiKey::from_code(key).map(ApiKey::api);
-    let versions = api.map(|api| format!(" supported={}-{}", api.accepted_min, api.max));
+    let versions = api.map(|api| format!(" supported={}-{}", api.min, api.max));
     versions.unwrap_or_default()
 }
 
@@ -285,6 +286,16 @@ fn decode_body(api: &Api, version: i16, mut reader: Reader) -> Result<Request, F
         }
         (ApiKey::OffsetCommit, 10..) => offsets::decode_commit(reader)?.into(),
         (ApiKey::OffsetFetch, 10..) => offsets::decode_fetch(reader)?.into(),
+        (ApiKey::ListOffsets, 0) => old_versions::list_offsets(reader)?.into(),
+        (ApiKey::OffsetCommit, 1) => old_versions::offset_commit(reader)?.into(),
+        (ApiKey::CreateTopics, 0) => old_versions::create_topics(reader)?.into(),
+        (ApiKey::OffsetForLeaderEpoch, ..2) => {
+            old_versions::offset_for_leader_epoch(reader)?.into()
+        }
+        (ApiKey::DescribeAcls, 0) => old_versions::describe_acls(reader)?.into(),
+        (ApiKey::CreateAcls, 0) => old_versions::create_acls(reader)?.into(),
+        (ApiKey::DeleteAcls, 0) => old_versions::delete_acls(reader)?.into(),
+        (ApiKey::DescribeConfigs, 0) => old_versions::describe_configs(reader)?.into(),
         (key, _) => {
             let body = reader.clone().into_rest();
             shape::check(reader, key, version)?;
@@ -294,9 +305,10 @@ fn decode_body(api: &Api, version: i16, mut reader: Reader) -> Result<Request, F
 }
 
 /// The version that the crate should use for a message. If the crate does not know the version,
-/// this is its newest one: either the message has not changed since, or our own code handles the
-/// change.
+/// this is its nearest one: either the message is the same in both, or our own code handles the
+/// difference.
 pub(crate) fn version_in_crate(key: ApiKey, version: i16) -> i16 {
+    let version = version.max(key.api().kafka_4_min);
     match key {
         ApiKey::ListOffsets => version.min(10),
         ApiKey::ApiVersions | ApiKey::DescribeLogDirs => version.min(4),

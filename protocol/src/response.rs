@@ -4,6 +4,7 @@ mod downgrade;
 mod errors;
 mod log_dirs;
 mod offsets;
+mod old_versions;
 mod throttle;
 
 use bytes::Bytes;
@@ -205,6 +206,22 @@ impl Response {
             (Self::OffsetCommit(message), 10..) => offsets::encode_commit(message, &mut writer),
             (Self::OffsetFetch(message), 10..) => offsets::encode_fetch(message, &mut writer),
             (Self::DescribeLogDirs(message), 5..) => log_dirs::encode(message, &mut writer),
+            (Self::ListOffsets(message), 0) => old_versions::list_offsets(message, &mut writer),
+            (Self::CreateTopics(message), ..2) => {
+                old_versions::create_topics(message, &mut writer, version)
+            }
+            (Self::DeleteTopics(message), 0) => old_versions::delete_topics(message, &mut writer),
+            (Self::OffsetForLeaderEpoch(message), ..2) => {
+                old_versions::offset_for_leader_epoch(message, &mut writer, version)
+            }
+            (Self::WriteTxnMarkers(message), 0) => {
+                old_versions::write_txn_markers(message, &mut writer)
+            }
+            (Self::DescribeAcls(message), 0) => old_versions::describe_acls(message, &mut writer),
+            (Self::DeleteAcls(message), 0) => old_versions::delete_acls(message, &mut writer),
+            (Self::DescribeConfigs(message), 0) => {
+                old_versions::describe_configs(message, &mut writer)
+            }
             _ => self
                 .encode_by_crate(writer.buffer(), version_in_crate(api.key, version))
                 .map_err(|reason| EncodeError {

@@ -14,6 +14,8 @@ use klamm_model::record_batch::{
 };
 use klamm_model::{Offset, Timestamp};
 
+use crate::messages::ProduceRequest;
+
 /// How thoroughly a batch is checked (`klamm.produce.validate`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
@@ -85,7 +87,12 @@ pub fn validate_and_inspect(
     inflated_bytes: &mut usize,
     inspector: Option<Inspector<'_>>,
 ) -> Result<ValidBatch, ProduceError> {
-    let mut batch = only_batch(records.unwrap_or_default(), rules)?;
+    let records = records.unwrap_or_default();
+    let is_old = rules.version < ProduceRequest::BATCHES_FROM && RecordBatch::is_legacy(&records);
+    let mut batch = match is_old {
+        true => converted_batch(records, rules, now, inflated_bytes)?,
+        false => only_batch(records, rules)?,
+    };
     check_header(batch.header(), rules)?;
     let codec = batch
         .header()
@@ -163,6 +170,21 @@ fn only_batch(mut records: Bytes, rules: &ProduceRules) -> Result<RecordBatch, P
         }),
         _ => Ok(batch),
     }
+}
+
+/// The records of an old producer as one batch. As in Kafka, the limit applies to the size after the conversion.
+#[cold]
+fn converted_batch(
+    records: Bytes,
+    rules: &ProduceRules,
+    now: Timestamp,
+    inflated_bytes: &mut usize,
+) -> Result<RecordBatch, ProduceError> {
+    let batch =
+        RecordBatch::of_produced_entries(records, now, rules.inflated_bytes_max, inflated_bytes)
+            .map_err(ProduceError::Legacy)?;
+    check_size(batch.size_bytes(), rules)?;
+    Ok(batch)
 }
 
 fn check_size(size_bytes: usize, rules: &ProduceRules) -> Result<(), ProduceError> {

@@ -1,4 +1,4 @@
-//! The WriteTxnMarkers request, versions 1 and 2. Version 2 tells which protocol the producer uses
+//! The WriteTxnMarkers request, versions 0 to 2. Version 2 tells which protocol the producer uses
 //! (KIP-1228).
 
 use kafka_protocol::protocol::StrBytes;

@@ -86,7 +86,7 @@ fn exchanges_in(
 ) -> Result<Exchanges, String> {
     let versions = APIS
         .iter()
-        .map(|api| (api.key.name(), (api.accepted_min, api.max)));
+        .map(|api| (api.key.name(), (api.kafka_4_min, api.max)));
     let versions: BTreeMap<_, _> = versions.collect();
     let mut kafka = Broker::start(Target::Kafka, world, places, &dir.join("kafka"))?;
     let mut tested = Broker::start(target, world, places, &dir.join("tested"))?;

@@ -13,10 +13,10 @@ fn the_manual_lists_the_served_apis() {
     let served: BTreeSet<_> = APIS
         .iter()
         .map(|api| {
-            if api.advertised_min == api.max {
+            if api.min == api.max {
                 format!("{} {}", api.key, api.max)
             } else {
-                format!("{} {}–{}", api.key, api.advertised_min, api.max)
+                format!("{} {}–{}", api.key, api.min, api.max)
             }
         })
         .collect();

@@ -4,8 +4,9 @@
 //! A request is resolved once, into partitions and offsets ([`plan`]). Then the partitions are
 //! read, again after each wake-up, until there are enough bytes, an error occurs, or the client's
 //! time is up ([`delayed`]). Records that are not in memory are loaded in the background before the
-//! next read.
+//! next read. Old consumers get their records in another format ([`converting`]).
 
+mod converting;
 mod delayed;
 mod nearby;
 mod plan;
@@ -21,6 +22,8 @@ use crate::handler::call::Call;
 /// Responds at once if there is enough to read, otherwise later.
 pub(crate) fn handle(call: Call, mut request: FetchRequest) {
     let now = call.arrived();
+    let old_request =
+        (call.version() < FetchRequest::BATCHES_FROM).then(|| Box::new(request.clone()));
     let begun = call
         .broker
         .fetch_sessions
@@ -28,7 +31,10 @@ pub(crate) fn handle(call: Call, mut request: FetchRequest) {
         .begin(now, call.version(), &mut request);
     match begun {
         Ok(context) => {
-            let plan = Plan::new(&call, &request, context);
+            let mut plan = Plan::new(&call, &request, context);
+            if let Some(request) = old_request {
+                converting::prepare(&mut plan, request);
+            }
             DelayedFetch::start(call, plan);
         }
         Err(error) => call.reply(FetchResponse::error(error)),

@@ -138,6 +138,11 @@ impl OffsetsQuery {
         let waits = self.rounds >= POPULATE_ROUNDS_MAX;
         let shard = &self.call.broker.shard;
         let local = find(shard, topic, partition, read_committed, waits)?;
+        if local.offset < 0 && self.call.version() == 0 {
+            // Version 0 cannot say that no record is new enough. Its clients expect an offset at which they can begin.
+            let latest = partition.clone().with_timestamp(LATEST);
+            return find(shard, topic, &latest, read_committed, waits);
+        }
         if partition.timestamp == MAX_TIMESTAMP && may_be_archived {
             // Of two records with the same timestamp, the earlier one counts.
             let query = TimeQuery::LargestFrom(Timestamp(local.timestamp.max(0)));
@@ -245,7 +250,7 @@ impl From<ErrorCode> for MissingOffset {
 fn check_timestamp(timestamp: i64, version: i16) -> Result<(), ErrorCode> {
     let since = match timestamp {
         0.. => return Ok(()),
-        LATEST | EARLIEST => 1,
+        LATEST | EARLIEST => 0,
         MAX_TIMESTAMP => 7,
         EARLIEST_LOCAL => 8,
         LATEST_TIERED => 9,

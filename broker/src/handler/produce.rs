@@ -28,6 +28,7 @@ use self::admit::Admission;
 use self::pending::{PartitionReply, PendingProduce};
 use self::schemas::CheckedRequest;
 use self::transaction::Transaction;
+pub(super) use self::validation::inflated_bytes_max;
 use self::validation::{Validator, Verdict};
 use crate::handler::call::Call;
 use crate::handler::lookup;
@@ -82,7 +83,8 @@ pub(crate) fn handle(call: Call, request: ProduceRequest) {
         call.exempt_time();
     }
     let pending = PendingProduce::new(&request);
-    let is_bulk = validation::is_bulk(&request) && call.broker.shard.net.workers.exist();
+    let is_bulk = call.version() < ProduceRequest::BATCHES_FROM
+        || validation::is_bulk(&request) && call.broker.shard.net.workers.exist();
     let mut batches = look_up(&call, request.topics);
     if schemas::are_checked(&batches) {
         let request = CheckedRequest {
@@ -109,10 +111,9 @@ pub(crate) fn handle(call: Call, request: ProduceRequest) {
     }
     // The batches of later requests must not overtake these.
     let hold = call.slot.connection().hold();
-    let shard = &call.broker.shard;
     let tasks = batches.iter();
     let tasks = tasks.map(|batch| (batch.partition.as_deref().ok(), batch.records.clone()));
-    let validating = Validator::new(&call).on_worker(shard, tasks.collect());
+    let validating = Validator::new(&call).on_worker(&call, tasks.collect());
     tasks::spawn(async move {
         let (verdicts, took) = validating.await;
         for (batch, verdict) in batches.iter_mut().zip(verdicts) {

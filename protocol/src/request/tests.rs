@@ -50,7 +50,7 @@ fn encode_again(request: &Request, version: i16) -> Option<BytesMut> {
 #[test]
 fn every_served_version_decodes_and_encodes_back_to_the_same_bytes() {
     for api in APIS {
-        for version in api.accepted_min..=api.max {
+        for version in api.kafka_4_min..=api.max {
             for seed in 0..SEEDS {
                 let frame = sample_frame(api.key, version, seed);
                 let (header, request) = Request::decode(frame.clone())
@@ -326,7 +326,8 @@ fn quirk_7_other_unsupported_apis_and_versions_close_the_connection() {
             DecodeError::Unsupported { key, version }
         );
     };
-    check(0, 2); // listed, not served (quirk 6)
+    check(8, 0); // offsets in ZooKeeper
+    check(9, 0);
     check(0, 14);
     check(3, 99);
     check(4, 0); // an API between brokers, which Kafka has removed
@@ -337,8 +338,13 @@ fn quirk_7_other_unsupported_apis_and_versions_close_the_connection() {
 #[test]
 fn quirk_7_malformed_requests_close_the_connection() {
     for api in APIS {
-        for version in api.accepted_min..=api.max {
+        for version in api.min..=api.max {
             let frame = sample_frame(api.key, version, 3);
+            assert!(
+                Request::decode(frame.clone()).is_ok(),
+                "{} v{version}",
+                api.key
+            );
             for cut in 0..frame.len() {
                 let error = Request::decode(frame.slice(..cut)).unwrap_err();
                 assert!(matches!(error, DecodeError::Malformed { .. }), "{error}");

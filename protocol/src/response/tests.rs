@@ -197,7 +197,7 @@ fn clients_can_read_responses_of_every_served_version_completely() {
     assert_eq!(responses.len(), APIS.len());
     for (response, api) in responses.iter().zip(APIS) {
         assert_eq!(response.api_key(), api.key);
-        for version in api.accepted_min..=api.max {
+        for version in api.kafka_4_min..=api.max {
             let body = body_of(response.clone(), version);
             assert!(
                 is_read_whole(api.key, version, body),
@@ -213,7 +213,7 @@ fn every_served_version_contains_or_omits_the_throttle_time() {
     const MILLIS: i32 = 0x0a0b_0c0d;
     for (blank, api) in blank_responses().into_iter().zip(APIS) {
         let mut told = 0;
-        for version in api.accepted_min..=api.max {
+        for version in api.kafka_4_min..=api.max {
             let mut response = blank.clone();
             response.set_throttle_time_ms(MILLIS);
             let body = body_of(response, version);
@@ -239,7 +239,7 @@ fn every_served_version_contains_or_omits_the_throttle_time() {
             _ => 0,
         };
         assert_eq!(
-            api.max - api.accepted_min + 1 - told,
+            api.max - api.kafka_4_min + 1 - told,
             untold,
             "{} does not tell",
             api.key
@@ -727,7 +727,7 @@ fn fields_that_a_version_lacks_are_left_out_without_an_error() {
     ];
     for response in responses {
         let api = response.api_key().api();
-        for version in api.accepted_min..=api.max {
+        for version in api.kafka_4_min..=api.max {
             let body = body_of(response.clone(), version);
             assert!(
                 is_read_whole(api.key, version, body),

@@ -1,7 +1,7 @@
 //! Why a produced batch is refused, with Kafka's error codes and messages.
 
 use klamm_model::compression::{InflateError, UnreadableFrame};
-use klamm_model::record_batch::{BatchError, RecordError};
+use klamm_model::record_batch::{BatchError, LegacyError, RecordError};
 use klamm_model::{Offset, Timestamp, TopicPartition};
 
 use crate::ErrorCode;
@@ -36,6 +36,9 @@ pub enum ProduceError {
         /// The request's version.
         version: i16,
     },
+    /// The entries of an old producer cannot be converted.
+    #[error("Records cannot be read: {0}")]
+    Legacy(LegacyError),
     /// The client's protocol version does not support zstd (KIP-110).
     #[error("Produce requests with version {version} are not allowed to use ZStandard compression")]
     ZstdTooEarly {
@@ -190,10 +193,13 @@ impl ProduceError {
             | Self::Sequence { .. }
             | Self::UnknownCodec
             | Self::Frame(_)
+            | Self::Legacy(LegacyError::Truncated | LegacyError::Malformed(_))
             | Self::RecordTooLarge { .. } => ErrorCode::InvalidRecord,
             Self::ZstdTooEarly { .. } => ErrorCode::UnsupportedCompressionType,
-            Self::Corrupt(_) => ErrorCode::CorruptMessage,
-            Self::TooLarge { .. } => ErrorCode::MessageTooLarge,
+            Self::Corrupt(_) | Self::Legacy(LegacyError::Checksum) => ErrorCode::CorruptMessage,
+            Self::TooLarge { .. } | Self::Legacy(LegacyError::TooLarge(_)) => {
+                ErrorCode::MessageTooLarge
+            }
             Self::Records(error) => code_of_records(error),
             Self::TimestampType => ErrorCode::InvalidTimestamp,
             Self::Faulty(faults) if faults.iter().any(RecordFault::is_of_time) => {

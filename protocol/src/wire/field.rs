@@ -72,7 +72,7 @@ macro_rules! primitives {
 
 primitives! {
     bool: Reader::boolean, |writer, value| writer.boolean(*value);
-    i8: Reader::int8, |writer, value| writer.raw(&value.to_be_bytes());
+    i8: Reader::int8, |writer, value| writer.int8(*value);
     i16: Reader::int16, |writer, value| writer.int16(*value);
     u16: Reader::uint16, |writer, value| writer.raw(&value.to_be_bytes());
     i32: Reader::int32, |writer, value| writer.int32(*value);

@@ -77,6 +77,10 @@ impl Writer {
         self.bytes.push(u8::from(value));
     }
 
+    pub(crate) fn int8(&mut self, value: i8) {
+        self.raw(&value.to_be_bytes());
+    }
+
     pub(crate) fn int16(&mut self, value: i16) {
         self.raw(&value.to_be_bytes());
     }
@@ -123,6 +127,12 @@ impl Writer {
             None if self.flexible => self.unsigned(0),
             None => self.int16(-1),
         }
+    }
+
+    /// Writes a nullable string that a client may have chosen, and that a newer version may have let exceed `i16::MAX` bytes.
+    pub(crate) fn shortened_text(&mut self, text: Option<&str>) {
+        let shortened = text.map(|text| &text[..text.floor_char_boundary(i16::MAX as usize)]);
+        self.nullable_text(shortened);
     }
 
     /// Writes the count of an array, or the length of bytes.

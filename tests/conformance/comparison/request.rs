@@ -23,7 +23,7 @@ impl Request {
     pub(super) fn new(api: ApiKey, port: u16, body: Value) -> Self {
         Self {
             api,
-            versions: api.api().accepted_min..=api.api().max,
+            versions: api.api().kafka_4_min..=api.api().max,
             port,
             body,
             leader_epoch: 0,

@@ -29,7 +29,7 @@ fn every_api_and_version_gets_a_response_that_clients_can_decode() {
     let mut client = world.client();
     let mut answered = 0;
     for api in APIS {
-        for version in api.accepted_min..=api.max {
+        for version in api.kafka_4_min..=api.max {
             for seed in 0..SEEDS {
                 let Some(frame) = sample(api.key, version, seed) else {
                     continue;

@@ -21,7 +21,7 @@ use crate::wire::ask::{Fetch, batch_at, batches, group_id, millis, topic_name};
 use crate::wire::world::World;
 
 fn versions(key: ApiKey) -> std::ops::RangeInclusive<i16> {
-    key.api().accepted_min..=key.api().max
+    key.api().kafka_4_min..=key.api().max
 }
 
 #[test]

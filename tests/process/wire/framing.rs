@@ -133,7 +133,7 @@ fn quirk_6_all_listed_versions_are_served() {
     let world = World::new();
     let mut client = world.client();
     let expected: Vec<_> = offered()
-        .map(|api| (api.key.code(), api.advertised_min, api.max))
+        .map(|api| (api.key.code(), api.min, api.max))
         .collect();
     for version in 0..=4 {
         let answer = client.call(version, &api_versions());
@@ -163,9 +163,7 @@ fn quirk_7_unsupported_and_malformed_requests_close_the_connection() {
     let closes = |request: RawFrame| world.client().closes_on(&request.framed());
     closes(raw(METADATA, 14).bytes(&[0; 32]));
     closes(raw(METADATA, -1).bytes(&[0; 32]));
-    for version in 0..=2 {
-        closes(raw(0, version).bytes(&[0; 32]));
-    }
+    closes(raw(8, 0).bytes(&[0; 32])); // OffsetCommit for ZooKeeper
     closes(raw(4, 0).bytes(&[0; 32])); // LeaderAndIsr, gone in Kafka 4
     closes(raw(62, 0).bytes(&[0; 32])); // BrokerRegistration
     closes(raw(1000, 0).bytes(&[0; 32]));

@@ -173,7 +173,7 @@ fn every_api_and_version_is_refused_without_permission_and_changes_nothing() {
 
     let mut nobody = login(&world, "nobody");
     for api in APIS {
-        for version in api.accepted_min..=api.max {
+        for version in api.kafka_4_min..=api.max {
             let mut found = String::new();
             for seed in 0..SEEDS {
                 let Some(frame) = sample(api.key, version, seed) else {

@@ -2,8 +2,10 @@
 //! send them.
 
 use bytes::Bytes;
-use klamm_model::Timestamp;
-use klamm_model::record_batch::{BatchBuilder, Compression, RecordBatch, TimestampType};
+use klamm_model::record_batch::{
+    BatchBuilder, Compression, LegacyFormat, LegacyWriter, RecordBatch, TimestampType,
+};
+use klamm_model::{Offset, Timestamp};
 use klamm_protocol::validate::{Depth, ProduceRules, validate};
 
 use crate::budget::{allocated, alone, rounds};
@@ -104,6 +106,61 @@ fn damaged_batches_neither_panic_nor_inflate_beyond_the_limit() {
         let batch = RecordBatch::parse(&mut validated.batch.to_bytes());
         assert_eq!(batch.as_ref(), Ok(&validated.batch), "round={round}");
         if rules.depth == Depth::Records {
+            check_readable(&validated.batch, round);
+        }
+    }
+    assert!(
+        accepted > rounds / 50 && accepted < rounds,
+        "{accepted} of {rounds} are accepted"
+    );
+}
+
+/// The entries of an old producer, with the same records as a sample batch.
+fn old_entries(draw: &mut Draw) -> Vec<u8> {
+    let format = [
+        LegacyFormat::WithoutTimestamps,
+        LegacyFormat::WithTimestamps,
+    ][draw.below(2)];
+    let mut writer = LegacyWriter::new(format, Offset::ZERO, usize::MAX);
+    // The old formats have no zstd.
+    while writer.add(&sample_batch(draw), INFLATED_BYTES_MAX).is_err() {}
+    writer.finish().to_vec()
+}
+
+/// Corrects the checksum of the first entry, so that the damage reaches the code behind that check.
+fn repair_entry(bytes: &mut [u8]) {
+    let size = bytes
+        .get(8..12)
+        .map(|size| u32::from_be_bytes(size.try_into().unwrap()));
+    if let Some(checked) = size.and_then(|size| bytes.get(16..12 + size as usize)) {
+        let checksum = crc32fast::hash(checked);
+        bytes[12..16].copy_from_slice(&checksum.to_be_bytes());
+    }
+}
+
+#[test]
+fn damaged_entries_of_old_producers_neither_panic_nor_inflate_beyond_the_limit() {
+    let _alone = alone();
+    let rounds = rounds(200_000) / 10;
+    let mut accepted = 0_u64;
+    for round in 0..rounds {
+        let mut draw = Draw(round);
+        let rules = ProduceRules {
+            version: 2,
+            ..rules(&mut draw)
+        };
+        let mut bytes = old_entries(&mut draw);
+        damage(&mut bytes, 8, &mut draw);
+        repair_entry(&mut bytes);
+        let allowed = ALLOCATED_BYTES_MAX + 4 * bytes.len();
+        let bytes = Some(Bytes::from(bytes));
+        let (result, allocated) = allocated(|| validate(bytes, &rules, Timestamp(0), &mut 0));
+        assert!(
+            allocated <= allowed,
+            "round={round} allocated={allocated} of {allowed}"
+        );
+        if let Ok(validated) = result {
+            accepted += 1;
             check_readable(&validated.batch, round);
         }
     }

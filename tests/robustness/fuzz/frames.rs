@@ -19,7 +19,7 @@ fn damaged_requests_neither_panic_nor_allocate_beyond_their_budget() {
     let _alone = alone();
     let versions: Vec<_> = APIS
         .iter()
-        .flat_map(|api| (api.accepted_min..=api.max).map(|version| (api.key, version)))
+        .flat_map(|api| (api.min..=api.max).map(|version| (api.key, version)))
         .collect();
     let mut decoded = 0_u64;
     let rounds = rounds(1_000_000);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_model::raft::{DataEntry, MetaEntry, MetaKind, Placement};
-use klamm_model::record_batch::BatchBuilder;
+use klamm_model::record_batch::{BatchBuilder, LegacyFormat, LegacyWriter};
 use klamm_model::{
     BrokerId, LogIndex, Offset, PartitionIndex, RecordBatch, Term, Timestamp, TopicId, TopicName,
     TopicPartition,
@@ -31,6 +31,8 @@ pub(crate) fn request(frame: Bytes) -> bool {
 /// Reads consecutive record batches, as a consumer of a log would.
 pub(crate) fn batches(mut bytes: Bytes) {
     while let Ok(batch) = RecordBatch::parse(&mut bytes) {
+        let mut writer = LegacyWriter::new(LegacyFormat::WithTimestamps, Offset::ZERO, 1 << 20);
+        writer.add(&batch, INFLATED_BYTES_MAX).ok();
         if let Ok(records) = batch.records(INFLATED_BYTES_MAX) {
             records.for_each(drop);
         }

@@ -18,6 +18,7 @@ use klamm_protocol::messages::{
 };
 use klamm_storage::PopulateDone;
 
+use super::converting;
 use super::nearby::{self, NearbyReplica};
 use super::read::PlanReadResult;
 use crate::broker::Broker;
@@ -45,6 +46,8 @@ pub(super) struct Plan {
     pub(super) version: i16,
     /// Whether the consumer may read from followers (KIP-392).
     pub(super) may_follow: bool,
+    /// The request, if its consumer needs an old record format.
+    pub(super) old_request: Option<Box<FetchRequest>>,
     pub(super) shard: Rc<Shard>,
     origin: Origin,
     traffic_class: TrafficClass,
@@ -98,6 +101,7 @@ impl Plan {
             read_committed: request.isolation_level == READ_COMMITTED,
             version: call.version(),
             may_follow: call.version() >= RACK_FROM,
+            old_request: None,
             shard: shard.clone(),
             origin: call.origin(),
             traffic_class: shard.traffic_class(
@@ -182,9 +186,11 @@ impl Plan {
 impl Plan {
     /// Responds with the records that were found, or with none if the client is throttled.
     pub(super) fn answer(&self, mut call: Call, mut result: PlanReadResult) {
+        if let Some(request) = &self.old_request {
+            return converting::answer(self, request, call, result);
+        }
         let response = if call.withholds(result.bytes) {
-            let sessions = call.broker.fetch_sessions.borrow();
-            sessions.throttled(&self.context)
+            self.throttled_response(&call.broker)
         } else {
             call.note_sources(std::mem::take(&mut result.sources));
             self.response(&call.broker, result)
@@ -192,8 +198,12 @@ impl Plan {
         call.reply(response);
     }
 
+    pub(super) fn throttled_response(&self, broker: &Broker) -> FetchResponse {
+        broker.fetch_sessions.borrow().throttled(&self.context)
+    }
+
     /// The response with everything that was found.
-    fn response(&self, broker: &Broker, result: PlanReadResult) -> FetchResponse {
+    pub(super) fn response(&self, broker: &Broker, result: PlanReadResult) -> FetchResponse {
         let shard = &broker.shard;
         let mut response = FetchResponse::default();
         let mut hints = LeaderHints::default();

@@ -8,7 +8,9 @@ use klamm_data_plane::partition::errors;
 use klamm_model::{LeaderEpoch, Offset, ProducerId};
 use klamm_partition::{Intake, PartitionDriver};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::{AbortedTransaction, EpochEndOffset, FetchablePartition};
+use klamm_protocol::messages::{
+    AbortedTransaction, EpochEndOffset, FetchRequest, FetchablePartition,
+};
 use klamm_storage::PopulateTicket;
 
 use super::plan::{Plan, PlannedPartition};
@@ -125,7 +127,9 @@ pub(super) fn read_more(plan: &Plan, result: &mut PlanReadResult, waits: bool) {
         let planned = &plan.partitions[nth];
         let limits = Limits {
             bytes: result.budget.min(planned.bytes_max),
-            at_least_one: result.bytes == 0 && !result.lacks_records(),
+            at_least_one: result.bytes == 0 && !result.lacks_records()
+                // These clients always ask in the same order, so a later partition would never come first.
+                || plan.version < FetchRequest::MAX_BYTES_FROM && result.budget > 0,
             waits,
         };
         let found = match read_partition(plan, planned, limits) {

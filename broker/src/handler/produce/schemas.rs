@@ -12,7 +12,7 @@ use klamm_model::Timestamp;
 use klamm_protocol::validate::ProduceRules;
 
 use super::IncomingBatch;
-use super::validation::{Validator, Verdict};
+use super::validation::{Validator, Verdict, workers_for};
 use crate::handler::call::Call;
 use crate::schema_validation::SchemaScan;
 
@@ -107,7 +107,7 @@ impl CheckedRequest {
             })
         };
         let (checks, took) = match self.is_bulk {
-            true => shard.net.workers.start(work).await,
+            true => workers_for(&self.call).start(work).await,
             false => work(),
         };
         self.extra_time += took;

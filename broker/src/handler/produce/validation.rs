@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_data_plane::partition::Partition;
-use klamm_data_plane::shard::Shard;
+use klamm_data_plane::workers::Workers;
 use klamm_metadata::TopicConfig;
 use klamm_model::Timestamp;
 use klamm_model::record_batch::{BatchHeader, Compression};
@@ -54,6 +54,14 @@ pub(super) fn is_bulk(request: &ProduceRequest) -> bool {
         && batches.map(weight).sum::<usize>() >= BULK_BYTES_MIN
 }
 
+/// The threads that validate a request which is too much work for the data plane.
+pub(super) fn workers_for(call: &Call) -> &Workers {
+    match call.version() < ProduceRequest::BATCHES_FROM {
+        true => call.broker.converter(),
+        false => &call.broker.shard.net.workers,
+    }
+}
+
 /// Validates the batches of one request.
 #[derive(Clone, Copy)]
 pub(super) struct Validator {
@@ -98,7 +106,7 @@ impl Validator {
     /// how long the worker took.
     pub(super) fn on_worker(
         mut self,
-        shard: &Shard,
+        call: &Call,
         batches: Vec<(Option<&Partition>, Option<Bytes>)>,
     ) -> impl Future<Output = (Vec<Option<Verdict>>, Duration)> + use<> {
         let tasks = batches.into_iter().map(|(partition, records)| {
@@ -106,9 +114,9 @@ impl Validator {
             Some((records, self.rules(&partition.config())))
         });
         let tasks: Vec<_> = tasks.collect();
-        let clock = shard.clock;
-        let now = shard.clock.wall();
-        shard.net.workers.start(move || {
+        let clock = call.broker.shard.clock;
+        let now = clock.wall();
+        workers_for(call).start(move || {
             let mut verdict = |(records, rules)| self.validate(records, rules, now, None);
             clock.timed(|| {
                 tasks
@@ -149,7 +157,7 @@ impl Validator {
 
 /// The largest decompressed size of a batch, since all of it is held in memory. Logs can compress
 /// to a hundredth and less, so a small batch may grow by a larger factor than a large one.
-fn inflated_bytes_max(config: &TopicConfig) -> usize {
+pub(crate) fn inflated_bytes_max(config: &TopicConfig) -> usize {
     let of_batch = (config.max_message_bytes as usize).saturating_mul(INFLATED_TIMES);
     of_batch.max(INFLATED_BYTES_FLOOR)
 }

@@ -1,10 +1,10 @@
 //! Findings about clients: their groups, logins, quotas and requests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_admin_api::mirror::Verdict::{self, Blocks, Differs, Unknown};
 use klamm_metadata::acl::{PatternType, ResourceType};
-use klamm_protocol::APIS;
+use klamm_protocol::{APIS, Api};
 
 use super::{Findings, GroupSurvey, Survey, is_kafka_authorizer};
 use crate::copying::SourceSettings;
@@ -269,12 +269,7 @@ pub(super) fn versions(survey: &Survey, findings: &mut Findings) {
             remedy,
         );
     }
-    let unsupported = counted.iter().filter(|(name, version)| {
-        APIS.iter()
-            .any(|api| api.key.name() == *name && *version < api.accepted_min)
-    });
-    let unsupported =
-        BTreeSet::from_iter(unsupported.map(|(name, version)| format!("{name} v{version}")));
+    let unsupported = requests_where(&counted, |api, version| version < api.min);
     match unsupported.is_empty() {
         true => findings.add(
             Verdict::Ok,
@@ -292,23 +287,74 @@ pub(super) fn versions(survey: &Survey, findings: &mut Findings) {
             "upgrade those clients",
         ),
     }
+    let old = requests_where(&counted, |api, version| {
+        api.accepts(version) && api.is_removed_in_kafka_4(version)
+    });
+    findings.add_for_names(
+        Verdict::Ok,
+        "clients",
+        old.iter().map(String::as_str),
+        "Klamm serves these old requests, which Kafka 4 refuses",
+        "",
+    );
 }
 
-/// The API and the version in a line of metrics whose value is not 0.
-fn counted_request(line: &str) -> Option<(&str, i16)> {
+/// Describes the requests whose API and version meet a condition, each with its library if that is known.
+fn requests_where(
+    counted: &[CountedRequest<'_>],
+    condition: fn(&Api, i16) -> bool,
+) -> BTreeSet<String> {
+    let selected = counted.iter().filter(|request| {
+        let api = APIS.iter().find(|api| api.key.name() == request.name);
+        api.is_some_and(|api| condition(api, request.version))
+    });
+    let mut libraries = BTreeMap::<_, BTreeSet<_>>::new();
+    for request in selected {
+        let name = format!("{} v{}", request.name, request.version);
+        libraries
+            .entry(name)
+            .or_default()
+            .extend(request.library.clone());
+    }
+    let described = libraries
+        .into_iter()
+        .map(|(name, libraries)| match libraries.is_empty() {
+            true => name,
+            false => format!("{name} ({})", first_names(libraries)),
+        });
+    described.collect()
+}
+
+/// A line of Kafka's `RequestsPerSec` or `DeprecatedRequestsPerSec`.
+struct CountedRequest<'a> {
+    name: &'a str,
+    version: i16,
+    /// The name and version of the client's library. Kafka 3.7 and later have them for deprecated requests.
+    library: Option<String>,
+}
+
+/// The request in a line of metrics whose value is not 0.
+fn counted_request(line: &str) -> Option<CountedRequest<'_>> {
     let (labels, value) = line.split_once('{')?.1.rsplit_once('}')?;
+    // Exporters may change the case of labels.
     let label = |name: &str| {
         let mut pairs = labels
             .split(',')
             .filter_map(|pair| pair.trim().split_once('='));
         pairs
-            .find(|(key, _)| *key == name)
+            .find(|(key, _)| key.replace('_', "").eq_ignore_ascii_case(name))
             .map(|(_, value)| value.trim_matches('"'))
     };
-    let request = match label("request")? {
+    let name = match label("request")? {
         "FetchConsumer" | "FetchFollower" => "Fetch",
         request => request,
     };
+    let software = label("clientSoftwareName").filter(|name| *name != "unknown");
+    let library = software.zip(label("clientSoftwareVersion"));
     let count: f64 = value.split_whitespace().next()?.parse().ok()?;
-    (count > 0.0).then_some((request, label("version")?.parse().ok()?))
+    (count > 0.0).then_some(CountedRequest {
+        name,
+        version: label("version")?.parse().ok()?,
+        library: library.map(|(name, version)| format!("{name} {version}")),
+    })
 }

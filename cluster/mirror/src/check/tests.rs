@@ -101,8 +101,10 @@ fn each_difference_has_one_finding() {
     assert_finds(Unknown, "versions of clients", |survey| {
         survey.metrics = None
     });
-    assert_finds(Blocks, "Fetch v3", |survey| {
-        survey.metrics = Some("r{version=\"3\", request=\"FetchConsumer\"} 1e3 17".to_owned())
+    assert_finds(Blocks, "serve: OffsetFetch v0 (kafka-node 5.0)", |survey| {
+        let lines = r#"r{version="3", request="FetchConsumer"} 1e3 17
+            r{version="0",request="OffsetFetch",clientSoftwareName="kafka-node",clientSoftwareVersion="5.0"} 2"#;
+        survey.metrics = Some(lines.to_owned())
     });
     assert_finds(Blocks, "also other, which is not selected", |survey| {
         let side = GroupSide {

@@ -1,6 +1,6 @@
 //! The fields of every request, in order, without tagged fields.
 //!
-//! Source: the schemas of Kafka 4.4 (`clients/src/main/resources/common/message/*Request.json`).
+//! Source: the schemas of Kafka 3.9 and 4.4 (`clients/src/main/resources/common/message/*Request.json`).
 
 mod groups;
 mod transactions;
@@ -112,6 +112,7 @@ const LIST_OFFSETS: &[Field] = &[
                     field(0, Fixed(4)),
                     field(4, Fixed(4)),
                     field(0, Fixed(8)),
+                    between(0, 0, Fixed(4)),
                 ]),
             ),
         ]),
@@ -146,6 +147,7 @@ const OFFSET_COMMIT: &[Field] = &[
                     field(0, Fixed(4)),
                     field(0, Fixed(8)),
                     field(6, Fixed(4)),
+                    between(1, 1, Fixed(8)),
                     field(0, Text),
                 ]),
             ),

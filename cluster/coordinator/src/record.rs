@@ -1,12 +1,12 @@
-//! The records of `__consumer_offsets`, identical to those of Kafka 4.4.
+//! The records of `__consumer_offsets`, in Kafka's formats.
 //!
 //! A key starts with two bytes that determine its kind: 0 and 1 for offsets
 //! (`LegacyOffsetCommitKey`, `OffsetCommitKey`), 2 for classic groups (`GroupMetadataKey`), and higher
 //! numbers for [`modern`] groups. Other kinds are skipped. A value starts with a version of two
 //! bytes.
 //!
-//! Offsets are written in version 4, or in version 1 if the client chose a retention time. Classic
-//! groups are written in version 3. Versions 0 to 4 of both can be read.
+//! Offsets are written in version 3 with the topic's id appended, or in version 1 if the client chose a retention time.
+//! Classic groups are written in version 3. Versions 0 to 4 of both can be read.
 //!
 //! The records of `__transaction_state` are in [`transaction`].
 

@@ -19,7 +19,7 @@ pub struct CommittedOffset {
     pub commit_timestamp: Timestamp,
     /// The expiry time, if the client chose one. Otherwise the retention settings apply.
     pub expire_timestamp: Option<Timestamp>,
-    /// The topic id; zero if unknown. Only in version 4.
+    /// The topic id; zero if unknown. Kafka has it only in version 4.
     pub topic_id: TopicId,
 }
 
@@ -45,6 +45,7 @@ impl CommittedOffset {
         };
         let topic_id = match version {
             4 => reader.first_tag(Reader::uuid)?.unwrap_or(TopicId::ZERO),
+            3 => reader.uuid().unwrap_or(TopicId::ZERO),
             _ => TopicId::ZERO,
         };
         Ok(Self {
@@ -58,9 +59,8 @@ impl CommittedOffset {
         })
     }
 
-    /// Encodes the offset, with the same choice of versions as Kafka
-    /// (`GroupCoordinatorRecordHelpers.offsetCommitValueVersion`): only version 1 can store an
-    /// expiry time, and version 4 stores everything else.
+    /// Encodes the offset in the version that Kafka 3 uses, because lag monitors such as Burrow skip newer ones. Only version
+    /// 1 can store an expiry time, and only version 4 a very long text.
     pub(super) fn encode(&self) -> Bytes {
         match self.expire_timestamp {
             Some(expire_timestamp) => {
@@ -69,6 +69,18 @@ impl CommittedOffset {
                 writer.string(&self.metadata);
                 writer.i64(self.commit_timestamp.millis());
                 writer.i64(expire_timestamp.millis());
+                writer.finish()
+            }
+            None if self.metadata.len() <= i16::MAX as usize => {
+                let mut writer = Writer::new(3);
+                writer.i64(self.offset);
+                writer.i32(self.leader_epoch);
+                writer.string(&self.metadata);
+                writer.i64(self.commit_timestamp.millis());
+                // Version 3 ends here, and other readers ignore further bytes.
+                if !self.topic_id.is_zero() {
+                    writer.uuid(self.topic_id);
+                }
                 writer.finish()
             }
             None => {

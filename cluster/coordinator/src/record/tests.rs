@@ -48,14 +48,37 @@ fn offsets_are_read_in_every_version_kafka_wrote() {
 }
 
 #[test]
-fn offsets_are_written_as_kafka_writes_them() {
-    check_offset(offset(), OFFSET_VALUES[4]);
+fn version_4_need_not_have_a_topic_id() {
+    let expected = CommittedOffset {
+        topic_id: TopicId::ZERO,
+        ..offset()
+    };
+    assert_eq!(
+        decode(OFFSET_KEY, OFFSET_VALUE_WITHOUT_TOPIC_ID),
+        Ok(offset_of(Some(expected)))
+    );
+}
+
+#[test]
+fn a_text_that_is_too_long_for_version_3_is_kept() {
+    let long = CommittedOffset {
+        metadata: "m".repeat(40_000),
+        ..offset()
+    };
+    assert_eq!(CommittedOffset::decode(&long.encode()), Ok(long));
+}
+
+#[test]
+fn offsets_are_written_as_kafka_3_writes_them() {
+    let with_id = format!("{}{}", OFFSET_VALUES[3], hex(topic_id().as_bytes()));
+    check_offset(offset(), &with_id);
+    assert_eq!(decode(OFFSET_KEY, &with_id), Ok(offset_of(Some(offset()))));
     check_offset(
         CommittedOffset {
             topic_id: TopicId::ZERO,
             ..offset()
         },
-        OFFSET_VALUE_WITHOUT_TOPIC_ID,
+        OFFSET_VALUES[3],
     );
     check_offset(
         CommittedOffset {

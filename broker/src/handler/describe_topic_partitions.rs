@@ -128,8 +128,9 @@ fn describe(
 ) -> DescribeTopicPartitionsResponseTopic {
     let leaders = TopicLeaders::of(shard, topic);
     let partitions = (first..end).map(|index| {
-        let replicas: Vec<_> = topic.partitions[index].broker_ids().collect();
         let state = leaders.partition(index);
+        let leader = klamm_model::BrokerId(state.leader);
+        let replicas = topic.partitions[index].brokers_for_clients(leader);
         let ids = |ids: &[klamm_model::BrokerId]| ids.iter().map(|id| BrokerId(id.0)).collect();
         DescribeTopicPartitionsResponsePartition::default()
             .with_error_code(state.error.code())

@@ -178,7 +178,7 @@ fn describe(shard: &Shard, topic: &TopicImage) -> MetadataResponseTopic {
                 state.error = ErrorCode::None;
                 state.leader = presumed.0;
             }
-            let replicas: Vec<_> = partition.broker_ids().collect();
+            let replicas = partition.brokers_for_clients(klamm_model::BrokerId(state.leader));
             let ids = |ids: &[klamm_model::BrokerId]| ids.iter().map(|id| BrokerId(id.0)).collect();
             MetadataResponsePartition::default()
                 .with_error_code(state.error.code())

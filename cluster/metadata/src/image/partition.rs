@@ -162,6 +162,24 @@ impl PartitionImage {
         self.replicas.iter().copied().filter(was)
     }
 
+    /// The brokers that clients are told of, which always include the `leader`.
+    ///
+    /// While a move keeps the replication factor, these are as many as before. Terraform fails on a topic whose partitions
+    /// have different numbers of replicas, and unlike Kafka, Klamm starts moves by itself.
+    pub fn brokers_for_clients(&self, leader: BrokerId) -> Vec<BrokerId> {
+        let factor = self.target().count();
+        if !self.is_reassigning() || self.original().count() != factor {
+            return self.broker_ids().collect();
+        }
+        let mut brokers = Vec::from_iter(self.original().map(|replica| replica.broker));
+        if self.replica_on(leader).is_some() && !brokers.contains(&leader) {
+            // Replicas that are being removed come last.
+            brokers.pop();
+            brokers.insert(0, leader);
+        }
+        brokers
+    }
+
     /// The damage if a broker never returns; `None` if the partition keeps a majority. `is_left`
     /// tells which other brokers can be relied on. During a reassignment, the group may consist of
     /// the replicas before it or of those after it, so both need a majority.
@@ -444,5 +462,18 @@ mod tests {
         let all = [(1, 1), (2, 5), (4, 6), (3, 7)];
         check(&after, &all, &[4], &[3]);
         check(&after.completed(), &[(1, 1), (2, 5), (4, 6)], &[], &[]);
+    }
+
+    #[test]
+    fn clients_see_as_many_replicas_during_a_move_as_before() {
+        let before = PartitionImage::of_brokers(ids(&[1, 2, 3]));
+        let check = |target: &[i32], leader| {
+            let moving = before.reassigned_to(&ids(target));
+            moving.brokers_for_clients(BrokerId(leader))
+        };
+        assert_eq!(check(&[1, 2, 4], 3), ids(&[1, 2, 3]));
+        assert_eq!(check(&[1, 2, 4], -1), ids(&[1, 2, 3]));
+        assert_eq!(check(&[4, 2, 3], 4), ids(&[4, 2, 3]));
+        assert_eq!(check(&[1, 2, 3, 4], 1), ids(&[1, 2, 3, 4]));
     }
 }

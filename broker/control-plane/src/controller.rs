@@ -345,6 +345,7 @@ fn decided<T>(
             default_replication_factor: topics.default_replication_factor,
             partitions_max: topics.partitions_max.unwrap_or(usize::MAX),
             clamp_replication_factor: topics.clamp_replication_factor,
+            allows_two_replicas: topics.allows_two_replicas,
             deletion_enabled: topics.delete_enabled,
         },
         replicas_max: &replicas_max(controller, image),

@@ -273,6 +273,7 @@ impl Resolver<'_> {
             default_replication_factor: self.short("default.replication.factor"),
             partitions_max: usize::try_from(self.number("klamm.partitions.max")).ok(),
             clamp_replication_factor: self.flag("klamm.replication.factor.clamp"),
+            allows_two_replicas: self.flag("klamm.reassign.two.replicas.enable"),
             auto_create: self.flag("auto.create.topics.enable"),
             delete_enabled: self.flag("delete.topic.enable"),
             described_partitions_max: self.size("max.request.partition.size.limit"),

@@ -265,6 +265,8 @@ pub struct TopicCreationConfig {
     pub partitions_max: Option<usize>,
     /// `klamm.replication.factor.clamp`.
     pub clamp_replication_factor: bool,
+    /// `klamm.reassign.two.replicas.enable`.
+    pub allows_two_replicas: bool,
     /// `auto.create.topics.enable`.
     pub auto_create: bool,
     /// `delete.topic.enable`.

@@ -103,6 +103,8 @@ pub struct TopicRules {
     pub partitions_max: usize,
     /// `klamm.replication.factor.clamp`.
     pub clamp_replication_factor: bool,
+    /// `klamm.reassign.two.replicas.enable`.
+    pub allows_two_replicas: bool,
     /// `delete.topic.enable`.
     pub deletion_enabled: bool,
 }

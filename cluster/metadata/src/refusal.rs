@@ -105,6 +105,10 @@ pub enum Refusal {
     },
     #[error("The replication factor is changed from {from} to {to}")]
     ReplicationFactorChange { from: usize, to: usize },
+    #[error(
+        "A partition with two replicas stops while either broker is down. Keep three, or set klamm.reassign.two.replicas.enable=true."
+    )]
+    ReductionToTwoReplicas,
 
     // Manual assignments.
     #[error("A manual partition assignment was specified, but numPartitions was not set to -1.")]
@@ -415,6 +419,7 @@ impl Refusal {
             | Self::TooFewOpen { .. }
             | Self::NoBrokerAlive { .. }
             | Self::TooFewAlive { .. }
+            | Self::ReductionToTwoReplicas
             | Self::ReplicationFactorChange { .. } => 38,
             Self::AssignmentGap
             | Self::AssignmentTwice(_)

@@ -66,6 +66,9 @@ pub(super) const ROWS: &[Setting] = &[
         .says("Default number of replicas of a new topic."),
     boolean("klamm.replication.factor.clamp", "false")
         .says("Whether to cap a new topic's replication factor at the number of brokers, instead of returning an error. This helps in development, with applications that insist on three replicas."),
+    boolean("klamm.reassign.two.replicas.enable", "false")
+        .at_once()
+        .says("Whether Kafka's tools and topic managers may reduce a partition to [two replicas](clusters.md#two-replicas), which both have to be running. `klamm reassign` may always do that."),
     int("klamm.partitions.max", "-1")
         .valid(ValidValues::AtLeast(-1))
         .at_once()

@@ -62,12 +62,28 @@ impl Controller<'_> {
         let mut decided = BTreeMap::new();
         let outcomes = requests.iter().map(|request| {
             let records = self.image.reassign(request, allow_factor_change)?;
+            self.check_two_replicas(request)?;
             decided.insert((request.topic.as_str(), request.partition), records);
             Ok(())
         });
         let reply = outcomes.collect();
         let records = decided.into_values().flatten().collect();
         Decision { records, reply }
+    }
+
+    /// Refuses to leave a partition with two of its replicas. A topic manager with a file from Kafka would do that, and one
+    /// failed broker would then stop the partition.
+    fn check_two_replicas(&self, request: &Reassignment) -> Result<(), Refusal> {
+        let (_, partition) = self.image.partition_to_reassign(request)?;
+        let has_more = partition.original().count() > 2 && partition.target().count() > 2;
+        let wants_two = request
+            .replicas
+            .as_ref()
+            .is_some_and(|replicas| replicas.len() == 2);
+        match has_more && wants_two && !self.rules.allows_two_replicas {
+            true => Err(Refusal::ReductionToTwoReplicas),
+            false => Ok(()),
+        }
     }
 
     /// Completes a reassignment if the current members of the partition's group are its target.

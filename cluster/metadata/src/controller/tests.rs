@@ -85,6 +85,7 @@ impl World {
                 default_replication_factor: 1,
                 partitions_max: usize::MAX,
                 clamp_replication_factor: false,
+                allows_two_replicas: true,
                 deletion_enabled: true,
             },
             replicas_max: Default::default(),

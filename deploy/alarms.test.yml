@@ -567,6 +567,28 @@ tests:
         exp_samples:
           - {labels: '{alertname="KlammMirrorGroupOnBothSides", cluster="a"}', value: 1}
 
+  - name: a fence is removed, and a client is refused
+    interval: 1m
+    input_series:
+      - series: 'up{job="klamm", cluster="a", instance="b1"}'
+        values: 1x40
+      - series: 'klamm_mirror_removed_fences{job="klamm", cluster="a", instance="b1", mirror="old", topic="orders"}'
+        values: _x5 1x4 stale
+      - series: 'klamm_refused_clients{job="klamm", cluster="a", instance="b1", address="10.0.0.7", library="sarama", request="OffsetCommit v0"}'
+        values: _x20 1x9 stale
+    promql_expr_test:
+      - eval_time: 6m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammMirrorFenceRemoved", cluster="a"}', value: 1}
+      - eval_time: 21m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="KlammClientRefused", cluster="a"}', value: 1}
+      - eval_time: 35m
+        expr: *firing
+        exp_samples: []
+
   - name: a subscription fails, gives up a record, and devices are turned away
     interval: 1m
     input_series:

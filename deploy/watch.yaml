@@ -151,6 +151,7 @@ Resources:
                     klamm_mirror_lag_seconds|\
                     klamm_mirror_late_records|\
                     klamm_mirror_partitions|\
+                    klamm_mirror_removed_fences|\
                     klamm_move_stuck_seconds|\
                     klamm_moved_bytes_total|\
                     klamm_moves|\
@@ -163,6 +164,7 @@ Resources:
                     klamm_push_oldest_seconds|\
                     klamm_ready|\
                     klamm_recent_loss|\
+                    klamm_refused_clients|\
                     klamm_relay_fallbacks_total|\
                     klamm_relay_requests_total|\
                     klamm_relay_suspended|\
@@ -846,6 +848,42 @@ Resources:
         ticket: A source has records after the promotion of their topic. Run `klamm mirror status`.
       Namespace: Klamm
       MetricName: klamm_mirror_late_records
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  ClientRefused:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-ClientRefused
+      AlarmDescription: >-
+        ticket: The brokers cannot serve a client. Look for `a client is refused` in their log.
+      Namespace: Klamm
+      MetricName: klamm_refused_clients
+      Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
+      Statistic: Maximum
+      Period: 60
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  MirrorFenceRemoved:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmName: !Sub ${ClusterName}-MirrorFenceRemoved
+      AlarmDescription: >-
+        ticket: Another program has removed the fence of a promoted topic. Run `klamm mirror status`.
+      Namespace: Klamm
+      MetricName: klamm_mirror_removed_fences
       Dimensions: [{Name: ClusterName, Value: !Ref ClusterName}]
       Statistic: Maximum
       Period: 60

@@ -227,6 +227,13 @@ groups:
           summary: The source has records of {{ $labels.topic }} after its promotion
           action: Find the producer that still writes there, and copy its records.
 
+      - alert: KlammMirrorFenceRemoved
+        expr: max by (cluster, mirror, topic) (klamm_mirror_removed_fences) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: The source takes writes to {{ $labels.topic }} again, because another program has removed its fence
+          action: Stop the source's topic manager, and follow `klamm mirror status {{ $labels.mirror }}`.
+
       - alert: KlammMirrorGroupOnBothSides
         expr: sum by (cluster, mirror) (klamm_mirror_groups{state="both"}) > 0
         for: 10m

@@ -428,6 +428,18 @@ impl Round<'_> {
                         .extend(found.map(|found| (linked.clone(), found)));
                     classified.linked.push(linked);
                 }
+                // A promoted topic was created again at Kafka, perhaps by a forgotten producer. Its fence is gone.
+                (Some(topic), Some(link))
+                    if link.phase == MirrorPhase::Promoted && !summary.is_at_klamm =>
+                {
+                    let linked = LinkedTopic {
+                        topic: topic.clone(),
+                        link: link.clone(),
+                    };
+                    classified
+                        .described
+                        .extend(found.map(|found| (linked, found)));
+                }
                 // The source has deleted the topic and created it again. The partitions' leaders report that.
                 (Some(_), Some(_)) => {}
                 (Some(_), None) => existing.push(name),

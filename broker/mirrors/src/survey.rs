@@ -6,7 +6,7 @@ use klamm_admin_api::mirror::{GroupPlace, TopicState};
 use klamm_metadata::GroupHome;
 use klamm_mirror::status::{lag, place, state};
 
-use super::{Mirror, Mirrors, groups, reports};
+use super::{Mirror, Mirrors, groups, reports, topic_names};
 
 /// The counters of a mirror on this broker, since the broker started.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +42,8 @@ pub struct MirrorSurvey {
     pub offsets_age_seconds: f64,
     /// By topic, the records that the source has got after the promotion. Only the controller knows them.
     pub late_records: BTreeMap<String, i64>,
+    /// The promoted topics whose fence another program has removed. Only the controller lists them.
+    pub removed_fences: Vec<String>,
 }
 
 impl Mirrors {
@@ -88,6 +90,9 @@ fn survey(mirror: &Mirror) -> MirrorSurvey {
     }
     if mirror.shard().is_controller() {
         survey.late_records = mirror.copier.late_records.borrow().clone();
+        let mut topics = mirror.topics(&image);
+        topics.retain(|linked| linked.link.note.has_removed_fence());
+        survey.removed_fences = topic_names(&topics);
     }
     survey
 }

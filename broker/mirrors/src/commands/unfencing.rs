@@ -35,7 +35,8 @@ impl CommandHandler<'_> {
 
         // 3. Forget the fences only after they are lifted, so that the command can be repeated after a failure.
         //    Topics that follow are left to `phases`, which cleans up after their failed promotion.
-        let lifted = self.topics_where(wants_fence)?;
+        let lifted =
+            self.topics_where(|link| wants_fence(link) || link.note.has_removed_fence())?;
         self.mirror
             .context
             .update_links(&lifted, |_, link| drop_fence(link))
@@ -181,4 +182,7 @@ fn is_pending(link: &MirrorLink) -> bool {
 fn drop_fence(link: &mut MirrorLink) {
     link.fence = Fence::None;
     link.set_fence_state(FenceState::Absent);
+    if link.note.has_removed_fence() {
+        link.note.outcome = None;
+    }
 }

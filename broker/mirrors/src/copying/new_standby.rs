@@ -30,6 +30,15 @@ impl Round<'_> {
                 && linked.link.fence != Fence::Switch
                 && self.mirror.copier.is_topic_followed(&linked.name())
         });
+        // The old primary's resync removes the fence, but it takes no writes afterwards.
+        let mut unfenced = topics.clone();
+        unfenced.retain(|linked| linked.link.note.has_removed_fence());
+        if !unfenced.is_empty() {
+            let context = &self.mirror.context;
+            return context
+                .update_links(&unfenced, |_, link| link.note.outcome = None)
+                .await;
+        }
         let checks = join_all(topics.iter().map(|linked| self.is_copied(linked))).await;
         for (linked, _) in topics
             .iter()

@@ -1,6 +1,7 @@
 //! Finds the fences whose state at the source differs from the metadata.
 
-use klamm_metadata::{Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_metadata::{CommandOutcome, Fence, FenceState, MirrorLink, MirrorPhase};
+use klamm_mirror::first_names;
 use klamm_mirror_client::Source;
 
 use super::confirm_at_all_brokers;
@@ -11,7 +12,8 @@ const LATE_FENCE_MS: i64 = 2 * 60 * 1_000;
 
 /// Corrects the links in two cases:
 /// - The fence of a failed promotion has reached the source late, after it was lifted. It is lifted again.
-/// - Somebody else has lifted a promoted topic's fence. It is forgotten, and not set again.
+/// - Somebody else has lifted a promoted topic's fence. It is forgotten, and the operator is warned. Setting it again would
+///   undo an `unfence` that was given at the source, which is how a team returns while this cluster is down.
 ///
 /// `is_fenced` says whether the source has just shown a fence of this kind for a topic.
 pub(crate) async fn reconcile(
@@ -61,8 +63,15 @@ pub(crate) async fn reconcile(
         let noted = context.update_links(&lifted, |_, link| {
             link.fence = Fence::None;
             link.fence_state = FenceState::Absent;
+            link.note = CommandOutcome::FenceRemoved.into();
         });
         noted.await?;
+        tracing::warn!(
+            mirror = mirror.name,
+            topics = first_names(topic_names(&lifted)),
+            "{}",
+            CommandOutcome::FenceRemoved
+        );
     }
     Ok(())
 }

@@ -75,6 +75,13 @@ pub(super) const ROWS: &[Metric] = &[
     })
     .labels(BY_TOPIC)
     .says("Records that exist only at the source cluster, because they come after the offset at which the topic was promoted. The count is based on offsets. Only the controller reports this metric."),
+    gauge("klamm_mirror_removed_fences", |from, to| {
+        for mirror in &from.survey.mirrors {
+            mirror.removed_fences.iter().for_each(|topic| to.add(&[&mirror.name, topic], 1));
+        }
+    })
+    .labels(BY_TOPIC)
+    .says("1 for each promoted topic whose fence another program has removed at the source. Only the controller reports this metric."),
     gauge("klamm_mirror_groups", |from, to| {
         for mirror in &from.survey.mirrors {
             for place in GroupPlace::KNOWN {

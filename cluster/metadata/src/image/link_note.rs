@@ -14,6 +14,8 @@ const TRANSLATED_AND: &str = "the records have other offsets at the source now, 
 const OFFSETS_OF: &str = "the offsets of ";
 const NOT_COPIED: &str = " were not copied to the source: ";
 const FENCE_PROBLEM: &str = "the fence at the source cannot be changed yet: ";
+const FENCE_REMOVED: &str = "the fence was removed at the source, which takes writes again: stop its topic manager and run \
+    `promote --force --fence size`, or accept that with `unfence`";
 const SEPARATOR: &str = "; ";
 
 /// The note of a [`MirrorLink`](super::MirrorLink). The default is empty.
@@ -47,6 +49,8 @@ pub enum CommandOutcome {
         /// The source's reason for the first group.
         reason: String,
     },
+    /// Another program has removed the fence of a promoted topic.
+    FenceRemoved,
     /// A text that is only shown. No later step depends on it.
     Advice(String),
 }
@@ -86,6 +90,11 @@ impl LinkNote {
     pub fn has_failed_revert(&self) -> bool {
         use CommandOutcome::{RevertFailed, RevertGivenUp};
         matches!(self.outcome, Some(RevertFailed(_) | RevertGivenUp))
+    }
+
+    /// Returns true until an operator has dealt with a fence that another program has removed.
+    pub fn has_removed_fence(&self) -> bool {
+        self.outcome == Some(CommandOutcome::FenceRemoved)
     }
 
     /// Reads a stored note. Any text is valid, and is displayed unchanged.
@@ -139,6 +148,7 @@ impl CommandOutcome {
         match text {
             REVERT_GIVEN_UP => Self::RevertGivenUp,
             TRANSLATED => Self::Translated,
+            FENCE_REMOVED => Self::FenceRemoved,
             _ if let Some(reason) = text.strip_prefix(PROMOTION_FAILED) => {
                 Self::PromotionFailed(reason.to_owned())
             }
@@ -176,6 +186,7 @@ impl fmt::Display for CommandOutcome {
                 let translation = if *is_translated { TRANSLATED_AND } else { "" };
                 write!(f, "{translation}{OFFSETS_OF}{groups}{NOT_COPIED}{reason}")
             }
+            Self::FenceRemoved => f.write_str(FENCE_REMOVED),
             Self::Advice(text) => f.write_str(text),
         }
     }

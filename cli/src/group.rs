@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use klamm_model::wording::counted;
 use klamm_view::assignment;
 use klamm_view::group::{Description, Member};
-use klamm_view::lag::Total;
+use klamm_view::lag::{Backlog, Total};
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::groups::GroupInfo;
 use serde::Serialize;
@@ -308,6 +308,13 @@ fn describe(
     };
     printer.title(&format!("Group {name}: {state}, {behind}"))?;
     printer.rows(LAGS, &lags, "It has committed no offsets.")?;
+    let missed: i64 = lags.iter().filter_map(|row| row.missed).sum();
+    if missed > 0 {
+        note(&format!(
+            "the group has missed {}, which were deleted first",
+            counted(missed, "record")
+        ));
+    }
     printer.rows(MEMBERS, &members, "It has no members.")?;
     printer.raw(b"\n")?;
     printer.flush()
@@ -333,6 +340,8 @@ struct PartitionLag {
     begin: Option<i64>,
     end: Option<i64>,
     lag: Option<i64>,
+    /// The records that were deleted before the group has read them.
+    missed: Option<i64>,
     lag_seconds: Option<i64>,
     member: Option<String>,
 }
@@ -349,13 +358,15 @@ fn lags(
     let rows = shown.iter().map(|partition| {
         let committed = committed.get(partition).copied();
         let (begin, end) = bounds.get(partition).copied().unzip();
+        let backlog = backlog(committed, bounds.get(partition).copied());
         PartitionLag {
             topic: partition.0.clone(),
             partition: partition.1,
             committed,
             begin,
             end,
-            lag: lag(committed, end),
+            lag: backlog.map(|backlog| backlog.lag),
+            missed: backlog.map(|backlog| backlog.missed),
             lag_seconds: ages.get(partition).copied(),
             member: owners.get(partition).cloned(),
         }
@@ -422,9 +433,9 @@ fn total(
     }
 }
 
-fn lag(committed: Option<i64>, end: Option<i64>) -> Option<i64> {
-    let offsets = committed.zip(end);
-    offsets.map(|(committed, end)| (end - committed).max(0))
+fn backlog(committed: Option<i64>, bounds: Option<Bounds>) -> Option<Backlog> {
+    let (begin, end) = bounds?;
+    Some(Backlog::of(committed?, begin..end))
 }
 
 /// Number of records in a partition that the group has not read. Without a committed offset, this
@@ -432,7 +443,8 @@ fn lag(committed: Option<i64>, end: Option<i64>) -> Option<i64> {
 /// something.
 fn unread(committed: Option<i64>, bounds: Option<Bounds>) -> Option<i64> {
     let (begin, end) = bounds?;
-    lag(committed, Some(end)).or((begin == end).then_some(0))
+    let lag = backlog(committed, bounds).map(|backlog| backlog.lag);
+    lag.or((begin == end).then_some(0))
 }
 
 /// A consumer with the group's id that does not join the group.
@@ -472,6 +484,7 @@ mod tests {
         };
         check(Some(3), Some((0, 5)), Some(2));
         check(Some(7), Some((0, 5)), Some(0));
+        check(Some(1), Some((4, 5)), Some(1));
         check(None, Some((0, 5)), None);
         check(None, Some((5, 5)), Some(0));
         check(Some(3), None, None);

@@ -31,6 +31,7 @@ use tokio::sync::{Mutex, Notify};
 
 pub use self::certificates::CertificateState;
 use self::lag::LagCache;
+use self::lag::positions::KnownPositions;
 use crate::log_copies::Copies;
 use crate::repairs::Repairs;
 
@@ -55,6 +56,7 @@ pub struct Operations {
     /// The certificates of TLS listeners.
     pub certificates: RefCell<Vec<CertificateState>>,
     lag_cache: RefCell<Option<LagCache>>,
+    positions: KnownPositions,
     /// Set only by simulations, which check the planner's decisions.
     round_watcher: OnceCell<RoundWatcher>,
 }
@@ -82,6 +84,7 @@ impl Operations {
             stop_reserved_until: Cell::default(),
             certificates: RefCell::default(),
             lag_cache: RefCell::default(),
+            positions: KnownPositions::default(),
             round_watcher: OnceCell::new(),
         }
     }

@@ -8,7 +8,7 @@ use klamm_data_plane::partition::WHOLE_LOG;
 use klamm_data_plane::peer::wire::WireError;
 use klamm_data_plane::peer::{Answer, Request, SchemasRequest};
 use klamm_data_plane::shard::{clocks, disk_probes, lease, links, log_starts};
-use klamm_maintenance::operations::{commands, reports};
+use klamm_maintenance::operations::{commands, lag, reports};
 use klamm_maintenance::repairs::sources;
 use klamm_protocol::ErrorCode;
 use klamm_recovery::old_replicas;
@@ -88,6 +88,9 @@ pub(super) async fn answer(broker: &Broker, request: Request) -> Answer {
     }
     if request == Request::Report {
         return Answer::Document(reports::own(&broker.operations).await.encode());
+    }
+    if let Request::DatePositions(questions) = request {
+        return lag::positions::answer(&broker.operations, questions).await;
     }
     if let Request::Admin(request) = request {
         let Some(admin) = broker.admin.get() else {

@@ -1,5 +1,7 @@
 //! The lag of a whole group, of which only a part may be known.
 
+use std::ops::Range;
+
 /// The offset of the oldest record that a group has not consumed, from a committed offset and its
 /// metadata. A share group finishes records in any order, so its brokers name that offset.
 pub fn oldest_unconsumed(committed: i64, metadata: &str) -> i64 {
@@ -32,5 +34,24 @@ impl Total {
         let at_least = parts.flatten().reduce(combine);
         let exact = at_least.filter(|_| is_complete);
         Self { exact, at_least }
+    }
+}
+
+/// The records in a partition that a group has not read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Backlog {
+    /// Those that it can still read.
+    pub lag: i64,
+    /// Those that were deleted first.
+    pub missed: i64,
+}
+
+impl Backlog {
+    /// `log` has the offsets from the partition's start to its end.
+    pub fn of(committed: i64, log: Range<i64>) -> Self {
+        Self {
+            lag: log.end.saturating_sub(committed.max(log.start)).max(0),
+            missed: log.start.saturating_sub(committed).max(0),
+        }
     }
 }

@@ -154,6 +154,7 @@ pub fn answer(controller: &Rc<Controller>, request: Request) -> LocalBoxFuture<'
             | Request::ShareState(_)
             | Request::Append(..)
             | Request::Mirror(_)
+            | Request::DatePositions(_)
             | Request::MqttSessions(_)
             | Request::Schemas(_)
             | Request::RebuildTable(..)

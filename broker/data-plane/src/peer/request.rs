@@ -151,6 +151,8 @@ pub enum Request {
     ProbeDisks,
     /// Asks for the end of the other broker's metadata, and for its topics if that is beyond this offset.
     CompareTopics(Offset),
+    /// Asks the leader of partitions for their start offsets, and for the times of the records at which groups stand.
+    DatePositions(Bytes),
 }
 
 mod kind {
@@ -193,6 +195,7 @@ mod kind {
     pub(super) const PROBE_DISKS: u8 = 37;
     pub(super) const COMPARE_TOPICS: u8 = 38;
     pub(super) const MAKE_ROOM: u8 = 39;
+    pub(super) const DATE_POSITIONS: u8 = 40;
 }
 
 impl Request {
@@ -219,6 +222,7 @@ impl Request {
             Self::MqttSessions(_) => Levels::MQTT_SESSIONS,
             Self::Schemas(_) => Levels::SCHEMAS,
             Self::ProbeDisks | Self::CompareTopics(_) | Self::MakeRoom { .. } => Levels::SLOWNESS,
+            Self::DatePositions(_) => Levels::RECORD_TIMES,
             _ => Levels::FIRST,
         }
     }
@@ -299,6 +303,10 @@ impl Request {
             Self::CreateTopic(topic) => {
                 out.put_u8(kind::CREATE_TOPIC);
                 groups::put_topic(&mut out, topic);
+            }
+            Self::DatePositions(positions) => {
+                out.put_u8(kind::DATE_POSITIONS);
+                put_document(&mut out, positions);
             }
             Self::Mirror(query) => {
                 out.put_u8(kind::MIRROR);
@@ -426,6 +434,7 @@ impl Request {
             kind::SHARE_STATE => Self::ShareState(ShareState::take(bytes)?),
             kind::APPEND => Self::Append(take_group(bytes)?, bytes.try_split_u32()?),
             kind::CREATE_TOPIC => Self::CreateTopic(groups::take_topic(bytes)?),
+            kind::DATE_POSITIONS => Self::DatePositions(bytes.try_split_u32()?),
             kind::MIRROR => Self::Mirror(bytes.try_split_u32()?),
             kind::COMMIT_TABLE => Self::CommitTable(take_group(bytes)?, bytes.try_split_u32()?),
             kind::REBUILD_TABLE => Self::RebuildTable(take_group(bytes)?, bytes.try_split_u32()?),
@@ -574,6 +583,7 @@ mod tests {
             Request::Schemas(SchemasRequest::FindOtherRegistry),
             Request::Schemas(SchemasRequest::PrepareTopic),
             Request::Mirror(Bytes::from_static(b"{}")),
+            Request::DatePositions(Bytes::from_static(b"x")),
             Request::CreateTopic(NewTopic {
                 num_partitions: 3,
                 configs: vec![("k".to_owned(), Some("v".to_owned()))],

@@ -99,6 +99,7 @@ pub(super) async fn describe(caller: &Caller, name: &str) -> Result<Value, ApiEr
             "begin": lag.bounds.map(|bounds| bounds.begin),
             "end": lag.bounds.map(|bounds| bounds.end),
             "lag": lag.records(),
+            "missed": lag.backlog().map(|backlog| backlog.missed),
             "lag_seconds": lag.seconds,
             "waits_for_transaction": waiting.contains(lag.id),
             "member": group.owners.get(lag.id),

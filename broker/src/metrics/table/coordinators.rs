@@ -52,11 +52,35 @@ pub(super) const ROWS: &[Metric] = &[
     .says("Failed attempts to write to a share group's dead-letter topic. The affected records wait for a retry. The broker's log gives the reason."),
     gauge("klamm_group_lag_records", |from, to| {
         for series in &from.survey.group_lags {
-            to.add(&[&series.group, &series.topic], series.lag);
+            to.add(&[&series.group, &series.topic], series.lag.records);
         }
     })
     .labels(&["group", "topic"])
-    .says("Consumer lag of the groups that this broker coordinates, based on their committed offsets. The value is at most 5 s old. A series is missing while one of the topic's partitions has no leader. The 500 largest lags have their own series, and the rest are combined under `(others)`."),
+    .says("Consumer lag of the groups that this broker coordinates, based on their committed offsets. Deleted records do not count. The value is at most 5 s old. A series is missing while one of the topic's partitions has no leader. The 500 largest lags have their own series, and the rest are combined under `(others)`."),
+    gauge("klamm_group_max_lag_records", |from, to| {
+        for series in &from.survey.group_lags {
+            to.add(&[&series.group, &series.topic], series.lag.partition_records_max);
+        }
+    })
+    .labels(&["group", "topic"])
+    .says("Like `klamm_group_lag_records`, for the partition with the largest lag."),
+    gauge("klamm_group_lag_seconds", |from, to| {
+        for series in &from.survey.group_lags {
+            if let Some(seconds) = series.lag.seconds {
+                to.add_real(&[&series.group, &series.topic], seconds as f64);
+            }
+        }
+    })
+    .unit(Unit::Seconds)
+    .labels(&["group", "topic"])
+    .says("Age of the oldest batch that a group has not consumed, by its timestamp. The series are those of `klamm_group_lag_records`. If the batch has to be read from the disk or the archive, the value can be one scrape late."),
+    gauge("klamm_group_missed_records", |from, to| {
+        for series in &from.survey.group_lags {
+            to.add(&[&series.group, &series.topic], series.lag.missed_records);
+        }
+    })
+    .labels(&["group", "topic"])
+    .says("Records that were deleted before a group has read them. The value returns to 0 when the group commits again. The series are those of `klamm_group_lag_records`."),
     counter("klamm_timed_out_members_total", |from, to| {
         to.add(&[], from.counters.timed_out_members.get());
     })

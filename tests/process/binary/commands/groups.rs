@@ -28,7 +28,7 @@ fn a_group_can_be_listed_described_reset_and_deleted() {
         (&json!("Empty"), &json!(3))
     );
     let expected = json!({
-        "topic": "t", "partition": 0, "committed": 1, "begin": 0, "end": 4, "lag": 3,
+        "topic": "t", "partition": 0, "committed": 1, "begin": 0, "end": 4, "lag": 3, "missed": 0,
         "lag_seconds": described["lag_seconds"], "member": null
     });
     assert_eq!(described["partitions"][0], expected);
@@ -90,7 +90,7 @@ fn the_lag_is_unknown_without_a_commit() {
     let one_of_two = described();
     assert_eq!(one_of_two["lag"], json!(null));
     let expected = json!({
-        "topic": "t", "partition": 1, "committed": null, "begin": 0, "end": 1, "lag": null,
+        "topic": "t", "partition": 1, "committed": null, "begin": 0, "end": 1, "lag": null, "missed": null,
         "lag_seconds": null, "member": null
     });
     assert_eq!(one_of_two["partitions"][1], expected);

@@ -42,7 +42,7 @@ impl Levels {
     /// The levels of this version.
     pub const OWN: Self = Self {
         oldest: 1,
-        newest: 18,
+        newest: 19,
     };
     /// The level that every version supports.
     pub(crate) const FIRST: u8 = 1;
@@ -80,6 +80,8 @@ impl Levels {
     pub(crate) const SCHEMAS: u8 = 17;
     /// The first level on which brokers probe each other's disks, compare their topics, and give credit for appends.
     pub(crate) const SLOWNESS: u8 = 18;
+    /// The first level on which leaders tell the times of records, for the lag of groups.
+    pub(crate) const RECORD_TIMES: u8 = 19;
 
     /// The newest level that both brokers support; `None` if they have none in common.
     pub(crate) fn common(self, other: Self) -> Option<u8> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use klamm_client::{Bounds, Isolation, Partition, PartitionId, Topic};
 use klamm_metadata::acl::{Operation, Resource};
-use klamm_view::lag::Total;
+use klamm_view::lag::{Backlog, Total};
 use tokio::time::{Instant, timeout_at};
 
 use super::Group;
@@ -160,7 +160,12 @@ impl Lags {
 
 impl Lag<'_> {
     pub(super) fn records(&self) -> Option<i64> {
-        Some((self.bounds?.end - self.committed?).max(0))
+        self.backlog().map(|backlog| backlog.lag)
+    }
+
+    pub(super) fn backlog(&self) -> Option<Backlog> {
+        let Bounds { begin, end } = self.bounds?;
+        Some(Backlog::of(self.committed?, begin..end))
     }
 
     /// An empty partition adds no lag, even without a committed offset.

@@ -46,10 +46,11 @@ pub(super) async fn show(call: Call<'_>) -> Outcome {
 }
 
 /// `POST /recovery`: starts the recovery that the query describes, and does not wait for it.
-pub(super) async fn recover(call: Call<'_>) -> Outcome {
+pub(super) async fn recover(mut call: Call<'_>) -> Outcome {
     const USAGE: &str = "use no parameters, ?force=true, ?trial=true, ?fresh=true, ?keep_disks=true (with \
         &accept_loss=true and &force=true), ?deleted=true (with &topic=NAME for one name), or ?topic=NAME (with \
         &id=ID or &at=MILLISECONDS for one of several)";
+    call.refuse_body().await?;
     let order = order(call.query).ok_or_else(|| malformed(USAGE))?;
     let begun = call.ask(async move |broker| klamm_recovery::begin(&broker.recovery, order));
     job_response(begun.await?)
@@ -111,6 +112,7 @@ pub(super) async fn redrive(call: Call<'_>) -> Outcome {
 
 /// `POST /iceberg/rebuild`: starts to make the rows of a topic's Iceberg tables again.
 pub(super) async fn rebuild(mut call: Call<'_>) -> Outcome {
+    call.refuse_query()?;
     let body = call.read_body(BODY_BYTES_MAX).await?;
     let request: RebuildRequest = serde_json::from_slice(&body).map_err(malformed)?;
     let days = rebuilding::days_of(&request).map_err(malformed)?;
@@ -120,6 +122,7 @@ pub(super) async fn rebuild(mut call: Call<'_>) -> Outcome {
 
 /// `POST /archive/erasure`: starts a step of erasing records. The keys are in the body, which is not logged.
 pub(super) async fn erase(mut call: Call<'_>) -> Outcome {
+    call.refuse_query()?;
     let body = call.read_body(ERASURE_BYTES_MAX).await?;
     // The parser's message could quote a key.
     let request: ErasureRequest = serde_json::from_slice(&body).map_err(|_| {
@@ -149,12 +152,10 @@ pub(super) async fn propose(mut call: Call<'_>) -> Outcome {
 
 /// Starts a job for a topic, and does not wait for it.
 async fn begin(
-    call: Call<'_>,
+    mut call: Call<'_>,
     begin: fn(&Rc<Archiver>, String) -> Result<Value, JobStartError>,
 ) -> Outcome {
-    let Some(topic) = call.query.strip_prefix("topic=").map(str::to_owned) else {
-        return Err(malformed("name the topic with ?topic=NAME"));
-    };
+    let topic = call.only_topic().await?;
     let begun = call.ask(
         async move |broker| match broker.shard.image().topic(&topic) {
             Some(_) => begin(&broker.archiver, topic),

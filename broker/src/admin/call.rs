@@ -7,7 +7,7 @@ use http_body_util::{BodyExt, Either, Full, Limited};
 use hyper::StatusCode;
 use hyper::body::Incoming;
 use klamm_http::response::{self, Response};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::Subject;
 use super::access_check::Client;
@@ -38,6 +38,37 @@ impl Call<'_> {
             Ok(body) => Ok(body.to_bytes()),
             Err(_) => Err(malformed("the request body is too long or incomplete")),
         }
+    }
+
+    /// Refuses a body with options, for a route that has none there. It might ask for a dry run, or for only a part of the change.
+    pub(super) async fn refuse_body(&mut self) -> Result<(), Failure> {
+        const BYTES_MAX: usize = 1 << 10;
+        let body = self.read_body(BYTES_MAX).await?;
+        let fields = serde_json::from_slice::<Map<String, Value>>(&body);
+        match body.trim_ascii().is_empty() || fields.is_ok_and(|fields| fields.is_empty()) {
+            true => Ok(()),
+            false => Err(malformed("this request has no body; nothing was changed")),
+        }
+    }
+
+    /// Like [`refuse_body`](Self::refuse_body), for the query.
+    pub(super) fn refuse_query(&self) -> Result<(), Failure> {
+        match self.query.is_empty() {
+            true => Ok(()),
+            false => Err(malformed(
+                "this request has no parameters; nothing was changed",
+            )),
+        }
+    }
+
+    /// The topic of a request whose only option is `?topic=NAME`.
+    pub(super) async fn only_topic(&mut self) -> Result<String, Failure> {
+        self.refuse_body().await?;
+        let topic = self.query.strip_prefix("topic=");
+        let topic = topic
+            .filter(|topic| !topic.contains('&'))
+            .map(str::to_owned);
+        topic.ok_or_else(|| malformed("name the topic with ?topic=NAME"))
     }
 
     /// Runs `work` on the data plane.

@@ -8,7 +8,7 @@ use klamm_lake::Registration;
 use klamm_table::IcebergDefinition;
 use serde_json::json;
 
-use super::call::{Call, Failure, Outcome, json, malformed, text};
+use super::call::{Call, Failure, Outcome, json, text};
 
 const NAMESPACE: &str = IcebergDefinition::NAMESPACE;
 
@@ -93,9 +93,8 @@ fn failure(status: StatusCode, kind: &str, message: impl ToString) -> Outcome {
 }
 
 /// `POST /iceberg/registration?topic=orders`: adds the topic's tables to the catalogue in its settings.
-pub(super) async fn register(call: Call<'_>) -> Outcome {
-    let topic = call.query.strip_prefix("topic=").map(str::to_owned);
-    let topic = topic.ok_or_else(|| malformed("name the topic with ?topic=NAME"))?;
+pub(super) async fn register(mut call: Call<'_>) -> Outcome {
+    let topic = call.only_topic().await?;
     let registered = call.ask(async move |broker| {
         let mut lines = String::new();
         for table in served_tables(&broker.archiver)

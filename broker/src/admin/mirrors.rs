@@ -7,7 +7,6 @@ use klamm_http::Parameters;
 use klamm_mirror::first_names;
 use klamm_mirror_service::{MirrorError, verification};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::archive::{StateOf, job_response};
 use super::call::{Call, Failure, Outcome, json, malformed};
@@ -53,19 +52,13 @@ pub(super) async fn change(mut call: Call<'_>) -> Outcome {
                 .await?
         }
         "delete" => {
-            // This action has no options, and accepts any body. But it must not mistake a dry run for an order.
-            let options: Value = body(&mut call).await.unwrap_or_default();
-            if options["dry_run"] == true {
-                return Err(no_dry_run(&action));
-            }
+            check_options(&action, &body(&mut call).await?)?;
             call.ask(async move |broker| broker.mirrors.delete(&name).await)
                 .await?
         }
         _ => {
             let command: MirrorCommand = body(&mut call).await?;
-            if command.dry_run && matches!(action.as_str(), "pause" | "resume" | "take") {
-                return Err(no_dry_run(&action));
-            }
+            check_options(&action, &command)?;
             let word = action.clone();
             let flags = [
                 (command.force, " by force"),
@@ -94,17 +87,28 @@ pub(super) async fn change(mut call: Call<'_>) -> Outcome {
     respond(&call, &action, changed).await
 }
 
-fn no_dry_run(action: &str) -> Failure {
-    malformed(format!("{action} has no dry run; nothing was changed"))
+/// Refuses the options that would limit an action, if it does not have them. It would do more than was asked for.
+fn check_options(action: &str, command: &MirrorCommand) -> Result<(), Failure> {
+    let has_dry_run = !matches!(action, "delete" | "pause" | "resume" | "take");
+    let has_topics = !matches!(action, "delete" | "pause" | "take");
+    let has_groups = !matches!(
+        action,
+        "delete" | "pause" | "resume" | "promote" | "resync" | "unfence"
+    );
+    let lacking = match command {
+        _ if command.dry_run && !has_dry_run => "has no dry run",
+        _ if !command.topics.is_empty() && !has_topics => "cannot be limited to topics",
+        _ if !command.groups.is_empty() && !has_groups => "cannot be limited to groups",
+        _ => return Ok(()),
+    };
+    Err(malformed(format!(
+        "{action} {lacking}; nothing was changed"
+    )))
 }
 
 /// `POST /mirror-verification?topic=NAME`: starts to compare the partitions that this broker leads.
-pub(super) async fn verify(call: Call<'_>) -> Outcome {
-    let topic = call
-        .query
-        .strip_prefix("topic=")
-        .ok_or_else(|| malformed("name the topic with ?topic=NAME"))?
-        .to_owned();
+pub(super) async fn verify(mut call: Call<'_>) -> Outcome {
+    let topic = call.only_topic().await?;
     job_response(
         call.ask(async move |broker| verification::begin(&broker.mirrors, topic))
             .await?,
@@ -112,6 +116,7 @@ pub(super) async fn verify(call: Call<'_>) -> Outcome {
 }
 
 async fn body<T: DeserializeOwned + Default>(call: &mut Call<'_>) -> Result<T, Failure> {
+    call.refuse_query()?;
     let body = call.read_body(BODY_BYTES_MAX).await?;
     if body.is_empty() {
         return Ok(T::default());

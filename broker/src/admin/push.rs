@@ -57,6 +57,7 @@ pub(super) async fn list(call: Call<'_>) -> Outcome {
 
 /// `POST /push`: creates or replaces a subscription.
 pub(super) async fn create(mut call: Call<'_>) -> Outcome {
+    call.refuse_query()?;
     let body = call.read_body(BODY_BYTES_MAX).await?;
     let (new, from) = parse(&body, &call.client).map_err(malformed)?;
     let client = call.client.clone();
@@ -140,7 +141,9 @@ fn parse(body: &[u8], client: &Client) -> Result<(NewPush, OffsetSpec), String> 
 }
 
 /// `POST /push/NAME/pause`, `/resume`, `/redrive`, `/rotate` or `/delete`.
-pub(super) async fn change(call: Call<'_>) -> Outcome {
+pub(super) async fn change(mut call: Call<'_>) -> Outcome {
+    call.refuse_query()?;
+    call.refuse_body().await?;
     let (name, action) = call.name.rsplit_once('/').unwrap_or_default();
     let user = &call.client.principal;
     let reason = if user.is_broker() {

@@ -6,7 +6,7 @@ use klamm_metadata::{Refusal, ReplayState};
 use klamm_supervisor::replays::{self, ReplayError, ReplayTopics};
 
 use super::access_check::{Client, PermissionDenial};
-use super::call::{Call, Failure, Outcome, json};
+use super::call::{Call, Failure, Outcome, json, malformed};
 use super::route::Permission;
 use crate::broker::Broker;
 
@@ -21,7 +21,10 @@ pub(super) async fn list(call: Call<'_>) -> Outcome {
 
 /// `POST /replays`: creates a replay.
 pub(super) async fn create(mut call: Call<'_>) -> Outcome {
-    let request = String::from_utf8_lossy(&call.read_body(BODY_BYTES_MAX).await?).into_owned();
+    call.refuse_query()?;
+    let body = call.read_body(BODY_BYTES_MAX).await?;
+    let request =
+        String::from_utf8(body.into()).map_err(|_| malformed("the body is not valid UTF-8"))?;
     let client = call.client.clone();
     let created = call.ask(async move |broker| {
         let topics = replays::topics_of(&broker.replays, &request).map_err(failure)?;
@@ -53,7 +56,9 @@ fn check_topics(
 }
 
 /// `POST /replays/NAME/pause`, `/resume` or `/cancel`: changes the state of a replay.
-pub(super) async fn change(call: Call<'_>) -> Outcome {
+pub(super) async fn change(mut call: Call<'_>) -> Outcome {
+    call.refuse_query()?;
+    call.refuse_body().await?;
     let (name, change) = call.name.rsplit_once('/').unwrap_or_default();
     let state = match change {
         "pause" => Some(ReplayState::Paused),

@@ -19,6 +19,9 @@ use crate::output::{Column, Printer};
 use crate::properties;
 use crate::wire::{ConnectBroker, WireClient};
 
+/// How Kafka's tools print the default user, client id, address or broker.
+pub(crate) const KAFKA_DEFAULT: &str = "<default>";
+
 /// `klamm config`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -115,8 +118,15 @@ impl Target {
         };
         Ok(match self.kind {
             Kind::Topic => AnyResource::Native(Resource::Topic(name.clone())),
+            Kind::Group if name == KAFKA_DEFAULT => {
+                return Err(CliError::Usage(
+                    "the defaults of groups are settings of the brokers: see `klamm config set broker default`".to_owned(),
+                ));
+            }
             Kind::Group => AnyResource::Wire(WireResource::Group(name.clone())),
-            Kind::Broker if name == "default" => AnyResource::Wire(WireResource::AllBrokers),
+            Kind::Broker if ["default", KAFKA_DEFAULT].contains(&name.as_str()) => {
+                AnyResource::Wire(WireResource::AllBrokers)
+            }
             Kind::Broker => AnyResource::Native(Resource::Broker(broker()?)),
             Kind::Logger => AnyResource::Wire(WireResource::Logger(broker()?)),
         })

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
+use crate::config::KAFKA_DEFAULT;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
 use crate::output::{Printer, TypedColumn, cell, note, printable};
@@ -210,7 +211,7 @@ impl ClientOptions {
         let mut names = BTreeMap::new();
         let mut add = |kind: &str, name: Option<String>, is_default: bool| {
             if name.is_some() || is_default {
-                names.insert(kind.to_owned(), name);
+                names.insert(kind.to_owned(), name.filter(|name| name != KAFKA_DEFAULT));
             }
         };
         add("user", self.user, self.default_user);

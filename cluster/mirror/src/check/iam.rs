@@ -35,10 +35,14 @@ const SUBJECT: &str = "iam";
 /// faulty file may contain a Deny.
 pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec<Finding>, String> {
     let mut by_user = BTreeMap::<String, Vec<Statement>>::new();
+    let mut owners = BTreeMap::new();
     for policy in policies {
         let in_file = |problem| format!("{}: {problem}", policy.path);
         let document = Document::parse(&policy.path, &policy.text).map_err(in_file)?;
         let user = user_of(policy, &document).map_err(in_file)?;
+        if let Some(owner) = document.owner.filter(|_| policy.user.is_none()) {
+            owners.insert(user.clone(), owner);
+        }
         by_user.entry(user).or_default().extend(document.statements);
     }
     let mut findings = Findings::default();
@@ -57,7 +61,28 @@ pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec
         }
     };
     for (user, statements) in &by_user {
-        report_user(user, &Translation::of(statements, &cluster), &mut findings);
+        let translation = Translation::of(statements, &cluster);
+        report_user(user, &translation, &mut findings);
+        // An ARN that was named explicitly has its own policies, which may deny more.
+        let is_named = |arn: &String| by_user.contains_key(arn);
+        let owner = owners.get(user).filter(|_| !translation.acls.is_empty());
+        match owner.map(|owner| cluster.iam_arn(owner)) {
+            None => {}
+            Some(Some(arn)) if is_named(&arn) => {}
+            Some(Some(arn)) => findings.0.push(Finding {
+                verdict: Verdict::Differs,
+                subject: SUBJECT,
+                finding: format!("user {arn}: a login with IAM has this name, and needs the same ACLs"),
+                remedy: "if the ARN has a path or another account, name it with --iam-policy ARN=FILE".to_owned(),
+                commands: commands(&arn, &translation),
+            }),
+            Some(None) => findings.add(
+                Verdict::Differs,
+                SUBJECT,
+                format!("user {user}: a login with IAM has a name that begins with arn:aws:iam:, and the account is unknown"),
+                "name it with --iam-policy ARN=FILE",
+            ),
+        }
     }
     Ok(findings.0)
 }
@@ -81,23 +106,27 @@ fn report_user(user: &str, translation: &Translation, findings: &mut Findings) {
         );
         return;
     }
-    let acls = translation.acls.iter();
     findings.0.push(Finding {
         verdict: Verdict::Differs,
         subject: SUBJECT,
         finding: format!("user {user}: the policies become these ACLs"),
         remedy: "give the user a login on Klamm, and run the commands in this order".to_owned(),
-        commands: acls
-            .map(|(target, operations)| command(user, target, operations))
-            .collect(),
+        commands: commands(user, translation),
     });
+}
+
+fn commands(user: &str, translation: &Translation) -> Vec<Vec<String>> {
+    let acls = translation.acls.iter();
+    acls.map(|(target, operations)| command(user, target, operations))
+        .collect()
 }
 
 fn user_of(policy: &IamPolicy, document: &Document) -> Result<String, String> {
     let file_name = Path::new(&policy.path)
         .file_stem()
         .and_then(|stem| stem.to_str());
-    let named = policy.user.as_deref().or(document.owner.as_deref());
+    let owner = document.owner.as_ref().map(|owner| owner.name.as_str());
+    let named = policy.user.as_deref().or(owner);
     // `alice` and `User:alice` are one user, whose statements have to be evaluated together.
     let user = named
         .or(file_name)

@@ -11,7 +11,7 @@ use std::fmt;
 use klamm_metadata::acl::Permission;
 
 use super::actions::Kind;
-use super::document::Statement;
+use super::document::{Owner, Statement};
 use super::names::{WILDCARDS, matches, remainders};
 use crate::first_names;
 
@@ -115,6 +115,12 @@ impl Cluster {
                  arn:aws:kafka:REGION:ACCOUNT:cluster/NAME/UUID found={text:?}"
             )
         })
+    }
+
+    /// The ARN of a role or user in the cluster's account; `None` if that is unknown.
+    pub(super) fn iam_arn(&self, owner: &Owner) -> Option<String> {
+        let account = format!("arn:{}:iam::{}", self.partition, self.account);
+        (!account.contains(WILDCARDS)).then(|| format!("{account}:{}/{}", owner.kind, owner.name))
     }
 
     /// The only cluster that the statements name. Merging several would give a role its

@@ -37,8 +37,15 @@ const QUALIFIERS: [&str; 3] = ["Condition", "Principal", "NotPrincipal"];
 /// The content of a policy file.
 pub(super) struct Document {
     /// The role or user that the file names.
-    pub(super) owner: Option<String>,
+    pub(super) owner: Option<Owner>,
     pub(super) statements: Vec<Statement>,
+}
+
+/// A role or a user of IAM.
+pub(super) struct Owner {
+    /// `role` or `user`, as in an ARN.
+    pub(super) kind: &'static str,
+    pub(super) name: String,
 }
 
 /// A statement of a policy.
@@ -82,9 +89,12 @@ impl Document {
             let statement = Statement::parse(format!("{path}, {name}"), json);
             statements.push(statement.map_err(|problem| format!("{name}: {problem}"))?);
         }
-        let owner = file["RoleName"].as_str().or(file["UserName"].as_str());
+        let owner = |field: &str, kind| {
+            let name = file[field].as_str()?.to_owned();
+            Some(Owner { kind, name })
+        };
         Ok(Self {
-            owner: owner.map(str::to_owned),
+            owner: owner("RoleName", "role").or_else(|| owner("UserName", "user")),
             statements,
         })
     }

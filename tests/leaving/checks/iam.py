@@ -10,6 +10,7 @@ import shlex
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from recipes import manual, programs
 from recipes.sts import Sts
@@ -159,7 +160,7 @@ def test_each_recipe_keeps_working_while_its_tokens_expire():
             )
             earlier = cluster.logins("accepted")
         assert_echoed(running.result(), len(pauses))
-        assert cluster.logins("refused") == 0, cluster.log()[-3000:]
+        assert "login refused" not in cluster.log(), cluster.log()[-3000:]
         assert cluster.logins("accepted") > earlier, "the login has outlasted its token"
         assert max(sts.expiries) > sts.expiries[0] + TOKEN_SECONDS, "the client has got no new token"
         return f"{cluster.logins('accepted')} logins"
@@ -172,9 +173,12 @@ def test_an_expired_token_of_each_recipe_is_refused():
         sts.is_stale = True
         done = echo(sts)
         assert done.returncode != 0, done.stdout
-        assert "the token has expired" in cluster.log(), done.stderr
         assert cluster.logins("accepted") == 0
-        assert cluster.logins("refused") > 0
+        # KafkaJS takes the first half of a refusal for a success, and sends its next request.
+        is_kafkajs = Path(done.args[0]).name == "node"
+        reasons = "the token has expired" + ("|a request without a login" if is_kafkajs else "")
+        assert re.search(f'login refused .*reason="({reasons})', cluster.log()), done.stderr
+        assert is_kafkajs or cluster.logins("refused") > 0
         return f"{cluster.logins('refused')} refused"
 
     return with_each_recipe(check)

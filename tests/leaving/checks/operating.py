@@ -226,7 +226,8 @@ def test_an_action_with_a_malformed_body_changes_nothing():
         paths += [f"/replays/again/{action}" for action in ["pause", "resume", "cancel"]]
         requests = [(path, body) for path in paths for body in bodies]
         requests.append(("/mirrors/old/delete", '{"topics": ["orders"]}'))
-        assert not {request: status for request in requests if (status := post(klamm, *request)) != 400}
+        accepted = {request: status for request in requests if (status := post(klamm, *request)) != 400}
+        assert not accepted, accepted
         assert states() == [False] * 3
 
         for path in ["/mirrors/old/pause", "/push/billing/pause", "/replays/again/pause"]:

@@ -127,7 +127,8 @@ class Secured:
 
 def assert_echoed(done, count=1):
     assert done.returncode == 0, f"exited with {done.returncode}: {done.stdout[-1500:]}{done.stderr[-3000:]}"
-    assert re.findall(r"^read (\d+)$", done.stdout, re.MULTILINE) == [str(number) for number in range(count)]
+    read = re.findall(r"^read (\d+)$", done.stdout, re.MULTILINE)
+    assert read == [str(number) for number in range(count)], f"read {read[-20:]} of {count}: {done.stderr[-3000:]}"
 
 
 def with_each_recipe(check):

@@ -17,6 +17,8 @@ public class Echo {
         settings.put("bootstrap.servers", arguments[0]);
         settings.put("group.id", "billing");
         settings.put("auto.offset.reset", "earliest");
+        // A pause can be longer than the default.
+        settings.put("max.poll.interval.ms", "3600000");
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
                 var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
             consumer.subscribe(List.of("orders"));

@@ -23,7 +23,10 @@ def fail_if_refused(error):
 address, *pauses = sys.argv[1:]
 settings = LOGIN | {"bootstrap.servers": address, "error_cb": fail_if_refused}
 producer = Producer(settings)
-consumer = Consumer(settings | {"group.id": "billing", "auto.offset.reset": "earliest"})
+# A pause can be longer than the default of `max.poll.interval.ms`.
+consumer = Consumer(
+    settings | {"group.id": "billing", "auto.offset.reset": "earliest", "max.poll.interval.ms": 3_600_000}
+)
 consumer.subscribe(["orders"])
 for number, pause in enumerate(pauses):
     time.sleep(int(pause) / 1000)

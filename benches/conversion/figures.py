@@ -12,7 +12,7 @@ from testbed import Testbed
 
 from runner.programs import binary, run
 
-LOAD = ["--rate", 2000, "--size", 200, "--linger", 0]
+LOAD = ["--rate", 1000, "--size", 200, "--linger", 0]
 ALONE = "nothing"
 # The harness shortens these intervals for tests.
 DEFAULT_INTERVALS = {"log.retention.check.interval.ms": 300_000, "log.cleaner.backoff.ms": 15_000}

@@ -14,10 +14,16 @@ from raw import EARLIEST, LATEST, RawClient
 
 STARTED = int(time.time() * 1000)
 SET_ON_TOPIC = 1
-OTHER_DEFAULTS = set()
+OTHER_DEFAULTS = {"flush.ms", "message.timestamp.after.max.ms"}
+INVALID_RECORD = 87
+UNKNOWN_SERVER_ERROR = -1
+# These name cases of `malformed_records`.
+WITHOUT_A_RECORD = {"no records", "less than an entry"}
+MIXED = {"two wrappers", "a wrapper after plain entries", "format 0 in a wrapper of format 1", "both formats"}
 
 
 class Exchange(NamedTuple):
+    case: str
     version: int
     request: dict
     kafka: dict
@@ -53,6 +59,24 @@ def texts_of_errors(exchange):
     shorten([exchange.kafka, exchange.klamm])
 
 
+def unreadable_records(exchange):
+    for _, _, kafka, klamm in exchange.partitions():
+        is_dropped = exchange.case in WITHOUT_A_RECORD and (kafka["error"], kafka["offset"]) == (0, -1)
+        if (is_dropped or kafka["error"] == UNKNOWN_SERVER_ERROR) and klamm["error"] == INVALID_RECORD:
+            kafka["error"] = INVALID_RECORD
+
+
+def mixed_entries(exchange):
+    for _, _, kafka, klamm in exchange.partitions():
+        if exchange.case in MIXED and (kafka["error"], klamm["error"], klamm["offset"]) == (INVALID_RECORD, 0, 0):
+            kafka.update(error=0, offset=0)
+
+
+def topics_named_twice(exchange):
+    klamm = exchange.klamm["topics"]
+    klamm[:] = [topic for number, topic in enumerate(klamm) if not topic["error"] or topic not in klamm[:number]]
+
+
 def cut_entries(exchange):
     for _, _, kafka, _ in exchange.partitions():
         kafka["records"] = kafka["records"]._replace(rest=0)
@@ -84,10 +108,10 @@ def records_without_a_time(exchange):
 
 
 def offsets_of_segments(exchange):
-    for topic, asked, kafka, _ in exchange.partitions():
-        if exchange.version > 0 or kafka["error"] or asked["count"] < 1:
+    for topic, asked, kafka, klamm in exchange.partitions():
+        if exchange.version > 0 or kafka["error"] or (asked["count"] == 0 and not klamm["offsets"]):
             continue
-        if asked["time"] in (EARLIEST, LATEST):
+        if asked["time"] in (EARLIEST, LATEST) and asked["count"] > 0:
             del kafka["offsets"][1:]
         else:
             exact = exchange.oracle.offset_at(topic, asked["index"], asked["time"])
@@ -120,6 +144,17 @@ def defaults_of_settings(exchange):
 DIFFERENCES = [
     Difference(None, texts_of_errors, "Klamm words its own errors, and no client reads them."),
     Difference(
+        wire.PRODUCE,
+        unreadable_records,
+        "Kafka reports a failed decompression as its own error, and acknowledges a request without a whole record.",
+    ),
+    Difference(
+        wire.PRODUCE,
+        mixed_entries,
+        "Klamm accepts any mix of wrappers and formats, because each entry is valid by itself.",
+    ),
+    Difference(wire.DELETE_TOPICS, topics_named_twice, "Klamm refuses each mention of the topic, and Kafka only one."),
+    Difference(
         wire.FETCH,
         cut_entries,
         "Kafka promises a size before it converts, and fills it with a part of an entry. Klamm converts first.",
@@ -144,7 +179,8 @@ DIFFERENCES = [
         wire.LIST_OFFSETS,
         offsets_of_segments,
         "Kafka lists the segments that were last changed before a time. Replicas and the archive have no common "
-        "segments, so Klamm returns the one exact offset that version 1 finds, or the end.",
+        "segments, so Klamm returns the one exact offset that version 1 finds, or the end. It ignores the number of "
+        "offsets that the request allows.",
     ),
     Difference(
         wire.DESCRIBE_CONFIGS,
@@ -153,5 +189,7 @@ DIFFERENCES = [
         "it for those that version 1 does not report as set on the topic.",
     ),
     Difference(wire.DESCRIBE_CONFIGS, further_settings, "Each has settings that the other lacks. None of them is set."),
-    Difference(wire.DESCRIBE_CONFIGS, defaults_of_settings, "Klamm has the defaults of Kafka 4."),
+    Difference(
+        wire.DESCRIBE_CONFIGS, defaults_of_settings, "Klamm syncs each second, and has the defaults of Kafka 4."
+    ),
 ]

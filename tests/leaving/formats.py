@@ -56,12 +56,13 @@ class Producer(NamedTuple):
 
 def old_batch(magic, codec, records, offsets=None):
     """Returns an entry for each record, or a single one that contains them compressed."""
-    numbered = zip(offsets or range(len(records)), records, strict=True)
+    offsets = offsets or range(len(records))
+    numbered = zip(offsets, records, strict=True)
     entries = b"".join(entry(magic, 0, offset, record) for offset, record in numbered)
     if codec == "none":
         return entries
     wrapper = Record(None, compress(magic, codec, entries), max(record.time for record in records))
-    return entry(magic, CODECS.index(codec), len(records) - 1, wrapper)
+    return entry(magic, CODECS.index(codec), offsets[-1], wrapper)
 
 
 def entry(magic, attributes, offset, record):

@@ -14,6 +14,9 @@ PASSWORD = "a-password"
 LOGIN = f'org.apache.kafka.common.security.plain.PlainLoginModule required user_billing="{PASSWORD}";'
 SETTINGS = {
     "auto.create.topics.enable": "false",
+    # The harness changes each of these on one side.
+    "log.segment.delete.delay.ms": 0,
+    "log.index.size.max.bytes": 1 << 18,
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
     "delegation.token.secret.key": "a-secret-for-tokens-that-is-long-enough",
@@ -63,7 +66,7 @@ class Pair:
             for topic in [topic for response in responses if response for topic in response["topics"]]:
                 for partition in topic["partitions"]:
                     partition["records"] = formats.read(partition["records"])
-        exchange = Exchange(version, _sorted(request), *map(_sorted, responses), self.kafka)
+        exchange = Exchange(case, version, _sorted(request), *map(_sorted, responses), self.kafka)
         for difference in DIFFERENCES:
             if all(responses) and difference.api in (api, None):
                 was_different = exchange.kafka != exchange.klamm

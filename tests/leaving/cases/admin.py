@@ -129,7 +129,7 @@ def settings(pair):
 
     def of_broker(client):
         broker = client.metadata()["controller"]
-        names = ["auto.create.topics.enable", "delegation.token.secret.key", "log.flush.interval.ms"]
+        names = ["auto.create.topics.enable", "delegation.token.secret.key", "log.roll.ms", "log.retention.bytes"]
         resources = [{"kind": BROKER, "name": str(broker), "settings": names}]
         (found,) = client.ask(client.port_of(broker), wire.DESCRIBE_CONFIGS, 0, resources=resources)["resources"]
         return {setting["name"]: [setting["value"], setting["is_sensitive"]] for setting in found["settings"]}

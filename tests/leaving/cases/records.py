@@ -5,7 +5,7 @@ import random
 import time
 
 import wire
-from differences import STARTED
+from differences import MIXED, STARTED
 from formats import CODECS, NO_TIME, OLD_CODECS, Record, compress, current_batch, entry, old_batch
 from raw import EARLIEST, LATEST, TIMEOUT_MS, on, only
 
@@ -161,7 +161,10 @@ def malformed_records(pair):
     for index, (case, version, batch) in enumerate(cases):
         known = len(pair.mismatches)
         produce(pair, case, version, topic, batch, index)
-        if len(pair.mismatches) == known:
+        if case in MIXED:
+            stored = [record.value for record in only(pair.klamm.fetch(2, topic, 0, index))["records"].records]
+            assert stored in ([], *([record.value for record in TWO] * times for times in [1, 2])), case
+        elif len(pair.mismatches) == known:
             read_to_the_end(pair, f"after {case}", 2, topic, index=index)
 
 

@@ -1,6 +1,7 @@
 """Libraries that work on Kafka 3.9, and no longer on Kafka 4, work on three Klamm brokers."""
 
 import json
+import math
 import os
 
 import old
@@ -9,7 +10,7 @@ from formats import OLD_CODECS, Record
 from old import numbered
 from raw import RawClient, only
 from testbed import Testbed
-from watching import log_lines, series
+from watching import log_lines, series, wait_for_gauge
 
 from harness.records import BEGINNING
 from runner.programs import eventually
@@ -126,15 +127,12 @@ def test_an_old_consumer_passes_a_marker_at_the_end_of_an_archived_object():
 
 
 def test_a_refused_client_is_named_in_the_log_and_in_a_metric():
-    def wait_for_refusal(client, request):
-        (line, *_) = eventually(f"{client} is in the log", lambda: log_lines(klamm, "a client is refused", client))
-        assert "127.0.0.1" in line and request in line, line
-        found = eventually(
-            f"{request} is in the metric",
-            lambda: [labels for labels, _ in series(klamm, "klamm_refused_clients") if request in labels["request"]],
+    def wait_for_refusal(library, request):
+        wait_for_gauge(
+            klamm, "klamm_refused_clients", 1, math.inf, address="127.0.0.1", library=library, request=request
         )
-        assert {labels["address"] for labels in found} == {"127.0.0.1"}
-        return [line, *(labels["library"] for labels in found)]
+        named = f'client=127.0.0.1 library="{library}" request="{request}"'
+        eventually(f"the log has {named}", lambda: log_lines(klamm, "WARN a client is refused", named))
 
     with Testbed() as bed:
         klamm = bed.klamm(3)
@@ -143,11 +141,11 @@ def test_a_refused_client_is_named_in_the_log_and_in_a_metric():
         assert not series(klamm, "klamm_refused_clients")
 
         bed.program("sarama", *old.SARAMA_0_10.command("scan", klamm, "orders", 1))
-        wait_for_refusal("sarama", "Fetch")
+        wait_for_refusal("sarama", "Fetch v3")
 
         connection = RawClient(bed, klamm).connect(klamm.brokers[0].port, "billing")
         # Version 3 of ApiVersions names the library. Its header and its body end without tagged fields.
         connection.send_body(wire.API_VERSIONS.key, 3, b"\0\x0bruby-kafka\x061.5.0\0")
         assert connection.receive_frame()
         assert connection.ask(wire.OFFSET_FETCH, 0, group="billing", topics=[]) is None
-        assert all("ruby-kafka" in text and "1.5.0" in text for text in wait_for_refusal("billing", "OffsetFetch"))
+        wait_for_refusal("ruby-kafka 1.5.0", "OffsetFetch v0")

@@ -77,7 +77,7 @@ def test_a_topic_manager_a_lag_monitor_and_old_clients_change_only_their_address
 
         klamm = bed.klamm(3)
         target = RawClient(bed, klamm)
-        klamm.follow(kafka)
+        klamm.follow(kafka, "--forward")
         klamm.wait_for_copy(kafka, *topics)
         assert not (plan := terraform.differences(klamm)), plan
         # Klamm forwards these to Kafka.

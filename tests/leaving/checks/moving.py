@@ -15,7 +15,7 @@ from runner.programs import eventually
 DAY = 86_400_000
 BROKER_DEFAULTS = {"log.retention.hours": 720, "message.max.bytes": 3_000_000, "log.roll.hours": 24}
 # The settings whose defaults differ between these brokers and Klamm's.
-INHERITED = ["retention.ms", "max.message.bytes", "segment.ms", "message.timestamp.after.max.ms"]
+INHERITED = ["retention.ms", "max.message.bytes", "segment.ms"]
 SETTINGS = {
     "orders": {},
     "history": {"segment.bytes": "1048576"},
@@ -55,6 +55,13 @@ def write_history(client, topic):
         assert only(client.produce(7, topic, current_batch("none", [record])))["error"] == 0
 
 
+def timestamp_errors(client):
+    """Returns the errors for records that are a day early or late. Three settings decide this together."""
+    now = int(time.time() * 1000)
+    batches = [current_batch("none", [Record(b"key", b"value", now + shift)]) for shift in [-DAY, DAY]]
+    return [only(client.produce(7, topic, batch))["error"] for topic in ["prices", "legacy"] for batch in batches]
+
+
 def test_a_topic_manager_a_lag_monitor_and_old_clients_change_only_their_addresses():
     with Testbed() as bed:
         topics = {
@@ -73,6 +80,8 @@ def test_a_topic_manager_a_lag_monitor_and_old_clients_change_only_their_address
         check_reading(kafka, read)
         unread = write(kafka, "unread")
         wait_for_lag(source, len(unread))
+        errors = timestamp_errors(source)
+        assert [bool(error) for error in errors] == [False, False, True, True]
         effective = {topic: kafka.settings(topic) for topic in topics}
 
         klamm = bed.klamm(3)
@@ -97,7 +106,8 @@ def test_a_topic_manager_a_lag_monitor_and_old_clients_change_only_their_address
         assert not (plan := terraform.differences(klamm)), plan
         for topic in topics:
             found = klamm.settings(topic)
-            assert [found[name] for name in INHERITED] == [effective[topic][name] for name in INHERITED], topic
+            assert [found[name] for name in INHERITED] == [effective[topic][name] for name in INHERITED], found
+        assert timestamp_errors(target) == errors
 
         # A topic with Klamm's own retention shows when old records would have been deleted.
         target.create("control", settings=SETTINGS["history"])

@@ -1,5 +1,6 @@
 """Old client libraries, OpenTofu and Terraform's provider for Kafka, installed on first use."""
 
+import functools
 import json
 import platform
 import shutil
@@ -17,6 +18,7 @@ OPENTOFU = "opentofu=1.11.5"
 PROVIDER = "github.com/Mongey/terraform-provider-kafka@v0.13.1"
 
 
+@functools.cache
 def go_clients():
     """Returns the command that runs Sarama and kafka-go. Building takes a second if nothing has changed."""
     program = HOME / "old-go-clients"

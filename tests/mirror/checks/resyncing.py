@@ -2,6 +2,7 @@
 
 import contextlib
 import secrets
+from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import AcknowledgeType, ShareConsumer
 from testbed import Testbed
@@ -152,20 +153,21 @@ def do_three_jobs(west):
     west.configure("workers", "share.auto.offset.reset", "latest", kind="group")
 
 
-def check_share_group_after_drill(written, **settings):
+def check_backlog_after_switch(west, east):
+    west.write("jobs", range(10, 20), key=str)
+    east.mirror("promote", "west", "--fence", "switch")
+    with share_worker(east) as worker:
+        assert work(worker, accepted=range(20), last=19) == set(range(3, 20))
+
+
+def check_share_group_after_drill(written):
     with Testbed() as bed:
-        west, east = standby_in_a_drill(bed, do_three_jobs, **settings)
+        west, east = standby_in_a_drill(bed, do_three_jobs)
         east.write("jobs", written, key=str)
         with share_worker(east) as worker:
             work(worker, accepted=range(4, 100), last=max([9, *written]))
-            if settings:
-                east.mirror("resync", "west", "jobs", "--execute")
-                east.wait_for_topic("jobs", "west", reason="would skip records")
         end_drill(east)
-        west.write("jobs", range(10, 20), key=str)
-        east.mirror("promote", "west", "--fence", "switch")
-        with share_worker(east) as worker:
-            assert work(worker, accepted=range(20), last=19) == set(range(3, 20))
+        check_backlog_after_switch(west, east)
 
 
 def test_a_share_group_forgets_the_acknowledgements_of_a_drill():
@@ -177,4 +179,11 @@ def test_a_share_group_forgets_the_acknowledgements_beyond_a_cut():
 
 
 def test_a_compacted_topic_is_not_deleted_under_a_share_group():
-    check_share_group_after_drill(written=[], cleanup_policy="compact")
+    with Testbed() as bed, ThreadPoolExecutor() as background:
+        west, east = standby_in_a_drill(bed, do_three_jobs, cleanup_policy="compact")
+        with share_worker(east) as worker:
+            work(worker, accepted=range(4, 10))
+            resync = background.submit(end_drill, east)
+            east.wait_for_topic("jobs", "west", reason="would skip records")
+        resync.result()
+        check_backlog_after_switch(west, east)

@@ -44,6 +44,7 @@ const KUBERNETES_FILES: &[&str] = &[
     "tests/deploy/packages",
     "docs/kubernetes.md",
 ];
+const LEAVING_FILES: &[&str] = &["tests/leaving", "tests/mirror", "docs/iam.md", "docs/msk.md"];
 const MIRROR_FILES: &[&str] = &["tests/mirror", "docs/migration.md", "docs/standby.md"];
 const PACKAGES_FILES: &[&str] = &[
     "tests/deploy/packages",
@@ -189,6 +190,10 @@ pub(crate) const STEPS: &[Step] = &[
         .what("a second cluster follows the first, is promoted, and gives back")
         .takes(105, 90).reads(MIRROR_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
+    step("leaving-short", Quick, Tests(Development, "python3 tests/leaving --jobs 2 operating. comparison.one_broker the_metrics_that"))
+        .what("old requests get the answers of Kafka 3.9; lag monitors and topic managers get what they need")
+        .takes(70, 70).reads(LEAVING_FILES)
+        .needs(JAVA_AND_PYTHON),
     step("relay-short", Quick, Tests(Development, "python3 tests/relay changes_its_mode"))
         .what("a topic is replicated through a directory, while its mode and its leader change")
         .takes(18, 5).reads(RELAY_FILES)
@@ -301,6 +306,11 @@ pub(crate) const STEPS: &[Step] = &[
         .what("the mirrors and subscriptions of an earlier release continue after an upgrade")
         .takes(70, 30).alone()
         .needs(&[PYTHON, UTIL_LINUX, GIT]),
+    step("leaving", Full, Tests(Optimised, "python3 tests/leaving"))
+        .what("old libraries, Terraform and IAM roles on three brokers, and a move from Kafka 3.9")
+        .parts(&["comparison.", "libraries. operating.", "iam.", "moving."])
+        .takes(900, 700).reads(LEAVING_FILES).watches(REQUESTS)
+        .needs(&[JAVA, OLD_JAVA, MAVEN, PYTHON, UTIL_LINUX, OPENSSL, GO, NODE]),
     step("schemas", Full, Tests(Development, "python3 tests/schemas KLAMM_SCHEMA_PAIRS=100000"))
         .what("Apache Avro, protoc and a JSON validator agree with the rules for schemas, in more cases")
         .parts(&["avro.", "damage. json_schema. protobuf."])

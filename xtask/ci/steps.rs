@@ -44,7 +44,12 @@ const KUBERNETES_FILES: &[&str] = &[
     "tests/deploy/packages",
     "docs/kubernetes.md",
 ];
-const LEAVING_FILES: &[&str] = &["tests/leaving", "tests/mirror", "docs/iam.md", "docs/msk.md"];
+const LEAVING_FILES: &[&str] = &[
+    "tests/leaving",
+    "tests/mirror",
+    "docs/iam.md",
+    "docs/msk.md",
+];
 const MIRROR_FILES: &[&str] = &["tests/mirror", "docs/migration.md", "docs/standby.md"];
 const PACKAGES_FILES: &[&str] = &[
     "tests/deploy/packages",

@@ -63,28 +63,44 @@ pub fn findings(policies: &[IamPolicy], cluster_arn: Option<&str>) -> Result<Vec
     for (user, statements) in &by_user {
         let translation = Translation::of(statements, &cluster);
         report_user(user, &translation, &mut findings);
-        // An ARN that was named explicitly has its own policies, which may deny more.
-        let is_named = |arn: &String| by_user.contains_key(arn);
-        let owner = owners.get(user).filter(|_| !translation.acls.is_empty());
-        match owner.map(|owner| cluster.iam_arn(owner)) {
-            None => {}
-            Some(Some(arn)) if is_named(&arn) => {}
-            Some(Some(arn)) => findings.0.push(Finding {
-                verdict: Verdict::Differs,
-                subject: SUBJECT,
-                finding: format!("user {arn}: a login with IAM has this name, and needs the same ACLs"),
-                remedy: "if the ARN has a path or another account, name it with --iam-policy ARN=FILE".to_owned(),
-                commands: commands(&arn, &translation),
-            }),
-            Some(None) => findings.add(
-                Verdict::Differs,
-                SUBJECT,
-                format!("user {user}: a login with IAM has a name that begins with arn:aws:iam:, and the account is unknown"),
-                "name it with --iam-policy ARN=FILE",
-            ),
+        let Some(owner) = owners.get(user) else {
+            continue;
+        };
+        let arn = cluster.iam_arn(owner);
+        // Translated apart, the Allows of one part would lack the Denies of the other.
+        if let Some(arn) = arn.as_ref().filter(|arn| by_user.contains_key(*arn)) {
+            return Err(format!(
+                "only some policies of {user} are named with its ARN: give each as --iam-policy {arn}=FILE"
+            ));
+        }
+        if !translation.acls.is_empty() {
+            findings.0.push(iam_login(user, arn, &translation));
         }
     }
     Ok(findings.0)
+}
+
+/// The same ACLs for the name that `user` has when it logs in with a token of STS, which is its ARN.
+fn iam_login(user: &str, arn: Option<String>, translation: &Translation) -> Finding {
+    let Some(arn) = arn else {
+        return Finding {
+            verdict: Verdict::Differs,
+            subject: SUBJECT,
+            finding: format!(
+                "user {user}: a login with IAM has a name that begins with arn:aws:iam:, and the account is unknown"
+            ),
+            remedy: "name it with --iam-policy ARN=FILE".to_owned(),
+            commands: Vec::new(),
+        };
+    };
+    Finding {
+        verdict: Verdict::Differs,
+        subject: SUBJECT,
+        finding: format!("user {arn}: a login with IAM has this name, and needs the same ACLs"),
+        remedy: "if the ARN has a path or another account, name it with --iam-policy ARN=FILE"
+            .to_owned(),
+        commands: commands(&arn, translation),
+    }
 }
 
 fn report_user(user: &str, translation: &Translation, findings: &mut Findings) {

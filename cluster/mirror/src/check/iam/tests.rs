@@ -153,6 +153,40 @@ fn the_outputs_of_aws_are_unwrapped() {
     }
 }
 
+/// The output of `aws iam get-role-policy` for the role `b`.
+fn policy_of_role(line: &str) -> String {
+    let document = json!({"Statement": statement(line)});
+    json!({"RoleName": "b", "PolicyDocument": document}).to_string()
+}
+
+#[test]
+fn a_role_gets_its_acls_under_its_arn_too() {
+    let found = translate(
+        &policy_of_role("Allow Connect,CreateTopic *"),
+        Some(CLUSTER),
+    )
+    .unwrap();
+    let commands = found.iter().flat_map(|finding| &finding.commands);
+    let users = Vec::from_iter(commands.map(|words| words[4].as_str()));
+    assert_eq!(users, ["b", "arn:aws:iam::1:role/b"]);
+}
+
+#[test]
+fn a_role_that_is_named_in_two_ways_is_refused() {
+    let denying = IamPolicy {
+        user: None,
+        path: "inline.json".to_owned(),
+        text: policy_of_role("Deny CreateTopic *"),
+    };
+    let allowing = IamPolicy {
+        user: Some("arn:aws:iam::1:role/b".to_owned()),
+        path: "managed.json".to_owned(),
+        text: policy(&["Allow CreateTopic *"]),
+    };
+    let error = findings(&[denying, allowing], Some(CLUSTER)).unwrap_err();
+    assert!(error.contains("arn:aws:iam::1:role/b=FILE"), "{error}");
+}
+
 #[test]
 fn a_faulty_file_is_named_with_its_fault() {
     let valid = policy(&["Allow * * if"]);

@@ -19,6 +19,7 @@ use crate::handler::produce::inflated_bytes_max;
 const TIMESTAMPS_FROM: i16 = 2;
 
 const DISABLED: &str = "the topic has message.downconversion.enable=false";
+const UNREADABLE: &str = "the records of a batch cannot be read, so they cannot be converted";
 
 /// Turns a plan into one for an old consumer.
 #[cold]
@@ -43,7 +44,9 @@ pub(super) fn prepare(plan: &mut Plan, request: Box<FetchRequest>) {
 /// Responds with the converted records.
 #[cold]
 pub(super) fn answer(plan: &Plan, request: &FetchRequest, mut call: Call, result: PlanReadResult) {
-    if let Some(request) = after_invisible_batches(plan, request, &result) {
+    let skips = invisible_batches(plan, &result);
+    if !skips.is_empty() {
+        let request = after_skips(request.clone(), &skips);
         // In a task of its own, so that many markers neither fill the stack nor hold up other clients.
         tasks::spawn(async move { super::handle(call, request) });
         return;
@@ -63,13 +66,20 @@ pub(super) fn answer(plan: &Plan, request: &FetchRequest, mut call: Call, result
     let clock = plan.shard.clock;
     let converting = call.broker.converter().start(move || {
         clock.timed(|| {
-            conversion.run(&mut response);
-            response
+            let skips = conversion.run(&mut response);
+            (response, skips)
         })
     });
+    let request = request.clone();
     tasks::spawn(async move {
-        let (response, took) = converting.await;
+        let ((response, skips), took) = converting.await;
         call.add_time(took);
+        if !skips.is_empty() {
+            return super::handle(call, after_skips(request, &skips));
+        }
+        if has_error(&response, ErrorCode::CorruptMessage) {
+            call.note_refusal(UNREADABLE);
+        }
         if has_error(&response, ErrorCode::UnsupportedCompressionType) {
             call.note_refusal(UnconvertibleBatch::Zstd);
         }
@@ -86,29 +96,33 @@ fn has_error(response: &FetchResponse, error: ErrorCode) -> bool {
     partitions.any(|partition| partition.error_code == error.code())
 }
 
-/// The request with later offsets, if a partition has returned only batches that the old formats leave out. Its consumer
-/// would get nothing, and ask for the same offset for ever.
-fn after_invisible_batches(
-    plan: &Plan,
-    request: &FetchRequest,
-    result: &PlanReadResult,
-) -> Option<FetchRequest> {
-    let mut later = None;
-    for (nth, found) in &result.partitions {
-        let from = plan.partitions[*nth].fetch_offset;
-        if let Some(end) = end_if_invisible(&found.partition.records, from) {
-            let later = later.get_or_insert_with(|| request.clone());
-            let mut partitions = later
-                .topics
-                .iter_mut()
-                .flat_map(|topic| &mut topic.partitions);
-            let partition = partitions
-                .nth(*nth)
-                .expect("the plan has the request's partitions");
-            partition.fetch_offset = end;
-        }
+/// A partition whose batches give no record in the old formats. Those have no empty batches, so its consumer would get
+/// nothing, and ask for the same offset for ever. The broker reads again in its place.
+struct Skip {
+    /// The partition's position in the request.
+    nth: usize,
+    /// The offset after the batches.
+    end: i64,
+}
+
+fn after_skips(mut request: FetchRequest, skips: &[Skip]) -> FetchRequest {
+    let topics = request.topics.iter_mut();
+    let mut partitions = Vec::from_iter(topics.flat_map(|topic| &mut topic.partitions));
+    for skip in skips {
+        partitions[skip.nth].fetch_offset = skip.end;
     }
-    later
+    request
+}
+
+/// The skips that the headers of batches show. They need no conversion, which matters because a topic with transactions
+/// usually ends with a marker.
+fn invisible_batches(plan: &Plan, result: &PlanReadResult) -> Vec<Skip> {
+    let skips = result.partitions.iter().filter_map(|(nth, found)| {
+        let from = plan.partitions[*nth].fetch_offset;
+        let end = end_if_invisible(&found.partition.records, from)?;
+        Some(Skip { nth: *nth, end })
+    });
+    skips.collect()
 }
 
 /// The offset after the batches, if they are all markers or empty, and end after `from`.
@@ -164,13 +178,15 @@ impl Conversion {
         }
     }
 
-    fn run(&self, response: &mut FetchResponse) {
+    /// Converts the response. Returns the partitions whose wanted records compaction or erasure has removed.
+    fn run(&self, response: &mut FetchResponse) -> Vec<Skip> {
         let partitions = response
             .topics
             .iter_mut()
             .flat_map(|topic| &mut topic.partitions);
         let mut used_bytes = 0;
-        for (partition, limits) in partitions.zip(&self.partitions) {
+        let mut skips = Vec::new();
+        for (nth, (partition, limits)) in partitions.zip(&self.partitions).enumerate() {
             let pieces = std::mem::take(&mut partition.records);
             // Small records grow to five times their size, so some that were read may have to wait for the next response.
             if used_bytes > 0 && used_bytes >= self.bytes_max {
@@ -179,6 +195,15 @@ impl Conversion {
             let bytes_max = limits.bytes_max.min(self.bytes_max - used_bytes);
             let writer = LegacyWriter::new(self.format, limits.from, bytes_max);
             match convert(&pieces, writer, limits.inflated_bytes_max) {
+                // The writer takes a first record of any size, so nothing is skipped for lack of room.
+                Ok(entries) if entries.is_empty() => {
+                    let end = batches_of(&pieces).last().map(|batch| batch.next_offset());
+                    let end = end.filter(|end| *end > limits.from);
+                    skips.extend(end.map(|end| Skip {
+                        nth,
+                        end: end.get(),
+                    }));
+                }
                 Ok(entries) => {
                     used_bytes += entries.len();
                     partition.records.push(entries);
@@ -188,6 +213,7 @@ impl Conversion {
                 }
             }
         }
+        skips
     }
 }
 

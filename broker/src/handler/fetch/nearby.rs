@@ -54,9 +54,17 @@ pub(super) fn replica(
             registered.is_some_and(|registration| registration.rack.as_deref() == Some(rack));
         same_rack && shard.peers.is_alive(broker)
     };
+    // During a move, Metadata leaves out some replicas, and Java's consumer stalls if it is sent to one of those.
+    let index = usize::try_from(partition.id().partition.0).ok()?;
+    let topic = image.topic_by_id(partition.topic_id())?;
+    let listed = topic
+        .partitions
+        .get(index)?
+        .brokers_for_clients(shard.node_id);
     let followers = driver.followers().filter_map(|(replica, _)| {
         let broker = partition.broker_of(replica)?;
         let is_suitable = stands_there(broker)
+            && listed.contains(&broker)
             && partition.is_in_sync(broker)
             && partition.has_caught_up(replica);
         is_suitable.then_some(NearbyReplica { broker, replica })
@@ -69,6 +77,5 @@ pub(super) fn replica(
     });
     nearby.sort_unstable_by_key(|follower| follower.broker);
     // Partitions are spread over the available replicas, and each keeps using the same one.
-    let number = usize::try_from(partition.id().partition.0).unwrap_or(0);
-    (!nearby.is_empty()).then(|| nearby[number % nearby.len()])
+    (!nearby.is_empty()).then(|| nearby[index % nearby.len()])
 }

@@ -4,10 +4,13 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, TopicName};
 
+use super::moves::reassign;
 use super::{Cluster, metadata};
 use crate::client::Client;
 use crate::requests::{OFFSET_OUT_OF_RANGE, batch, text};
 use crate::support::eventually;
+
+const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
 /// Fetches as a consumer in the rack "near" that knows this leader epoch; -1 is none.
 fn fetch(client: &mut Client, offset: i64, leader_epoch: i32) -> PartitionData {
@@ -34,7 +37,6 @@ fn sent_to(client: &mut Client, offset: i64) -> (i16, i32) {
 
 #[test]
 fn a_consumer_is_redirected_to_a_follower_only_for_records_that_it_has() {
-    const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
     let mut cluster = Cluster::start_with(&[("replica.selector.class", RACK_AWARE)]);
     cluster.create_topic("t", 1);
     let leader = cluster.leader("t", 0);
@@ -55,6 +57,34 @@ fn a_consumer_is_redirected_to_a_follower_only_for_records_that_it_has() {
     assert_eq!(sent_to(&mut client, 3), nowhere);
     assert_eq!(sent_to(&mut client, 11), nowhere);
     assert_eq!(sent_to(&mut client, 4), (0, number));
+}
+
+#[test]
+fn a_consumer_is_not_redirected_to_a_replica_that_metadata_leaves_out() {
+    let mut cluster = Cluster::start_three_of_four_with(&[("replica.selector.class", RACK_AWARE)]);
+    cluster.create_topic_on("t", &[0, 1]);
+    cluster.start_one_with(3, &[("broker.rack", "near")]);
+    let mut leader = cluster.client(cluster.leader("t", 0));
+    leader.produce("t", &batch(&[b"v"])).expect("it is led");
+    let target = [cluster.id_of(3), cluster.id_of(2)];
+    // The move cannot end without this broker.
+    cluster.stop(2);
+    eventually("the move begins", || {
+        (reassign(&mut cluster.any_client(), "t", Some(&target)) == 0).then_some(())
+    });
+    let mut nearby = cluster.client(3);
+    eventually("the new replica has the record", || {
+        let read = fetch(&mut nearby, 0, -1);
+        read.records.filter(|records| !records.is_empty())
+    });
+    let mut leader = cluster.client(cluster.leader("t", 0));
+    let listed = metadata(&mut leader, "t")
+        .topics
+        .remove(0)
+        .partitions
+        .remove(0);
+    assert!(listed.replica_nodes.iter().all(|id| id.0 != target[0]));
+    assert_eq!(sent_to(&mut leader, 0), (0, -1));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 pub mod positions;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use klamm_coordinator::GroupOffsets;
 use klamm_model::{Instant, Offset, PartitionIndex, Timestamp};
 use klamm_operations::PartitionKey;
 
-use self::positions::{Position, PositionFacts};
+use self::positions::{GroupPositions, Position, PositionFacts};
 use super::{Operations, reports};
 
 /// How far a group is behind in a topic.
@@ -79,21 +79,24 @@ pub fn of_groups<'a>(
             return Vec::new();
         }
         let ends = end_offsets(operations, TIMEOUT).await;
-        let all = committed
-            .iter()
-            .flat_map(|offsets| positions_of(operations, offsets));
-        let behind = all.filter(|position| {
+        let is_behind = |position: &Position| {
             let end = ends.get(&position.partition);
             end.is_some_and(|end| position.offset.get() < *end)
-        });
-        positions::refresh(operations, BTreeSet::from_iter(behind)).await;
+        };
+        let mut behind = GroupPositions::new();
+        for offsets in &committed {
+            let positions = positions_of(operations, offsets).into_iter();
+            let of_group = behind.entry(offsets.group.clone()).or_default();
+            of_group.extend(positions.filter(is_behind));
+        }
+        positions::refresh(operations, behind).await;
 
         let wall = operations.shard.clock.wall();
         let lags = committed.iter().filter_map(|offsets| {
             let mut lag = Lag::NONE;
             for position in positions_of(operations, offsets) {
                 let end = *ends.get(&position.partition)?;
-                let facts = operations.positions.facts(position);
+                let facts = operations.positions.facts(&offsets.group, position);
                 lag = lag.plus(Lag::of_partition(position.offset.get(), end, facts, wall));
             }
             Some(GroupLag {

@@ -76,20 +76,30 @@ const UNKNOWN: i64 = -1;
 const ABSENT: i64 = -2;
 const AS_KNOWN: i64 = -3;
 
+/// The positions of each group, in the partitions where it is behind.
+pub(super) type GroupPositions = BTreeMap<String, BTreeSet<Position>>;
+
 /// The results of the last round.
 #[derive(Default)]
 pub(in crate::operations) struct KnownPositions {
     facts: RefCell<BTreeMap<Position, PositionFacts>>,
+    asked: RefCell<GroupPositions>,
     is_asking: Cell<bool>,
 }
 
 impl KnownPositions {
-    /// If a group has moved on since the last round, this returns the facts of the nearest earlier position. The age is then
-    /// too high by the group's progress since that round.
-    pub(super) fn facts(&self, position: Position) -> Option<PositionFacts> {
+    /// If the group has moved on since the last round, this returns the facts of its position in that round. The age is then
+    /// too high by the group's progress since.
+    pub(super) fn facts(&self, group: &str, position: Position) -> Option<PositionFacts> {
         let facts = self.facts.borrow();
-        let (nearest, facts) = facts.range(..=position).next_back()?;
-        (nearest.partition == position.partition).then_some(*facts)
+        let earlier = || {
+            let asked = self.asked.borrow();
+            let earlier = asked.get(group)?.range(..position).next_back()?;
+            facts
+                .get(earlier)
+                .filter(|_| earlier.partition == position.partition)
+        };
+        facts.get(&position).or_else(earlier).copied()
     }
 
     /// The facts of a position whose record has a known time.
@@ -100,14 +110,14 @@ impl KnownPositions {
 }
 
 /// Starts a round unless one is running, and waits a moment for it.
-pub(super) async fn refresh(operations: &Rc<Operations>, positions: BTreeSet<Position>) {
+pub(super) async fn refresh(operations: &Rc<Operations>, groups: GroupPositions) {
     if operations.positions.is_asking.replace(true) {
         return;
     }
     let operations = operations.clone();
     let round = tasks::spawn(async move {
         let mut by_leader = BTreeMap::<BrokerId, Vec<Position>>::new();
-        for position in positions {
+        for position in BTreeSet::from_iter(groups.values().flatten().copied()) {
             if let Some(leader) = operations.shard.peers.leader(group_of(position)) {
                 by_leader.entry(leader.broker).or_default().push(position);
             }
@@ -117,6 +127,7 @@ pub(super) async fn refresh(operations: &Rc<Operations>, positions: BTreeSet<Pos
             .map(|(leader, positions)| ask(&operations, *leader, positions));
         let facts = join_all(asking).await.into_iter().flatten().collect();
         operations.positions.facts.replace(facts);
+        operations.positions.asked.replace(groups);
         operations.positions.is_asking.set(false);
     });
     tokio::time::timeout(WAIT_TIME, round).await.ok();
@@ -292,5 +303,29 @@ async fn read_batch(
             loaded.is_err().then(Bytes::new)
         }
         Err(_) => Some(Bytes::new()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_that_has_moved_on_never_gets_the_age_of_another() {
+        let at = |offset| Position {
+            partition: (TopicId::from_bytes([1; 16]), PartitionIndex(0)),
+            offset: Offset::ZERO.plus(offset),
+        };
+        let facts = PositionFacts {
+            log_start: Offset::ZERO,
+            next_record: NextRecord::At(Timestamp(1)),
+        };
+        let known = KnownPositions::default();
+        known.facts.replace([(at(3), facts)].into());
+        known
+            .asked
+            .replace([("slow".to_owned(), [at(3)].into())].into());
+        assert_eq!(known.facts("slow", at(4)), Some(facts));
+        assert_eq!(known.facts("current", at(900)), None);
     }
 }

@@ -12,6 +12,7 @@ use hyper::StatusCode;
 use klamm_data_plane::counters::ingest::Protocol;
 use klamm_http::Parameters;
 use klamm_http::response::Response;
+use klamm_metadata::topic_config::inherited_name;
 use klamm_metadata::{ResourceKind, TopicImage};
 
 use self::json_record::RecordFormat;
@@ -126,10 +127,10 @@ async fn undeclared_format(call: &Call) -> Result<RecordFormat, Refusal> {
         .cluster
         .image
         .configs(ResourceKind::Topic, call.topic_name());
+    let inherited = || settings.get(&inherited_name("retention.ms"));
+    let retention = settings.get("retention.ms").or_else(inherited);
     Ok(RecordFormat::Undeclared {
-        keeps_old_records: settings
-            .get("retention.ms")
-            .is_some_and(|time| time == "-1"),
+        keeps_old_records: retention.is_some_and(|time| time == "-1"),
     })
 }
 

@@ -82,6 +82,12 @@ fn each_difference_has_one_finding() {
     assert_finds(Differs, "refuses segment.bytes=100", |survey| {
         survey.topics[0].settings = Ok(settings(&[("segment.bytes", "100")]))
     });
+    assert_finds(Differs, "each restart of a broker", |survey| {
+        survey.topics[0].settings = Ok(settings(&[("min.insync.replicas", "3")]))
+    });
+    assert_finds(Differs, "sync to disk", |survey| {
+        survey.topics[0].settings = Ok(settings(&[("flush.ms", "9223372036854775807")]))
+    });
     assert_finds(Differs, "no setting confluent.x", |survey| {
         survey.topics[0].settings = Ok(settings(&[("confluent.x", "1")]))
     });

@@ -261,6 +261,9 @@ fn difference(name: &str, value: &str) -> Option<(String, &'static str)> {
         "remote.storage.enable",
         "message.timestamp.difference.max.ms",
     ];
+    const MIRROR_REPLICAS: i64 = 3;
+    const FLUSH_MS_DEFAULT: i64 = 1_000;
+    let number = value.parse::<i64>().ok();
     Some(match TOPIC_SETTINGS.get(name).map(|row| row.support) {
         _ if REPORTED_ABOVE.contains(&name) => return None,
         None => (format!("Klamm has no setting {name}"), "do without it"),
@@ -270,6 +273,16 @@ fn difference(name: &str, value: &str) -> Option<(String, &'static str)> {
         Some(_) if TOPIC_SETTINGS.check("topic", name, value).is_err() => (
             format!("Klamm refuses {name}={value}, and uses its default"),
             "choose a value with --set",
+        ),
+        Some(_) if name == "min.insync.replicas" && number >= Some(MIRROR_REPLICAS) => (
+            format!(
+                "with {name}={value} and three replicas, each restart of a broker stops producers"
+            ),
+            "use --set min.insync.replicas=2, and change the files of topic managers",
+        ),
+        Some(_) if name == "flush.ms" && number > Some(FLUSH_MS_DEFAULT) => (
+            format!("{name}={value} is copied, and replaces Klamm's sync to disk every second"),
+            "remove the setting at the source",
         ),
         Some(_) if COPIED_SETTINGS.contains(&name) || is_copied_once(name) => return None,
         Some(_) => (

@@ -187,6 +187,8 @@ type SourceTopics = BTreeMap<String, Rc<SourceTopic>>;
 struct ClassifiedTopics {
     new: Vec<DescribedTopic>,
     linked: Vec<LinkedTopic>,
+    /// The promoted topics that were created again at the source.
+    recreated: Vec<LinkedTopic>,
     /// The linked topics whose settings this round has read.
     described: Vec<(LinkedTopic, DescribedTopic)>,
 }
@@ -209,7 +211,8 @@ impl Round<'_> {
         }
 
         self.update_described_topics(classified.described).await?;
-        self.count_late_records(&classified.linked, &topics).await;
+        let watched = [classified.linked, classified.recreated].concat();
+        self.count_late_records(&watched, &topics).await;
         self.note_new_standbys(&topics).await?;
         self.record_complete_times().await
     }
@@ -438,7 +441,8 @@ impl Round<'_> {
                     };
                     classified
                         .described
-                        .extend(found.map(|found| (linked, found)));
+                        .extend(found.map(|found| (linked.clone(), found)));
+                    classified.recreated.push(linked);
                 }
                 // The source has deleted the topic and created it again. The partitions' leaders report that.
                 (Some(_), Some(_)) => {}

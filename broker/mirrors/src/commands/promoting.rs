@@ -90,8 +90,14 @@ impl CommandHandler<'_> {
         let unfenced = self.topics_where(|link| {
             link.phase == MirrorPhase::Promoted && link.fence_state == FenceState::Absent
         })?;
-        self.start_operation(&unfenced, |link| link.fence = fence)
-            .await
+        self.start_operation_per_topic(&unfenced, |before, link| {
+            link.fence = fence;
+            // The alarm lasts until the fence is set.
+            if before.link.note.has_removed_fence() {
+                link.note = CommandOutcome::FenceRemoved.into();
+            }
+        })
+        .await
     }
 
     /// Does all slow work first, because producers wait from the moment that the phase is recorded.

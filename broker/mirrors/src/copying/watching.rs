@@ -150,12 +150,12 @@ fn promotion_offsets(
         {
             continue;
         }
-        let partition_count = at_source[linked.topic.name.as_str()].leaders.len();
-        for index in (0..).take(partition_count) {
+        let topic = &at_source[linked.topic.name.as_str()];
+        for index in (0..).take(topic.leaders.len()) {
             let promoted = match link.partition(PartitionIndex(index)) {
-                Some(partition) => partition.end,
+                Some(partition) if linked.is_copy_of(topic.id) => partition.end,
                 // The partition was never copied, so all its records are left behind.
-                None => Some(Offset::ZERO),
+                _ => Some(Offset::ZERO),
             };
             offsets.extend(promoted.map(|offset| ((linked.name(), index), offset)));
         }

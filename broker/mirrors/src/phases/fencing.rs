@@ -138,8 +138,11 @@ impl Step<'_> {
             let name = linked.name();
             match settings.remove(&name).zip(metadata.topics.remove(&name)) {
                 Some((Ok(settings), Ok(topic))) => {
+                    // After the alarm, the operator asks to fence whichever topic has this name.
+                    let is_meant =
+                        linked.is_copy_of(topic.id) || linked.link.note.has_removed_fence();
                     let is_replaced = settings.follows(&cluster_id)
-                        || !linked.is_copy_of(topic.id)
+                        || !is_meant
                         || settings.is_klamm() && self.has_source_taken_over(linked).await?;
                     if is_replaced {
                         candidates.replaced.push(linked.clone());
@@ -204,8 +207,13 @@ impl Step<'_> {
             fences::confirm_at_all_brokers(source, &cluster_id, self.topics, FenceState::Set).await
         })
         .await?;
-        self.update_links(|_, link| link.set_fence_state(FenceState::Set))
-            .await?;
+        self.update_links(|_, link| {
+            link.set_fence_state(FenceState::Set);
+            if link.note.has_removed_fence() {
+                link.note.outcome = None;
+            }
+        })
+        .await?;
         self.log("the source is fenced");
         Ok(())
     }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::LocalBoxFuture;
+use klamm_metadata::topic_config::TIMESTAMP_DIFFERENCE_SETTING;
 use klamm_mirror::acls::AclEntry;
-use klamm_mirror::copying::{SourceQuota, SourceSettings};
+use klamm_mirror::copying::{SourceQuota, SourceSettings, value_for_topic};
 use klamm_mirror::fence::BACKUP_SETTING;
 use klamm_mirror::resync::{parse_promotion, promotion_setting};
 use klamm_model::{Offset, TopicId};
@@ -19,7 +20,9 @@ use klamm_protocol::messages::describe_client_quotas_request::DescribeClientQuot
 use klamm_protocol::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
 };
-use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use klamm_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult,
+};
 use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -35,6 +38,9 @@ type SettingsByName = BTreeMap<String, Result<SourceSettings, SourceError>>;
 
 /// The value in a filter of ACLs that matches everything.
 const ANY: i8 = 1;
+
+/// The first version of DescribeConfigs that lists the values which others override.
+const SYNONYMS_FROM: i16 = 1;
 
 /// The most topics in one request.
 const TOPICS_AT_ONCE: usize = 500;
@@ -55,10 +61,24 @@ fn settings_of(result: &DescribeConfigsResult) -> Result<SourceSettings, SourceE
         .configs
         .iter()
         .filter(|entry| [SET_ON_TOPIC, SET_ON_GROUP].contains(&entry.config_source));
+    let inherited = result
+        .configs
+        .iter()
+        .filter_map(|entry| Some((printable(&entry.name), inherited_value(entry)?)));
     Ok(SourceSettings {
         values: values.collect(),
         own: own.map(|entry| printable(&entry.name)).collect(),
+        inherited: inherited.collect(),
     })
+}
+
+/// The value that an entry would have without the topic's own settings. Synonyms are in the order of their precedence.
+fn inherited_value(entry: &DescribeConfigsResourceResult) -> Option<String> {
+    let synonym = entry.synonyms.iter().find(|synonym| {
+        // Klamm lists the topic's own difference among the synonyms of both bounds, with another source.
+        synonym.source != SET_ON_TOPIC && synonym.name.as_str() != TIMESTAMP_DIFFERENCE_SETTING
+    })?;
+    value_for_topic(&synonym.name, &printable(synonym.value.as_ref()?))
 }
 
 /// The result of a request that describes one resource.
@@ -159,9 +179,11 @@ impl Source {
                 .map(|name| (name.clone(), Err(SourceError::incomplete()))),
         );
         for chunk in names.chunks(TOPICS_AT_ONCE) {
+            let request =
+                |version| describe(kind, chunk).with_include_synonyms(version >= SYNONYMS_FROM);
             let response = match broker {
-                Some(address) => self.call(address, |_| describe(kind, chunk)).await?,
-                None => self.call_any(|_| describe(kind, chunk)).await?,
+                Some(address) => self.call(address, request).await?,
+                None => self.call_any(request).await?,
             };
             for result in &response.results {
                 by_name

@@ -7,18 +7,18 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::mirror::{MirrorChange, MirrorOptions};
 use klamm_metadata::controller::Decision;
-use klamm_metadata::image::{COPIED_SETTINGS, SUCCESSOR_SETTING};
+use klamm_metadata::image::{COPIED_SETTINGS, INHERITED_SETTINGS_LEVEL, SUCCESSOR_SETTING};
+use klamm_metadata::topic_config::inherited_name;
 use klamm_metadata::{
     GroupHome, MetadataImage, MirrorPhase, NewTopic, ResourceKind, TOPIC_SETTINGS,
 };
-use klamm_mirror::copying::SourceSettings;
-use klamm_mirror::copying::{SettingChange, copied_changes};
+use klamm_mirror::copying::{SettingChange, SourceSettings};
 use klamm_mirror::{Definition, check_name, first_names};
 use klamm_mirror_client::{Source, SourceError, SourceMetadata};
 
 use super::changes::stored;
 use super::copying::new_topic;
-use super::{Mirror, MirrorError, Mirrors, groups, with_timeout};
+use super::{Mirror, MirrorError, Mirrors, groups, topic_names, with_timeout};
 
 /// How long the source may take to list its topics. A broker that has passed the request on waits longer.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -35,6 +35,8 @@ struct UnlinkedTopics {
     new: Vec<NewTopic>,
     /// The names that other topics of this cluster already have.
     existing: Vec<String>,
+    /// The new topics that have an overridden setting themselves at the source.
+    overridden: Vec<String>,
 }
 
 impl Mirrors {
@@ -123,7 +125,7 @@ impl Mirrors {
             self.apply_options(&options, &mut definition)?;
             let changes_selection =
                 options.source.is_some() || options.topics.is_some() || options.exclude.is_some();
-            let change = match changes_selection {
+            let mut change = match changes_selection {
                 true => {
                     self.check_against_source(name, &mut definition, &options)
                         .await?
@@ -133,6 +135,8 @@ impl Mirrors {
                     ..MirrorChange::default()
                 },
             };
+            let overridden = overridden_topics(&mirror, &options);
+            change.notes.extend(overridden_note(overridden));
             let changed = self.context.change(|decider| {
                 let mut records = Vec::new();
                 for linked in mirror
@@ -264,7 +268,11 @@ impl Mirrors {
                 definition.topics.join(", ")
             )));
         }
-        let UnlinkedTopics { new, existing } = self.unlinked_topics(name, definition, selection)?;
+        let UnlinkedTopics {
+            new,
+            existing,
+            overridden,
+        } = self.unlinked_topics(name, definition, selection)?;
         if !existing.is_empty() && !options.skip_existing {
             return Err(MirrorError::Conflict(format!(
                 "these topics exist here; delete them, or use --exclude or --skip-existing: {}",
@@ -288,7 +296,7 @@ impl Mirrors {
         Ok(MirrorChange {
             name: name.to_owned(),
             topics: new.into_iter().map(|topic| topic.name).collect(),
-            notes: Vec::from_iter(notes),
+            notes: Vec::from_iter(notes.into_iter().chain(overridden_note(overridden))),
         })
     }
 
@@ -349,6 +357,13 @@ impl Mirrors {
             if image.topic(&topic).is_some() {
                 unlinked.existing.push(topic);
             } else {
+                if definition
+                    .settings
+                    .keys()
+                    .any(|name| settings.own.contains(name))
+                {
+                    unlinked.overridden.push(topic.clone());
+                }
                 let changes = settings.changes(&defaults, &definition.settings, image.level());
                 unlinked
                     .new
@@ -403,6 +418,31 @@ fn apply_setting(
     Ok(())
 }
 
+/// The following topics that have one of the settings themselves which `options` override.
+fn overridden_topics(mirror: &Mirror, options: &MirrorOptions) -> Vec<String> {
+    let image = mirror.shard().image();
+    let mut topics = mirror.topics(&image);
+    topics.retain(|linked| {
+        let own = image.configs(ResourceKind::Topic, linked.topic.name.as_str());
+        let mut overrides = options.settings.iter().filter(|(_, value)| value.is_some());
+        linked.link.phase.is_mirror()
+            && overrides
+                .any(|(name, _)| COPIED_SETTINGS.contains(&name.as_str()) && own.contains_key(name))
+    });
+    topic_names(&topics)
+}
+
+/// Warns that a topic manager would undo `--set`. If that was a longer retention, the manager's next run deletes records.
+fn overridden_note(topics: Vec<String>) -> Option<String> {
+    (!topics.is_empty()).then(|| {
+        format!(
+            "--set replaces a setting that these topics have themselves; if a topic manager's file has it, change it \
+             there too, or the manager restores the old value after the promotion: {}",
+            first_names(topics)
+        )
+    })
+}
+
 /// The changes that new options make to the settings of an existing mirror topic.
 fn setting_changes(
     options: &MirrorOptions,
@@ -416,10 +456,10 @@ fn setting_changes(
             _ if !COPIED_SETTINGS.contains(&name.as_str()) => {
                 changes.push((name.clone(), value.clone()))
             }
-            Some(value) => {
-                let is_own = current.contains_key(name);
-                changes.extend(copied_changes(name, Some(value), is_own, image.level()));
+            Some(_) if current.contains_key(name) || image.level() < INHERITED_SETTINGS_LEVEL => {
+                changes.push((name.clone(), value.clone()))
             }
+            Some(_) => changes.push((inherited_name(name), value.clone())),
             // The next round replaces a removed override with the source's value.
             None => {}
         }

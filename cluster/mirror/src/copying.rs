@@ -20,6 +20,8 @@ pub struct SourceSettings {
     pub values: Configs,
     /// The names of the settings that are set on the topic itself, and not inherited.
     pub own: BTreeSet<String>,
+    /// The values that would apply if the topic had no settings of its own, as far as the source tells them.
+    pub inherited: Configs,
 }
 
 impl SourceSettings {
@@ -80,18 +82,26 @@ impl SourceSettings {
         let mut changes = Vec::new();
         for name in COPIED_SETTINGS {
             let is_own = self.own.contains(name) && !self.is_fence(name);
-            if let Some(value) = overrides.get(name) {
-                changes.extend(copied_changes(name, Some(value), is_own, level));
-            } else if let Some(value) = self.copyable_value(name) {
-                let single_setting = Configs::from([(name.to_owned(), value.to_owned())]);
-                let is_needed = is_own || defaults.with(&single_setting) != *defaults;
-                changes.extend(copied_changes(
-                    name,
-                    is_needed.then_some(value),
-                    is_own,
-                    level,
-                ));
+            let overriding = overrides.get(name).map(String::as_str);
+            let Some(value) = overriding.or_else(|| self.copyable_value(name)) else {
+                continue;
+            };
+            let is_no_default = |value: &&str| {
+                let single_setting = Configs::from([(name.to_owned(), (*value).to_owned())]);
+                defaults.with(&single_setting) != *defaults
+            };
+            let mut own = is_own.then_some(value);
+            let mut inherited = None;
+            if level < INHERITED_SETTINGS_LEVEL {
+                own = own.or(overriding).or(Some(value).filter(is_no_default));
+            } else if overriding.is_some() && !is_own {
+                inherited = overriding;
+            } else {
+                // Also below an own value, because a topic manager may remove that later.
+                inherited = self.inherited_value(name).filter(is_no_default);
             }
+            changes.push((name.to_owned(), own.map(str::to_owned)));
+            changes.push((inherited_name(name), inherited.map(str::to_owned)));
         }
         let others = overrides
             .iter()
@@ -110,13 +120,13 @@ impl SourceSettings {
         changes
     }
 
-    /// The further settings that a new copy of a Kafka topic gets, because a topic manager expects them. Afterwards they
-    /// are left to this cluster, like all settings that are not copied from a Klamm source.
+    /// The further settings that a new copy gets, because a topic manager expects them. Afterwards they are left to this
+    /// cluster. A standby gets only the obsolete ones, and its status names the others.
     pub fn initial_settings(&self) -> Vec<SettingChange> {
-        let names = self
-            .own
-            .iter()
-            .filter(|name| !self.is_klamm() && is_copied_once(name));
+        let names = self.own.iter().filter(|name| match self.is_klamm() {
+            true => obsolete(name).is_some(),
+            false => is_copied_once(name),
+        });
         let settings =
             names.filter_map(|name| Some((name.clone(), Some(self.own_value(name)?.to_owned()))));
         settings.collect()
@@ -125,20 +135,27 @@ impl SourceSettings {
     /// The value of a setting, if the topic has it itself, and Klamm accepts it.
     fn own_value(&self, name: &str) -> Option<&str> {
         let value = self.get(name).filter(|_| self.own.contains(name))?;
-        TOPIC_SETTINGS
-            .check("topic", name, value)
-            .ok()
-            .map(|()| value)
+        if_valid(name, value)
     }
 
     fn copyable_value(&self, name: &str) -> Option<&str> {
         let value = self
             .effective_value(name)
             .filter(|_| !self.is_fence(name))?;
-        TOPIC_SETTINGS
-            .check("topic", name, value)
-            .ok()
-            .map(|()| value)
+        if_valid(name, value)
+    }
+
+    /// The value that a copied setting would have at the source if the topic had no settings of its own.
+    fn inherited_value(&self, name: &str) -> Option<&str> {
+        let is_timestamp_bound = TIMESTAMP_BOUNDS.contains(&name);
+        let has_own_difference = self.own.contains(TIMESTAMP_DIFFERENCE_SETTING);
+        let is_hidden = self.own.contains(name) || is_timestamp_bound && has_own_difference;
+        if !is_hidden {
+            return self.copyable_value(name);
+        }
+        let inherited = |name: &str| self.inherited.get(name).map(String::as_str);
+        let legacy_bound = inherited(TIMESTAMP_DIFFERENCE_SETTING).filter(|_| is_timestamp_bound);
+        if_valid(name, smaller(inherited(name), legacy_bound)?)
     }
 
     fn is_fence(&self, name: &str) -> bool {
@@ -152,30 +169,36 @@ impl SourceSettings {
         let legacy_bound = self
             .get(TIMESTAMP_DIFFERENCE_SETTING)
             .filter(|_| is_timestamp_bound && !self.own.contains(name));
-        [self.get(name), legacy_bound]
-            .into_iter()
-            .flatten()
-            .min_by_key(|value| value.parse::<i64>().ok())
+        smaller(self.get(name), legacy_bound)
     }
+}
+
+fn if_valid<'a>(name: &str, value: &'a str) -> Option<&'a str> {
+    let checked = TOPIC_SETTINGS.check("topic", name, value);
+    checked.is_ok().then_some(value)
+}
+
+/// The smaller of two numbers, or the only value.
+fn smaller<'a>(first: Option<&'a str>, second: Option<&'a str>) -> Option<&'a str> {
+    let values = first.into_iter().chain(second);
+    values.min_by_key(|value| value.parse::<i64>().ok())
+}
+
+/// The value that a topic gets from the setting `synonym` of a broker. Some of those count hours or minutes, whereas
+/// topics count milliseconds.
+pub fn value_for_topic(synonym: &str, value: &str) -> Option<String> {
+    let unit_ms: i64 = match synonym.rsplit('.').next() {
+        Some("hours") => 3_600_000,
+        Some("minutes") => 60_000,
+        _ => return Some(value.to_owned()),
+    };
+    let count: i64 = value.parse().ok()?;
+    // Any negative number means no limit.
+    Some(count.saturating_mul(unit_ms).max(-1).to_string())
 }
 
 /// The name of a topic's setting, and its new value; `None` removes it.
 pub type SettingChange = (String, Option<String>);
-
-/// The changes that store the value of a copied setting, as the topic's own or as inherited. `level` is that of this cluster.
-pub fn copied_changes(
-    name: &str,
-    value: Option<&str>,
-    is_own: bool,
-    level: u16,
-) -> [SettingChange; 2] {
-    let is_own = is_own || level < INHERITED_SETTINGS_LEVEL;
-    let value_if = |condition: bool| value.filter(|_| condition).map(str::to_owned);
-    [
-        (name.to_owned(), value_if(is_own)),
-        (inherited_name(name), value_if(!is_own)),
-    ]
-}
 
 /// Whether a Kafka topic's own setting is among the [`initial_settings`](SourceSettings::initial_settings). Those for tiered
 /// storage need an archive, and throttles name the source's brokers.

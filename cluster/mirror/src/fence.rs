@@ -116,6 +116,7 @@ mod tests {
         SourceSettings {
             own: values.clone().map(|(name, _)| name).collect(),
             values: values.collect(),
+            ..SourceSettings::default()
         }
     }
 

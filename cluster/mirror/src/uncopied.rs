@@ -154,7 +154,11 @@ mod tests {
             ("leader.replication.throttled.replicas", "*"),
         ]);
         let own = values.keys().cloned().collect();
-        let source = SourceSettings { values, own };
+        let source = SourceSettings {
+            values,
+            own,
+            ..SourceSettings::default()
+        };
         let defaults = TopicConfig::defaults(&BrokerLayers {
             dynamic: &Configs::new(),
             dynamic_default: &Configs::new(),

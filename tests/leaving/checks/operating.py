@@ -286,3 +286,84 @@ def test_a_fence_that_another_program_removes_raises_an_alarm():
         klamm.mirror("unfence", "old", "orders")
         wait_until_cleared()
         assert source.own_settings("orders") == {}
+
+
+def test_a_topic_that_is_created_again_at_kafka_raises_the_alarm_until_it_is_fenced():
+    def alarms():
+        return sum(values(klamm, "klamm_mirror_removed_fences", mirror="old", topic="orders"))
+
+    with Testbed() as bed:
+        kafka = bed.kafka("3.9")
+        klamm = bed.klamm()
+        kafka.create("orders")
+        kafka.write("orders", ["first", "second", "third"])
+        klamm.follow(kafka)
+        klamm.wait_for_copy(kafka, "orders")
+        klamm.promote()
+        klamm.wait_for_topic("orders", fence="size")
+
+        kafka.delete("orders")
+        kafka.create("orders")
+        kafka.write("orders", ["forgotten"])
+        eventually("the alarm fires", alarms)
+        wait_for_gauge(klamm, "klamm_mirror_late_records", 1, mirror="old")
+        klamm.mirror("promote", "old", "orders", "--force", "--fence", "size")
+        eventually("the alarm has ended", lambda: not alarms())
+        assert kafka.own_settings("orders")["max.message.bytes"] == "78"
+
+
+def test_removing_a_setting_after_a_move_and_a_failover_gives_the_value_of_the_first_cluster():
+    own = {"retention.ms": "86400000", "message.timestamp.difference.max.ms": "3600000"}
+    with Testbed() as bed:
+        source = bed.kafka("3.9", settings={"log.retention.hours": 720})
+        RawClient(bed, source).create("orders", settings=own | {"message.format.version": "3.0-IV1"})
+        source.write("orders", ["first"])
+        for _ in ["move", "failover"]:
+            klamm = bed.klamm()
+            klamm.follow(source)
+            klamm.wait_for_copy(source, "orders")
+            expected = source.own_settings("orders")
+            assert klamm.own_settings("orders") == expected
+            klamm.promote()
+            source = klamm
+        remove_settings(klamm, "orders", *own)
+        assert klamm.settings("orders")["retention.ms"] == str(720 * HOUR * 1000)
+        client = RawClient(bed, klamm)
+        eventually("old records are accepted", lambda: not write_aged(client, "orders", 0, hours=24))
+
+
+def test_a_mirror_names_the_topics_on_which_a_manager_would_undo_an_override():
+    with Testbed() as bed:
+        source = bed.klamm()
+        klamm = bed.klamm()
+        source.create("managed", retention_ms=86400000)
+        source.create("plain")
+        words = ["--set", "retention.ms=-1", "--output", "json"]
+        created = json.loads(klamm.follow(source, *words))
+        klamm.wait_for_copy(source, "managed", "plain")
+        changed = json.loads(klamm.mirror("set", "old", *words))
+        for (note,) in [created["notes"], changed["notes"]]:
+            assert note.endswith("after the promotion: managed"), note
+
+
+def test_an_old_consumer_passes_the_end_of_a_batch_that_compaction_has_removed():
+    def write(*keys):
+        records = [Record(key, bytes(400_000), int(time.time() * 1000)) for key in keys]
+        assert not only(client.produce(7, "prices", current_batch("none", records)))["error"]
+
+    def offsets_from(offset):
+        fetched = only(client.fetch(3, "prices", offset, max_bytes=500_000))["records"]
+        return [record.offset for record in fetched.records]
+
+    def is_compacted():
+        write(b"later")
+        return offsets_from(1)[:1] != [1]
+
+    with Testbed() as bed:
+        client = RawClient(bed, bed.klamm(settings={"log.cleaner.backoff.ms": 100}))
+        settings = {"cleanup.policy": "compact", "segment.bytes": str(1 << 20), "min.cleanable.dirty.ratio": "0"}
+        client.create("prices", settings=settings)
+        write(b"kept", b"replaced")
+        write(b"replaced")
+        eventually("the record is compacted", is_compacted)
+        assert offsets_from(1) == [2]

@@ -6,6 +6,7 @@ use super::*;
 
 fn settings(own: &[(&str, &str)]) -> SourceSettings {
     SourceSettings {
+        inherited: klamm_metadata::Configs::new(),
         values: own
             .iter()
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))

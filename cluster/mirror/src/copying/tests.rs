@@ -30,15 +30,13 @@ fn a_groups_settings_follow_only_what_the_source_changes() {
     assert_eq!(check(["own", "a", "a"]), None);
 }
 
-#[test]
-fn only_the_sources_own_settings_become_the_topics_own() {
-    let configs = |pairs: &[(&str, &str)]| {
-        Configs::from_iter(
-            pairs
-                .iter()
-                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
-        )
-    };
+fn configs(pairs: &[(&str, &str)]) -> Configs {
+    let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+    pairs.iter().map(owned).collect()
+}
+
+/// The settings of a new copy of the topic, in a cluster with Klamm's defaults.
+fn stored(settings: &SourceSettings, overrides: &Configs, level: u16) -> Configs {
     let nothing = Configs::new();
     let defaults = TopicConfig::defaults(&klamm_metadata::BrokerLayers {
         dynamic: &nothing,
@@ -46,6 +44,37 @@ fn only_the_sources_own_settings_become_the_topics_own() {
         fixed: &nothing,
         table: &TOPIC_SETTINGS,
     });
+    let changes = settings.changes(&defaults, overrides, level);
+    let all = settings.initial_settings().into_iter().chain(changes);
+    Configs::from_iter(all.filter_map(|(name, value)| Some((name, value?))))
+}
+
+#[test]
+fn own_settings_neither_hide_nor_become_inherited_values() {
+    let own = [("retention.ms", "60"), (TIMESTAMP_DIFFERENCE_SETTING, "5")];
+    let bound = [(TIMESTAMP_BOUNDS[0], "5")];
+    let settings = SourceSettings {
+        values: configs(&[&own[..], &bound].concat()),
+        own: configs(&own).into_keys().collect(),
+        inherited: configs(&[("retention.ms", "30")]),
+    };
+    let inherited = [("klamm.inherited.retention.ms", "30")];
+    assert_eq!(
+        stored(&settings, &Configs::new(), INHERITED_SETTINGS_LEVEL),
+        configs(&[&own[..], &inherited].concat())
+    );
+}
+
+#[test]
+fn hours_and_minutes_of_brokers_become_milliseconds() {
+    let convert = |name, value| value_for_topic(name, value).unwrap();
+    assert_eq!(convert("log.retention.hours", "720"), "2592000000");
+    assert_eq!(convert("log.retention.minutes", "-5"), "-1");
+    assert_eq!(convert("log.cleanup.policy", "compact"), "compact");
+}
+
+#[test]
+fn only_the_sources_own_settings_become_the_topics_own() {
     let settings = SourceSettings {
         values: configs(&[
             ("cleanup.policy", "delete"),
@@ -56,12 +85,9 @@ fn only_the_sources_own_settings_become_the_topics_own() {
         own: ["cleanup.policy", "min.insync.replicas"]
             .map(str::to_owned)
             .into(),
+        ..SourceSettings::default()
     };
-    let stored = |level| {
-        let changes = settings.changes(&defaults, &configs(&[("segment.ms", "7")]), level);
-        let all = settings.initial_settings().into_iter().chain(changes);
-        Configs::from_iter(all.filter_map(|(name, value)| Some((name, value?))))
-    };
+    let stored = |level| stored(&settings, &configs(&[("segment.ms", "7")]), level);
     let own = [("cleanup.policy", "delete"), ("min.insync.replicas", "2")];
     let inherited = [
         ("klamm.inherited.retention.ms", "30"),

@@ -224,6 +224,32 @@ impl Config {
         }
     }
 
+    /// Refuses settings of brokers that have no effect. The protocol accepts them, as Kafka's does.
+    fn check_effect(
+        &self,
+        cluster: &Cluster,
+        resource: &AnyResource,
+        changes: &[Change],
+        connect: ConnectBroker,
+    ) -> Result<(), CliError> {
+        let broker = match resource {
+            AnyResource::Native(Resource::Broker(id)) => Some(*id),
+            AnyResource::Wire(WireResource::AllBrokers) => None,
+            _ => return Ok(()),
+        };
+        // librdkafka has logins that this client lacks, and those must still be able to change a broker.
+        let Ok(mut client) = WireClient::new(cluster, &self.connection, connect) else {
+            return Ok(());
+        };
+        match over_wire::why_without_effect(&mut client, broker, changes) {
+            None => Ok(()),
+            Some(why) => Err(CliError::Refused {
+                what: format!("settings of {resource} are unchanged"),
+                why,
+            }),
+        }
+    }
+
     fn change(
         &self,
         resource: &AnyResource,
@@ -231,6 +257,7 @@ impl Config {
         connect: ConnectBroker,
     ) -> Result<(), CliError> {
         let cluster = Cluster::connect(&self.connection)?;
+        self.check_effect(&cluster, resource, changes, connect)?;
         match resource {
             AnyResource::Native(resource) => alter(&cluster, resource, changes)?,
             AnyResource::Wire(resource) => resource.alter(

@@ -49,8 +49,10 @@ pub(crate) fn handle(call: Call, request: IncrementalAlterConfigsRequest) {
         if decided.is_ok() {
             permissions::report_alterations(&rights, &records);
         }
-        let results = refusal::of_alterations(decided, &resources);
-        if !request.validate_only {
+        let mut results = refusal::of_alterations(decided, &resources);
+        if request.validate_only {
+            refusal::describe_without_effect(&broker.controller, &mut results, &resources);
+        } else {
             refusal::warn_without_effect(&broker.controller, &results, &resources, |change| {
                 change.value.is_some().then_some(&change.key)
             });

@@ -79,24 +79,8 @@ impl WireResource {
         changes: &[Change],
     ) -> Result<(), CliError> {
         let subject = format!("settings of {self}");
-        let config = |key: &str, value: Option<StrBytes>| {
-            AlterableConfig::default()
-                .with_name(text_of(key))
-                .with_config_operation(operation_for(value.as_ref()))
-                .with_value(value)
-        };
-        let configs = changes.iter().map(|change| match change {
-            Change::Set { key, value } => config(key, Some(text_of(value))),
-            Change::Unset { key } => config(key, None),
-        });
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(self.code())
-            .with_resource_name(self.name())
-            .with_configs(configs.collect());
-        let response = self.call(
-            client,
-            &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]),
-        )?;
+        let request = alter_request(self.code(), self.name(), changes);
+        let response = self.call(client, &request)?;
         let result = only(&subject, response.responses)?;
         check(&subject, result.error_code, result.error_message.as_deref())
     }
@@ -127,6 +111,39 @@ impl WireResource {
             Self::Logger(broker) => text_of(&broker.to_string()),
         }
     }
+}
+
+/// Why some of the changes would have no effect, although brokers accept them. `broker` is `None` for all brokers.
+///
+/// Only Klamm's brokers say so. Any failure is left to the request that makes the changes.
+pub(super) fn why_without_effect(
+    client: &mut WireClient<'_>,
+    broker: Option<i32>,
+    changes: &[Change],
+) -> Option<String> {
+    let name = broker.map(|id| id.to_string()).unwrap_or_default();
+    let request = alter_request(BROKER_RESOURCE, text_of(&name), changes).with_validate_only(true);
+    let result = client.call_any(&request).ok()?.responses.pop()?;
+    let text = result.error_message.filter(|text| !text.is_empty())?;
+    (result.error_code == 0).then(|| text.to_string())
+}
+
+fn alter_request(kind: i8, name: StrBytes, changes: &[Change]) -> IncrementalAlterConfigsRequest {
+    let config = |key: &str, value: Option<StrBytes>| {
+        AlterableConfig::default()
+            .with_name(text_of(key))
+            .with_config_operation(operation_for(value.as_ref()))
+            .with_value(value)
+    };
+    let configs = changes.iter().map(|change| match change {
+        Change::Set { key, value } => config(key, Some(text_of(value))),
+        Change::Unset { key } => config(key, None),
+    });
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(kind)
+        .with_resource_name(name)
+        .with_configs(configs.collect());
+    IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
 }
 
 impl fmt::Display for WireResource {

@@ -136,6 +136,30 @@ fn settings_can_be_changed_and_reset_one_by_one() {
 }
 
 #[test]
+fn a_setting_of_brokers_without_effect_is_refused() {
+    let world = World::start();
+    for broker in ["default", "1"] {
+        let set = |setting| {
+            world.run(&[
+                "config",
+                "set",
+                "broker",
+                broker,
+                "log.retention.bytes=7000000",
+                setting,
+            ])
+        };
+        set("log.retention.mss=-1").refused(1, &["did you mean log.retention.ms?"]);
+        set("retention.ms=-1").refused(1, &["retention.ms has no effect"]);
+        set("num.io.threads=4").refused(1, &["num.io.threads has no effect"]);
+        // Kafka's tools may have stored such a name.
+        world.out(&["config", "unset", "broker", broker, "retention.ms"]);
+    }
+    let kept = &world.json(&["config", "get", "broker", "1", "log.retention.bytes"])[0];
+    assert_eq!(kept["value"], "-1");
+}
+
+#[test]
 fn settings_of_a_broker_can_be_changed() {
     let world = World::start();
     let all = world.json(&["config", "get", "broker", "1", "--all"]);

@@ -10,6 +10,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use klamm_model::wording::{counted, counted_were};
 use klamm_view::record::Input;
+use klamm_view::timestamp_unit;
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -342,6 +343,7 @@ impl Produce {
             Format::Json => {
                 let fields = klamm_view::json::fields(line)?;
                 let (mut record, unknown) = Input::of_fields(&fields)?;
+                timestamp_unit::check(&fields, record.timestamp)?;
                 encoders.take_decoded(&fields, &mut record)?;
                 if let Some(name) = unknown.filter(|_| !self.has_warned.replace(true)) {
                     note(&format!(

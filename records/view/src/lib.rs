@@ -17,3 +17,4 @@ pub mod lag;
 pub mod partitioner;
 pub mod search;
 pub mod time;
+pub mod timestamp_unit;

@@ -120,15 +120,11 @@ impl Input {
     /// The line is not such an object, or has other fields but no value. Without that check, a line
     /// of data or a misspelt name would become a tombstone.
     pub fn parse(json: &[u8]) -> Result<Self, String> {
-        Ok(Self::parse_with_unknown(json)?.0)
+        Ok(Self::of_fields(&fields(json)?)?.0)
     }
 
-    /// Like [`parse`](Self::parse), but also returns the name of the first unknown field, which is ignored.
-    pub fn parse_with_unknown(json: &[u8]) -> Result<(Self, Option<String>), String> {
-        Self::of_fields(&fields(json)?)
-    }
-
-    /// Like [`parse_with_unknown`](Self::parse_with_unknown), for an object that is parsed already.
+    /// Like [`parse`](Self::parse), for an object that is parsed already. Also returns the name of the first unknown
+    /// field, which is ignored.
     pub fn of_fields(object: &Fields<'_>) -> Result<(Self, Option<String>), String> {
         let unknown = unknown_field(object, &[&HEADER_FIELDS, &RECORD_FIELDS, &SEARCH_FIELDS]);
         let has_value = object.contains_key("value") || object.contains_key("value_base64");

@@ -12,6 +12,7 @@ use klamm_protocol::client::produce_request::{
 };
 use klamm_view::partitioner;
 use klamm_view::record::Input;
+use klamm_view::timestamp_unit;
 use serde_json::{Value, json};
 
 use super::route::{RecordField, Target};
@@ -39,13 +40,8 @@ pub(super) async fn produce(
         _ => Some(caller.gateway().large_record.lock().await),
     };
     let body = read_body(body, RECORD_BYTES_MAX).await?;
-    let input = in_background(move || Input::parse_with_unknown(&body)).await;
-    let (input, unknown) = input.map_err(malformed)?;
-    if let Some(name) = unknown {
-        return Err(malformed(format!(
-            "unknown field {name:?}: nothing was written; put such data into value or headers"
-        )));
-    }
+    let input = in_background(move || parse(&body)).await;
+    let input = input.map_err(malformed)?;
     let partition = partition_for(&input, &topic)?;
     let now = caller.gateway().clock.wall();
     let batch = in_background(move || batch_of(&input, now).to_bytes()).await;
@@ -72,6 +68,19 @@ pub(super) async fn produce(
         result.error_message.as_ref(),
     )?;
     Ok(json!({ "topic": name, "partition": partition.number(), "offset": result.base_offset }))
+}
+
+/// The record in a request's body.
+fn parse(body: &[u8]) -> Result<Input, String> {
+    let fields = klamm_view::json::fields(body)?;
+    let (input, unknown) = Input::of_fields(&fields)?;
+    if let Some(name) = unknown {
+        return Err(format!(
+            "unknown field {name:?}: nothing was written; put such data into value or headers"
+        ));
+    }
+    timestamp_unit::check(&fields, input.timestamp)?;
+    Ok(input)
 }
 
 /// The partition that Java's client would choose.

@@ -183,6 +183,17 @@ fn records_are_neither_duplicated_nor_reordered_by_retries() {
 }
 
 #[test]
+fn a_timestamp_in_seconds_is_refused_unless_the_record_is_a_copy() {
+    let world = World::start();
+    world.out(&["topic", "create", "t"]);
+    let produce = |line: &[u8]| world.feed(&["produce", "t", "--format", "json"], line);
+    produce(br#"{"value": 21.5, "timestamp": 1798615915}"#)
+        .refused(1, &["line 1: timestamp is in milliseconds"]);
+    produce(br#"{"value": 21.5, "timestamp": 1798615915, "partition": 0, "offset": 7}"#)
+        .refused(0, &[]);
+}
+
+#[test]
 fn a_record_that_is_refused_is_counted_and_reported() {
     let world = World::start();
     world
@@ -193,7 +204,7 @@ fn a_record_that_is_refused_is_counted_and_reported() {
     let refused = world.feed(&["produce", "t"], &large);
     refused.refused(1, &["a record was not delivered: ", "none was delivered"]);
     // The broker's own explanation is in memory that librdkafka has freed by now.
-    let future = br#"{"value": "us", "timestamp": 1797813515000000}"#;
+    let future = br#"{"value": "later", "timestamp": 17978135150000}"#;
     let refused = world.feed(&["produce", "t", "--format", "json"], future);
     refused.refused(1, &["a record was not delivered: Invalid timestamp\n"]);
     let partly = world.feed(

@@ -9,6 +9,7 @@ use klamm_client::Record;
 use klamm_model::Timestamp;
 use klamm_view::json::{self, Fields};
 use klamm_view::record::Input;
+use klamm_view::timestamp_unit::{self, PLAUSIBLE_MILLIS_MIN};
 
 use crate::http::body;
 use crate::intake::NewRecord;
@@ -16,12 +17,6 @@ use crate::intake::NewRecord;
 const ADVICE: &str = "a record has key, value, headers, partition and timestamp; to write each document as it is, add ?format=value";
 /// The fields that are written. The others that [`Input`] knows only describe a record that was read.
 const WRITTEN_FIELDS: [&str; 5] = ["key", "value", "headers", "partition", "timestamp"];
-/// Timestamps that are probably in seconds. As seconds they start in 2001; as milliseconds they end in 1973.
-const LIKELY_SECONDS: std::ops::Range<i64> = 1_000_000_000..100_000_000_000;
-/// September 2001.
-pub(super) const PLAUSIBLE_MILLIS_MIN: i64 = 1_000_000_000_000;
-/// Larger numbers are microseconds or nanoseconds.
-pub(super) const PLAUSIBLE_MILLIS_MAX: i64 = 100_000_000_000_000;
 const HEADERS_MAX: usize = 10_000;
 
 /// Whether the request declares its documents to be records.
@@ -116,15 +111,11 @@ fn possible_loss(
     if !has("value") && !has("key") {
         return Some("without a value, this would be a tombstone".to_owned());
     }
-    if let Some(time) = timestamp.filter(|time| *time > PLAUSIBLE_MILLIS_MAX) {
-        return Some(format!(
-            "timestamp is in milliseconds, so {time} would be after the year 5000"
-        ));
+    if let Err(problem) = timestamp_unit::check(fields, timestamp) {
+        return Some(problem);
     }
     // Other small numbers may be a device's uptime, a date written as digits, or the time of a clock that was reset.
-    let is_too_old = |time: &i64| {
-        LIKELY_SECONDS.contains(time) || *time < PLAUSIBLE_MILLIS_MIN && !keeps_old_records
-    };
+    let is_too_old = |time: &i64| *time < PLAUSIBLE_MILLIS_MIN && !keeps_old_records;
     timestamp
         .filter(is_too_old)
         .map(|time| format!("timestamp is in milliseconds, so {time} would be before 2002"))

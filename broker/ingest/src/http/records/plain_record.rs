@@ -6,10 +6,10 @@
 use bytes::Bytes;
 use klamm_client::Record;
 use klamm_model::Timestamp;
+use klamm_view::timestamp_unit::{PLAUSIBLE_MILLIS_MAX, PLAUSIBLE_MILLIS_MIN};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::json_record::{PLAUSIBLE_MILLIS_MAX, PLAUSIBLE_MILLIS_MIN};
 use crate::intake::NewRecord;
 
 /// A record without headers or binary fields.

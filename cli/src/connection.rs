@@ -5,7 +5,7 @@ mod file;
 mod java;
 mod stores;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -101,6 +101,7 @@ impl Connection {
         }
         if protocol.ends_with("ssl") {
             file.check_tls()?;
+            check_certificates_exist(&config)?;
         }
         look_for_certificates(&mut config);
         Ok(config)
@@ -173,6 +174,17 @@ impl Connection {
             timeout: self.timeout,
             output: self.output,
         }
+    }
+}
+
+/// Fails if the file of trusted certificates is missing. librdkafka's error would not name it.
+fn check_certificates_exist(config: &ClientConfig) -> Result<(), CliError> {
+    let is_path = |location: &&str| !["", SYSTEM_CERTIFICATES].contains(location);
+    match config.get("ssl.ca.location").filter(is_path) {
+        Some(location) if !Path::new(location).exists() => Err(CliError::Usage(format!(
+            "ssl.ca.location: there is no file {location}"
+        ))),
+        _ => Ok(()),
     }
 }
 

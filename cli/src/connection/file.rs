@@ -22,6 +22,14 @@ const FOREIGN_PREFIXES: [&str; 2] = ["confluent.", "zookeeper."];
 /// Prefixes of the properties for a schema registry.
 const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 const PROVIDERS: &str = "config.providers";
+/// The properties that name a file with certificates or keys.
+const LOCATIONS: [&str; 5] = [
+    "ssl.ca.location",
+    "ssl.certificate.location",
+    "ssl.key.location",
+    "ssl.keystore.location",
+    "ssl.truststore.location",
+];
 
 /// See the [module](self).
 #[derive(Default)]
@@ -156,7 +164,16 @@ impl ClientFile {
             });
         }
 
-        // 5. Convert Java's login and stores.
+        // 5. Find certificates and keys that were stored with this file.
+        for key in LOCATIONS {
+            if let Some(location) = properties.get_mut(key)
+                && let Some(beside) = found_beside(path, location)
+            {
+                *location = beside;
+            }
+        }
+
+        // 6. Convert Java's login and stores.
         let login_error = match purpose {
             Purpose::Librdkafka | Purpose::Registry => java::convert_login(&mut properties).err(),
             Purpose::Mirror => None,
@@ -194,6 +211,14 @@ pub(super) fn is_for_registry(key: &str) -> bool {
     REGISTRY_PREFIXES
         .iter()
         .any(|prefix| key.starts_with(prefix))
+}
+
+/// The path of `location` in the folder of `client_file`, if it exists only there. Other clients look only in the
+/// current folder, so that comes first.
+fn found_beside(client_file: &Path, location: &str) -> Option<String> {
+    let beside = client_file.parent()?.join(location);
+    let is_only_beside = !Path::new(location).exists() && beside.is_file();
+    is_only_beside.then(|| beside.display().to_string())
 }
 
 /// Asks librdkafka whether it knows a property and accepts the value.

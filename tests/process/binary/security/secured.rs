@@ -299,6 +299,13 @@ fn one_broker_can_be_secured_too() {
     );
     assert_eq!(listed.code, 0, "{}", listed.err);
 
+    let elsewhere = TempDir::new();
+    let file = dir.join("admin.librdkafka").display().to_string();
+    let list = ["topic", "list", "--client-config", &file];
+    run(&elsewhere, &list).refused(0, &[]);
+    let missing = ["-X", "ssl.ca.location=lost.pem"];
+    run(&elsewhere, &[&list[..], &missing].concat()).refused(2, &["no file lost.pem"]);
+
     let admin = format!("127.0.0.1:{}", port + DISTANCES[1]);
     let status = |file| {
         let words = ["cluster", "status", "--admin", &admin];

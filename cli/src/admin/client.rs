@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use clap::Args;
 use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+use ureq::Body;
 use ureq::http::header::AUTHORIZATION;
+use ureq::http::{Response, StatusCode};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
 
@@ -18,6 +20,8 @@ use crate::output::{Output, note};
 
 /// The size of a connection's buffers, and so the limit for a line of the header.
 const BUFFER_BYTES: usize = 16 << 10;
+/// How a port with TLS begins its response to a request without.
+const NEEDS_TLS: &str = "this port has TLS";
 
 /// Options of every command that uses HTTP.
 #[derive(Clone, Debug, Args)]
@@ -77,7 +81,7 @@ pub(crate) struct Client {
 }
 
 /// The response to a request, or the transport error.
-pub(crate) type HttpResult = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
+pub(crate) type HttpResult = Result<Response<Body>, ureq::Error>;
 
 impl Client {
     /// A client for these ports. `timeout` limits a whole request, including its response.
@@ -140,8 +144,9 @@ impl Client {
     }
 
     pub(crate) fn get(&self, port: &str, path: &str) -> HttpResult {
-        let url = url(port, path);
-        self.log_in(self.agent.get(&url), &url).call()
+        self.with_any_scheme(port, path, |client, url| {
+            client.log_in(client.agent.get(url), url).call()
+        })
     }
 
     pub(crate) fn get_with_token(&self, url: &str, token: &str) -> HttpResult {
@@ -152,8 +157,31 @@ impl Client {
     }
 
     pub(super) fn post(&self, port: &str, path: &str, body: &str) -> HttpResult {
-        let url = url(port, path);
-        self.log_in(self.agent.post(&url), &url).send(body)
+        self.with_any_scheme(port, path, |client, url| {
+            client.log_in(client.agent.post(url), url).send(body)
+        })
+    }
+
+    /// Sends a request. If `port` has no scheme and asks for TLS, it has done nothing, and gets the request again.
+    fn with_any_scheme(
+        &self,
+        port: &str,
+        path: &str,
+        send: impl Fn(&Self, &str) -> HttpResult,
+    ) -> HttpResult {
+        let response = send(self, &url(port, path))?;
+        if port.contains("://") || response.status() != StatusCode::BAD_REQUEST {
+            return Ok(response);
+        }
+        let (head, mut body) = response.into_parts();
+        let text = body.read_to_vec()?;
+        if !text.starts_with(NEEDS_TLS.as_bytes()) {
+            return Ok(Response::from_parts(head, Body::builder().data(text)));
+        }
+        let timeout = self.agent.config().timeouts().global;
+        let with_tls = Self::with(self.properties.clone(), true, timeout)
+            .map_err(|error| std::io::Error::other(error.to_string()))?;
+        send(&with_tls, &format!("https://{port}{path}"))
     }
 
     /// Sends a request as it is, without adding a login.

@@ -468,6 +468,17 @@ fn commands_log_in_with_the_properties_of_kafka_clients() {
         "needs the permission Describe",
     );
     check(&[], 3, "UnknownIssuer");
+
+    let mut without_scheme = command(binary());
+    without_scheme.current_dir(dir.path());
+    without_scheme.args([
+        "tier",
+        "status",
+        "--admin",
+        port.trim_start_matches("https://"),
+    ]);
+    let output = without_scheme.args(file).output().expect("it starts");
+    assert!(output.status.success(), "{output:?}");
     broker.stop();
 }
 

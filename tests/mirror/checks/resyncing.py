@@ -99,7 +99,7 @@ def resync(west, east, new_values):
 
 
 def standby_in_a_drill(bed, prepare, **settings):
-    """`west` has ten jobs, of which `prepare` lets a group do some. `east` has copied both, and is promoted by force."""
+    """`west` has ten jobs, of which `prepare` lets a group do some. `east` copies both, and is promoted by force."""
     west, east = bed.klamm(), bed.klamm()
     west.create("jobs", **settings)
     west.write("jobs", range(10), key=str)
@@ -132,7 +132,7 @@ def share_worker(side):
 
 
 def work(worker, accepted, last=9):
-    """Accepts these jobs and releases the others, until the job `last` has arrived. Returns the jobs that have arrived."""
+    """Accepts these jobs and releases the others, until the job `last` has arrived. Returns all that have arrived."""
     arrived = set()
 
     def has_last():

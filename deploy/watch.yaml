@@ -243,6 +243,9 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  # `FILL` also fills the newest period while its data is late. So an alarm that fills gaps with a harmless value looks
+  # at more periods than have to breach.
+  #
   # The agent does not report failed scrapes, so the other brokers have to miss a broker that is down.
   #
   # During a roll, some broker is not ready in every minute. The durations show whether it is the same one: they stay
@@ -295,7 +298,8 @@ Resources:
             Period: 60
       ComparisonOperator: LessThanThreshold
       Threshold: 1
-      EvaluationPeriods: 5
+      EvaluationPeriods: 6
+      DatapointsToAlarm: 5
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
@@ -384,7 +388,8 @@ Resources:
             Period: 60
       ComparisonOperator: LessThanThreshold
       Threshold: 1
-      EvaluationPeriods: 30
+      EvaluationPeriods: 31
+      DatapointsToAlarm: 30
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
@@ -467,7 +472,8 @@ Resources:
             Period: 60
       ComparisonOperator: GreaterThanThreshold
       Threshold: 0
-      EvaluationPeriods: 1
+      EvaluationPeriods: 3
+      DatapointsToAlarm: 1
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Topic]
 
@@ -645,7 +651,8 @@ Resources:
             Period: 60
       ComparisonOperator: GreaterThanThreshold
       Threshold: 0
-      EvaluationPeriods: 10
+      EvaluationPeriods: 11
+      DatapointsToAlarm: 10
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
@@ -1000,7 +1007,8 @@ Resources:
             Period: 300
       ComparisonOperator: GreaterThanThreshold
       Threshold: 0
-      EvaluationPeriods: 3
+      EvaluationPeriods: 4
+      DatapointsToAlarm: 3
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]

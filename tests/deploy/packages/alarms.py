@@ -157,17 +157,24 @@ def test_a_real_broker_has_all_series_and_causes_no_alert():
 
 
 def fires(name, minutes):
-    """Evaluates an alarm with an expression. A minute maps series to their values over all brokers."""
+    """Evaluates an alarm with an expression. A minute maps series to their values over all brokers.
+
+    At each evaluation, the newest minute has no data yet, so `FILL` fills it.
+    """
     alarm = resources("AWS::CloudWatch::Alarm")[name]
     result, *inputs = alarm["Metrics"]
     expression = result["Expression"].replace(" AND ", " and ").replace(" OR ", " or ")
     compare = {"LessThanThreshold": operator.lt, "GreaterThanThreshold": operator.gt}[alarm["ComparisonOperator"]]
     functions = {"IF": lambda test, yes, no: yes if test else no, "FILL": lambda at, gap: gap if at is None else at}
-    breaches = ""
-    for minute in minutes:
+
+    def breaches(minute):
         values = {each["Id"]: minute.get(each["MetricStat"]["Metric"]["MetricName"]) for each in inputs}
-        breaches += "x" if compare(eval(expression, functions | values), float(alarm["Threshold"])) else "."
-    return "x" * int(alarm["EvaluationPeriods"]) in breaches
+        return compare(eval(expression, functions | values), float(alarm["Threshold"]))
+
+    breached = [breaches(minute) for minute in minutes]
+    with_data = int(alarm["EvaluationPeriods"]) - 1
+    needed = int(alarm.get("DatapointsToAlarm", alarm["EvaluationPeriods"]))
+    return any(sum(breached[max(0, end - with_data) : end]) >= needed for end in range(len(breached) + 1))
 
 
 def forwarded_sum(name, label, counts):

@@ -13,7 +13,15 @@ import urllib.request
 import uuid
 
 import fastavro
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, ShareConsumer, TopicCollection, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupTopicPartitions,
+    KafkaError,
+    KafkaException,
+    ShareConsumer,
+    TopicCollection,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource
 
 from harness import records
@@ -419,7 +427,7 @@ def read(cluster, topic, partition, **settings):
     with_end = {"enable.partition.eof": True, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
     # The consumer reports the end only after a fetch that has waited in vain.
     consumer = records.reader(cluster, topic, [partition], **with_end, **{"fetch.wait.max.ms": 10}, **settings)
-    _, end = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=60)
+    _, end = eventually("the leader tells the offsets", lambda: bounds(consumer, topic, partition))
     messages = []
     while end > 0:
         message = consumer.poll(60)
@@ -429,6 +437,16 @@ def read(cluster, topic, partition, **settings):
         messages.append(message)
     consumer.close()
     return messages
+
+
+def bounds(consumer, topic, partition):
+    """Returns `None` while the leadership returns to the preferred broker. librdkafka does not retry this request."""
+    try:
+        return consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=60)
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION:
+            raise
+        return None
 
 
 def rows(duckdb):

@@ -76,7 +76,7 @@ impl HttpOptions {
 /// The HTTP client, with the properties for logins.
 #[derive(Clone)]
 pub(crate) struct Client {
-    pub(super) agent: ureq::Agent,
+    agent: ureq::Agent,
     pub(super) properties: Properties,
 }
 
@@ -163,7 +163,7 @@ impl Client {
     }
 
     /// Sends a request. If `port` has no scheme and asks for TLS, it has done nothing, and gets the request again.
-    fn with_any_scheme(
+    pub(super) fn with_any_scheme(
         &self,
         port: &str,
         path: &str,

@@ -6,7 +6,6 @@ use serde_json::Value;
 use ureq::http::header::AUTHORIZATION;
 use ureq::http::{Method, Request, StatusCode};
 
-use super::client::url;
 use super::{Admin, BrokerResponse, receive, refusal, unreachable};
 use crate::error::{CliError, FAILED, UNREACHABLE};
 use crate::output::printable;
@@ -40,17 +39,17 @@ impl Admin {
     /// if an earlier port has received it, too.
     pub(crate) fn send(&self, method: Method, path: &str, body: &str) -> Result<Reply, CliError> {
         self.on_first_reachable(|port| {
-            let client = self.client()?;
-            let url = url(port, path);
-            let mut request = Request::builder().method(method.clone()).uri(&url);
-            if let Some(login) = client.properties.authorization(&url) {
-                request = request.header(AUTHORIZATION, login);
-            }
-            let answer = match body {
-                "" => request.body(()).map(|request| client.agent.run(request)),
-                _ => request.body(body).map(|request| client.agent.run(request)),
-            };
-            let (status, text) = receive(port, answer.unwrap_or_else(|error| Err(error.into())))?;
+            let answer = self.client()?.with_any_scheme(port, path, |client, url| {
+                let mut request = Request::builder().method(method.clone()).uri(url);
+                if let Some(login) = client.properties.authorization(url) {
+                    request = request.header(AUTHORIZATION, login);
+                }
+                match body {
+                    "" => client.run(request, ()),
+                    _ => client.run(request, body),
+                }
+            });
+            let (status, text) = receive(port, answer)?;
             let json =
                 serde_json::from_str(&text).map_err(|_| not_understood(port, status, &text))?;
             match BrokerResponse::<Findings>::from_json(json) {

@@ -469,16 +469,13 @@ fn commands_log_in_with_the_properties_of_kafka_clients() {
     );
     check(&[], 3, "UnknownIssuer");
 
-    let mut without_scheme = command(binary());
-    without_scheme.current_dir(dir.path());
-    without_scheme.args([
-        "tier",
-        "status",
-        "--admin",
-        port.trim_start_matches("https://"),
-    ]);
-    let output = without_scheme.args(file).output().expect("it starts");
-    assert!(output.status.success(), "{output:?}");
+    for words in [["tier", "status"], ["cluster", "status"]] {
+        let mut without_scheme = command(binary());
+        without_scheme.current_dir(dir.path()).args(words);
+        without_scheme.args(["--admin", port.trim_start_matches("https://")]);
+        let output = without_scheme.args(file).output().expect("it starts");
+        assert!(output.status.success(), "{output:?}");
+    }
     broker.stop();
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::LocalBoxFuture;
 use klamm_metadata::topic_config::TIMESTAMP_DIFFERENCE_SETTING;
 use klamm_mirror::acls::AclEntry;
-use klamm_mirror::copying::{SourceQuota, SourceSettings, value_for_topic};
+use klamm_mirror::copying::{SourceQuota, SourceSettings};
 use klamm_mirror::fence::BACKUP_SETTING;
 use klamm_mirror::resync::{parse_promotion, promotion_setting};
 use klamm_model::{Offset, TopicId};
@@ -78,7 +78,7 @@ fn inherited_value(entry: &DescribeConfigsResourceResult) -> Option<String> {
         // Klamm lists the topic's own difference among the synonyms of both bounds, with another source.
         synonym.source != SET_ON_TOPIC && synonym.name.as_str() != TIMESTAMP_DIFFERENCE_SETTING
     })?;
-    value_for_topic(&synonym.name, &printable(synonym.value.as_ref()?))
+    Some(printable(synonym.value.as_ref()?))
 }
 
 /// The result of a request that describes one resource.
@@ -204,6 +204,24 @@ impl Source {
                 .call_any(|_| describe(BROKER_RESOURCE, &all_brokers))
                 .await?;
             settings_of(only_result(&response.results)?)
+        })
+    }
+
+    /// The settings of the first broker that shows them; `None` if the mirror's user may not see them.
+    pub fn any_broker_settings(
+        &self,
+    ) -> LocalBoxFuture<'_, Result<Option<SourceSettings>, SourceError>> {
+        Box::pin(async move {
+            let metadata = self.metadata(Some(&[])).await?;
+            let mut failure = SourceError::incomplete();
+            for (id, address) in &metadata.brokers {
+                match self.broker_settings(*id, address).await {
+                    Ok(settings) => return Ok(Some(settings)),
+                    Err(SourceError::Refused(..)) => return Ok(None),
+                    Err(error) => failure = error,
+                }
+            }
+            Err(failure)
         })
     }
 

@@ -328,7 +328,17 @@ impl Round<'_> {
         summaries.retain(|name, _| topics.contains_key(name));
         let names = self.topics_to_describe(topics, &summaries);
         let mut read = BTreeMap::new();
-        let described = self.source.settings(None, &names).await?;
+        let mut described = self.source.settings(None, &names).await?;
+        if described
+            .values()
+            .flatten()
+            .any(SourceSettings::needs_broker_defaults)
+            && let Some(broker) = self.source.any_broker_settings().await?
+        {
+            for settings in described.values_mut().flatten() {
+                settings.add_broker_defaults(&broker);
+            }
+        }
         let image = shard.image();
         let defaults = self.defaults();
         for (name, settings) in described {

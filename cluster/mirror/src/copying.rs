@@ -13,6 +13,21 @@ use klamm_model::TopicId;
 
 use crate::fence::SIZE_SETTING;
 
+/// A broker's default in hours or minutes. Kafka does not list these among the synonyms of the topic's setting.
+struct CoarseDefault {
+    setting: &'static str,
+    of_broker: &'static str,
+    unit_ms: i64,
+}
+
+/// In the order of their precedence.
+#[rustfmt::skip]
+const COARSE_DEFAULTS: [CoarseDefault; 3] = [
+    CoarseDefault { setting: "retention.ms", of_broker: "log.retention.minutes", unit_ms: 60_000 },
+    CoarseDefault { setting: "retention.ms", of_broker: "log.retention.hours", unit_ms: 3_600_000 },
+    CoarseDefault { setting: "segment.ms", of_broker: "log.roll.hours", unit_ms: 3_600_000 },
+];
+
 /// The effective settings of a topic or broker at the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourceSettings {
@@ -66,6 +81,30 @@ impl SourceSettings {
             .map_or(source.to_owned(), |earlier_origins| {
                 format!("{source},{earlier_origins}")
             })
+    }
+
+    /// Whether only the settings of a Kafka broker can tell a value that the topic's own setting hides.
+    pub fn needs_broker_defaults(&self) -> bool {
+        let is_unknown = |name: &str| self.own.contains(name) && !self.inherited.contains_key(name);
+        !self.is_klamm()
+            && COARSE_DEFAULTS
+                .iter()
+                .any(|default| is_unknown(default.setting))
+    }
+
+    /// Completes the inherited values from the settings of a broker.
+    pub fn add_broker_defaults(&mut self, broker: &SourceSettings) {
+        for default in COARSE_DEFAULTS {
+            let count = broker
+                .get(default.of_broker)
+                .and_then(|text| text.parse::<i64>().ok());
+            if let Some(count) = count {
+                // Any negative number means no limit.
+                let millis = count.saturating_mul(default.unit_ms).max(-1);
+                let inherited = self.inherited.entry(default.setting.to_owned());
+                inherited.or_insert_with(|| millis.to_string());
+            }
+        }
     }
 
     /// The changes that make a topic here behave like this one, with the operator's `overrides`. Values that Klamm refuses,
@@ -182,19 +221,6 @@ fn if_valid<'a>(name: &str, value: &'a str) -> Option<&'a str> {
 fn smaller<'a>(first: Option<&'a str>, second: Option<&'a str>) -> Option<&'a str> {
     let values = first.into_iter().chain(second);
     values.min_by_key(|value| value.parse::<i64>().ok())
-}
-
-/// The value that a topic gets from the setting `synonym` of a broker. Some of those count hours or minutes, whereas
-/// topics count milliseconds.
-pub fn value_for_topic(synonym: &str, value: &str) -> Option<String> {
-    let unit_ms: i64 = match synonym.rsplit('.').next() {
-        Some("hours") => 3_600_000,
-        Some("minutes") => 60_000,
-        _ => return Some(value.to_owned()),
-    };
-    let count: i64 = value.parse().ok()?;
-    // Any negative number means no limit.
-    Some(count.saturating_mul(unit_ms).max(-1).to_string())
 }
 
 /// The name of a topic's setting, and its new value; `None` removes it.

@@ -67,10 +67,22 @@ fn own_settings_neither_hide_nor_become_inherited_values() {
 
 #[test]
 fn hours_and_minutes_of_brokers_become_milliseconds() {
-    let convert = |name, value| value_for_topic(name, value).unwrap();
-    assert_eq!(convert("log.retention.hours", "720"), "2592000000");
-    assert_eq!(convert("log.retention.minutes", "-5"), "-1");
-    assert_eq!(convert("log.cleanup.policy", "compact"), "compact");
+    let broker = SourceSettings {
+        values: configs(&[
+            ("log.retention.minutes", "-5"),
+            ("log.retention.hours", "168"),
+            ("log.roll.hours", "2"),
+        ]),
+        ..SourceSettings::default()
+    };
+    let mut topic = SourceSettings {
+        own: ["retention.ms".to_owned()].into(),
+        ..SourceSettings::default()
+    };
+    assert!(topic.needs_broker_defaults());
+    topic.add_broker_defaults(&broker);
+    let expected = [("retention.ms", "-1"), ("segment.ms", "7200000")];
+    assert_eq!(topic.inherited, configs(&expected));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 mod answers;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use klamm_archive::lookup::{self as archived, TimeQuery};
@@ -34,6 +34,17 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 const READ_COMMITTED: i8 = 1;
 
+/// How often the archive is searched for one partition whose local records keep being deleted.
+const SEARCHES_MAX: u32 = 8;
+
+/// A search of the archive that has found nothing.
+struct EmptySearch {
+    /// Where the local log started before the search.
+    log_start: Offset,
+    /// The number of searches for this partition, including this one.
+    count: u32,
+}
+
 pub(crate) fn handle(call: Call, request: ListOffsetsRequest) {
     let mut asked = OffsetsQuery::new(call, request);
     asked.check_permissions();
@@ -51,9 +62,8 @@ struct OffsetsQuery {
     request: ListOffsetsRequest,
     duplicates: Duplicates,
     answers: Answers,
-    /// Partitions whose archive has been searched without success. The record can only be in the
-    /// local log.
-    not_archived: BTreeSet<RequestPosition>,
+    /// Partitions whose archive has been searched without success.
+    not_archived: BTreeMap<RequestPosition, EmptySearch>,
     /// How often records were loaded into memory.
     rounds: usize,
 }
@@ -76,7 +86,7 @@ impl OffsetsQuery {
             duplicates: Duplicates::of(&request),
             request,
             answers: Answers::default(),
-            not_archived: BTreeSet::new(),
+            not_archived: BTreeMap::new(),
             rounds: 0,
         }
     }
@@ -129,7 +139,7 @@ impl OffsetsQuery {
             return Err(ErrorCode::InvalidRequest.into());
         }
         check_timestamp(partition.timestamp, self.call.version())?;
-        let may_be_archived = !self.not_archived.contains(&place);
+        let may_be_archived = self.may_be_archived(place, topic, partition)?;
         if partition.timestamp >= 0 && may_be_archived {
             let query = TimeQuery::From(Timestamp(partition.timestamp));
             self.ask_archive_first(topic, partition, query)?;
@@ -149,6 +159,28 @@ impl OffsetsQuery {
             self.ask_archive_first(topic, partition, query)?;
         }
         Ok(local)
+    }
+
+    /// Whether the archive has not been searched yet, or the wanted record may have left the disk since.
+    fn may_be_archived(
+        &self,
+        place: RequestPosition,
+        topic: &ListOffsetsTopic,
+        wanted: &ListOffsetsPartition,
+    ) -> Result<bool, ErrorCode> {
+        let Some(search) = self.not_archived.get(&place) else {
+            return Ok(true);
+        };
+        let shard = &self.call.broker.shard;
+        let partition = lookup::by_name(shard, &topic.name, wanted.partition_index)?;
+        if partition.driver().log_start_offset() == search.log_start {
+            return Ok(false);
+        }
+        match search.count < SEARCHES_MAX {
+            true => Ok(true),
+            // Clients ask again.
+            false => Err(ErrorCode::OffsetNotAvailable),
+        }
     }
 
     /// Reports that the archive has to be searched first, if it holds older records than the local
@@ -189,10 +221,11 @@ impl OffsetsQuery {
                 DataToLoad::Archived(query) => {
                     let broker = self.call.broker.clone();
                     lookups.spawn_local(tasks::abort_on_panic(async move {
+                        let log_start = partition.driver().log_start_offset();
                         let found =
                             archived::offset_for_timestamp(&broker.archiver, &partition, query)
                                 .await;
-                        (place, found)
+                        (place, log_start, found)
                     }));
                 }
             }
@@ -200,11 +233,14 @@ impl OffsetsQuery {
         if !cold.is_empty() {
             self.populate(cold).await;
         }
-        while let Some(Ok((place, found))) = lookups.join_next().await {
+        while let Some(Ok((place, log_start, found))) = lookups.join_next().await {
             match found {
                 Ok(Some(found)) => self.answers.add(place, Ok(found.into())),
                 Ok(None) => {
-                    self.not_archived.insert(place);
+                    let earlier = self.not_archived.get(&place);
+                    let count = earlier.map_or(1, |search| search.count + 1);
+                    self.not_archived
+                        .insert(place, EmptySearch { log_start, count });
                 }
                 Err(error) => self.answers.add(place, Err(error)),
             }

@@ -102,7 +102,11 @@ fn a_leader_whose_write_hangs_withdraws_and_returns() {
 /// If the replica returned meanwhile, records of the removed one would replace its entries and its vote.
 #[test]
 fn a_replica_that_is_removed_during_a_write_adds_nothing_to_the_journal_afterwards() {
-    let cluster = Cluster::start_with(&[("klamm.log.writer", "offload"), ("log.dirs", "a,b")]);
+    let cluster = Cluster::start_with(&[
+        ("klamm.log.writer", "offload"),
+        ("log.dirs", "a,b"),
+        ("klamm.reassign.two.replicas.enable", "true"),
+    ]);
     cluster.create_topic("t", 1);
     let mut producer = Follower::new(&cluster, "t");
     producer.produce();

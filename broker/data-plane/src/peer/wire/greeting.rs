@@ -448,9 +448,11 @@ mod tests {
         let error = Greeting::decode(newer.into()).unwrap_err();
         assert_eq!(error, WireError::Format(9));
         let mut newer = payload(&greeting().encode()).to_vec();
-        newer[MAGIC.len() + 1..][..2].copy_from_slice(&[19, 20]);
+        newer[MAGIC.len() + 1..][..2].copy_from_slice(&[200, 201]);
         let error = Greeting::decode(newer.into()).unwrap_err();
-        let said = "the other broker supports protocol levels 19 to 20, this one 1 to 18";
-        assert!(error.to_string().starts_with(said), "{error}");
+        let own = Levels::OWN.newest;
+        let said =
+            format!("the other broker supports protocol levels 200 to 201, this one 1 to {own}");
+        assert!(error.to_string().starts_with(&said), "{error}");
     }
 }

@@ -89,8 +89,8 @@ fn each_difference_has_one_finding() {
     assert_finds(Differs, "sync to disk", |survey| {
         survey.topics[0].settings = Ok(settings(&[("flush.ms", "9223372036854775807")]))
     });
-    assert_finds(Differs, "no setting confluent.x", |survey| {
-        survey.topics[0].settings = Ok(settings(&[("confluent.x", "1")]))
+    assert_finds(Differs, "no setting vendor.x", |survey| {
+        survey.topics[0].settings = Ok(settings(&[("vendor.x", "1")]))
     });
     assert_finds(Differs, "retention.ms would delete", |survey| {
         survey.topics[0].bytes = Ok(1 << 40)

@@ -163,7 +163,7 @@ const INTENDED: &[IntendedDifference] = &[
         },
     },
     IntendedDifference {
-        title: "Topic settings that Kafka 4 has removed are ignored",
+        title: "Topic settings that Kafka 4 has removed are accepted",
         reason: "tools copy them from older clusters",
         diverges: false,
         applies: |case| {

@@ -40,6 +40,7 @@ const MODULES: &[&str] = &[
     "klamm_broker::peer_port",
     "klamm_broker::pushes",
     "klamm_broker::recovery",
+    "klamm_broker::refused_clients",
     "klamm_broker::registry",
     "klamm_broker::relay_store",
     "klamm_broker::repairs",

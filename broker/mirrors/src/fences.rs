@@ -186,19 +186,21 @@ pub(super) async fn lift(
 
 /// Lifts the ACL fences of topics whose links are about to forget their fence. Other fences end when the source's topic is
 /// replaced or begins to follow, but an ACL that has arrived late would stay for ever.
-pub(super) async fn lift_forgotten_acls(
-    mirror: &Mirror,
+///
+/// Returns the [`lock`]. Hold it until the links have changed, or another task could set the fences again.
+pub(super) async fn lift_forgotten_acls<'a>(
+    mirror: &'a Mirror,
     source: &Source,
     topics: &[LinkedTopic],
-) -> Result<(), StepError> {
+) -> Result<MutexGuard<'a, ()>, StepError> {
+    let fence_lock = lock(mirror, topics).await?;
     let mut fenced = Vec::from_iter(with_fence(topics, Fence::Acl).cloned());
     fenced.retain(|linked| linked.link.fence_state != FenceState::Absent);
-    if fenced.is_empty() {
-        return Ok(());
+    if !fenced.is_empty() {
+        tracing::debug!("ACL fences are lifted before they are forgotten");
+        lift(source, &mirror.shard().cluster_id(), &fenced).await?;
     }
-    tracing::debug!("ACL fences are lifted before they are forgotten");
-    let _fence_lock = lock(mirror, &fenced).await?;
-    lift(source, &mirror.shard().cluster_id(), &fenced).await
+    Ok(fence_lock)
 }
 
 /// A topic of the source, with its name.

@@ -51,9 +51,10 @@ impl Round<'_> {
             if self.has_offsets_to_lower(linked).await {
                 continue;
             }
-            fences::lift_forgotten_acls(self.mirror, self.source, slice::from_ref(linked))
-                .await
-                .map_err(|error| MirrorError::Source(error.to_string()))?;
+            let _fence_lock =
+                fences::lift_forgotten_acls(self.mirror, self.source, slice::from_ref(linked))
+                    .await
+                    .map_err(|error| MirrorError::Source(error.to_string()))?;
             let noting = self
                 .mirror
                 .context

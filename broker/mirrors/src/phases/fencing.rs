@@ -93,10 +93,11 @@ impl Step<'_> {
         // The source may have been unreachable for long, and a topic of the same name may be a different one.
         let candidates = self.fence_candidates().await?;
         if !candidates.replaced.is_empty() {
-            self.at_source(async |source| {
-                fences::lift_forgotten_acls(self.mirror, source, &candidates.replaced).await
-            })
-            .await?;
+            let _fence_lock = self
+                .at_source(async |source| {
+                    fences::lift_forgotten_acls(self.mirror, source, &candidates.replaced).await
+                })
+                .await?;
             return self
                 .with_topics(&candidates.replaced)
                 .update_links(|_, link| {

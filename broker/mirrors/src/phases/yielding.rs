@@ -13,6 +13,7 @@
 //! because the successor cannot have promoted. After it, only the successor may: it removes the setting once it has
 //! given up its promotion. That is why `Yielded` has no deadline.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -25,9 +26,10 @@ use klamm_metadata::{
 };
 use klamm_mirror::promotion::{StepError, check_ready_to_yield};
 use klamm_mirror::report::ReportKind;
+use klamm_mirror_client::Source;
 use klamm_model::{Offset, Term, TopicId};
 
-use super::Step;
+use super::{NO_ANSWER, SOURCE_TIMEOUT, Step};
 use crate::{LinkedTopic, Mirror, fences, rules};
 
 /// How long `Yielding` may wait for open transactions and other brokers. The successor normally gives up earlier.
@@ -78,9 +80,32 @@ pub(crate) fn adopt_topic(
 
 /// Step 2: stops the writes to the topics that the mirror's source has asked to take over.
 pub(super) async fn begin_requested_switches(mirror: &Rc<Mirror>) {
-    if mirror.source().is_err() || requested_topics(mirror, &mirror.shard().image()).is_empty() {
-        return;
+    let requested = requested_topics(mirror, &mirror.shard().image());
+    if let Ok(source) = mirror.source()
+        && !requested.is_empty()
+        && let Err(error) = begin_switch(mirror, &source, &requested).await
+    {
+        tracing::warn!(mirror = mirror.name, %error, "a switch cannot begin at the moment");
     }
+}
+
+async fn begin_switch(
+    mirror: &Mirror,
+    source: &Source,
+    requested: &[Arc<TopicImage>],
+) -> Result<(), StepError> {
+    let requested = BTreeSet::from_iter(requested.iter().map(|topic| topic.id));
+
+    // The new links will not know the fences of an earlier failover. An ACL among them would close the successor.
+    let mut linked = mirror.topics(&mirror.shard().image());
+    linked.retain(|linked| requested.contains(&linked.topic.id));
+    if linked.iter().any(|linked| linked.link.fence == Fence::Acl) {
+        tracing::debug!("a switch is requested while a link still has an ACL fence");
+    }
+    let lifting = fences::lift_forgotten_acls(mirror, source, &linked);
+    let lifted = tokio::time::timeout(SOURCE_TIMEOUT, lifting).await;
+    let _fence_lock = lifted.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))?;
+
     let operation = entropy::seed();
     let deadline = mirror.shard().clock.wall().plus_millis(YIELD_MS);
     let start_yielding = |link: &mut MirrorLink| {
@@ -89,7 +114,9 @@ pub(super) async fn begin_requested_switches(mirror: &Rc<Mirror>) {
         link.deadline = deadline;
     };
     let changed = mirror.context.change(|decider| {
-        let topics = requested_topics(mirror, decider.image);
+        // The successor may have withdrawn a request in the meantime.
+        let mut topics = requested_topics(mirror, decider.image);
+        topics.retain(|topic| requested.contains(&topic.id));
         let changes: Vec<_> = topics
             .iter()
             .map(|topic| adopt_topic(mirror, decider.image, topic, start_yielding))
@@ -97,7 +124,7 @@ pub(super) async fn begin_requested_switches(mirror: &Rc<Mirror>) {
         let mut decision = decider.replace_links(&changes)?;
         let edit = mirror.decide_edit(decider, |definition| {
             definition.is_standby = true;
-            // The source has copied these topics again, so the fences of an earlier failover are gone.
+            // The source has copied these topics again, so their other fences are gone, too.
             for topic in &topics {
                 definition.fences.remove(topic.name.as_str());
             }
@@ -105,9 +132,7 @@ pub(super) async fn begin_requested_switches(mirror: &Rc<Mirror>) {
         decision.records.extend(edit.records);
         Ok(decision)
     });
-    if let Err(error) = changed.await {
-        tracing::warn!(mirror = mirror.name, %error, "a switch cannot begin at the moment");
-    }
+    Ok(changed.await?)
 }
 
 /// The writable topics that the mirror's source has asked to take over.

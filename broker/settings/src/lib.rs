@@ -57,6 +57,7 @@ pub use registry::{
 };
 pub use relay::RelayConfig;
 use resolve::checked_log_level;
+pub use resolve::is_loopback;
 pub use security::{
     AuthorizerConfig, IdentityProvider, SaslConfig, SecurityConfig, TlsConfig, TokenConfig,
 };

@@ -549,7 +549,7 @@ pub(crate) fn checked_log_level(text: &str) -> Result<String, SettingsConflict> 
 }
 
 /// Whether only this machine can connect to a listener on this host.
-pub(crate) fn is_loopback(host: &str) -> bool {
+pub fn is_loopback(host: &str) -> bool {
     let address = host.parse::<IpAddr>();
     host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }

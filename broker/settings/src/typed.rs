@@ -223,6 +223,15 @@ impl BrokerConfig {
             .any(|listener| listener.security.sasl.is_some())
     }
 
+    /// Whether the archive is inside a log directory, where a single broker has it by default. It is lost with that disk.
+    pub fn has_archive_in_log_dir(&self) -> bool {
+        let Some(ArchivePlace::Directory(path)) = &self.archive.place else {
+            return false;
+        };
+        let log_dirs = &self.identity.log_dirs;
+        log_dirs.iter().any(|dir| path.starts_with(dir))
+    }
+
     /// The TLS settings of one of [`OWN_PORTS`]; `None` if it is closed or has no TLS.
     pub fn tls_of_port(&self, name: &str) -> Option<&TlsConfig> {
         match name {

@@ -1,7 +1,5 @@
 //! `GET /cluster/check`: whether the cluster is set up for production. Each broker's facts come from its `GET /setup`.
 
-use std::net::IpAddr;
-
 use klamm_admin_api::check::{BrokerSetup, Machine, Port};
 use klamm_admin_api::to_json;
 use klamm_data_plane::process;
@@ -9,7 +7,7 @@ use klamm_http::Parameters;
 use klamm_identity::tls::ClientAuth;
 use klamm_model::Principal;
 use klamm_operations::check_setup;
-use klamm_settings::{ArchivePlace, BrokerConfig, Listener, PeerSecurity};
+use klamm_settings::{BrokerConfig, Listener, PeerSecurity, is_loopback};
 
 use super::call::{Call, Failure, Outcome, json, malformed};
 use super::gathering;
@@ -48,14 +46,6 @@ async fn setup(call: &Call<'_>) -> Result<BrokerSetup, Failure> {
 fn setup_of(broker: &Broker, machine: Machine) -> BrokerSetup {
     let config = broker.shard.config();
     let authorizer = config.authorizer.as_ref();
-    let is_in_log_dir = |place: &ArchivePlace| match place {
-        ArchivePlace::Directory(path) => config
-            .identity
-            .log_dirs
-            .iter()
-            .any(|dir| path.starts_with(dir)),
-        ArchivePlace::Bucket(_) => false,
-    };
     let refused = broker.refused_clients.list(broker.shard.clock.now());
     let refused = refused.iter().map(|client| {
         format!(
@@ -81,7 +71,7 @@ fn setup_of(broker: &Broker, machine: Machine) -> BrokerSetup {
         default_replication_factor: config.topics.default_replication_factor,
         creates_topics_on_use: config.topics.auto_create,
         has_archive: config.archive.place.is_some(),
-        has_archive_in_log_dir: config.archive.place.as_ref().is_some_and(is_in_log_dir),
+        has_archive_in_log_dir: config.has_archive_in_log_dir(),
         archives_new_topics: config.topics.archives_new_topics,
         verifications: verifications.values().cloned().collect(),
         machine,
@@ -146,11 +136,4 @@ fn kafka_port(listener: &Listener) -> Port {
         has_proxy: false,
         needs_login: listener.security.sasl.is_some() || needs_certificate,
     }
-}
-
-fn is_loopback(host: &str) -> bool {
-    host == "localhost"
-        || host
-            .parse::<IpAddr>()
-            .is_ok_and(|address| address.is_loopback())
 }

@@ -17,7 +17,7 @@ use klamm_metadata::{
 use klamm_mirror::fence;
 use klamm_model::BrokerId;
 use klamm_registry_service::Unavailable;
-use klamm_settings::{ArchivePlace, SCHEMAS_TOPIC};
+use klamm_settings::SCHEMAS_TOPIC;
 
 use super::PARTITION;
 
@@ -194,22 +194,16 @@ async fn enable_archive(controller: &Rc<Controller>) {
     if is_chosen || !COMPACTED.is_set(&image, SCHEMAS_TOPIC) {
         return;
     }
-    let has_archive = match &config.archive.place {
-        // Every single broker has this archive. Using it unasked would make the broker need a shared one to join others.
-        Some(ArchivePlace::Directory(path))
-            if config
-                .identity
-                .log_dirs
-                .iter()
-                .any(|dir| path.starts_with(dir)) =>
-        {
-            image.topics().any(|topic| {
-                topic_config(&config, &image, topic.name.as_str())
-                    .remote
-                    .is_enabled
-            })
-        }
-        place => place.is_some(),
+    // Every single broker has an archive in its log directory. Using it unasked would make the broker need a shared one to
+    // join others.
+    let has_archive = if config.has_archive_in_log_dir() {
+        image.topics().any(|topic| {
+            topic_config(&config, &image, topic.name.as_str())
+                .remote
+                .is_enabled
+        })
+    } else {
+        config.archive.place.is_some()
     };
     if has_archive && let Err(error) = set(controller, &[ARCHIVED]).await {
         tracing::debug!(%error, "_schemas cannot be archived yet");

@@ -54,6 +54,9 @@ pub enum TableError {
     /// `klamm.table.catalog` names a catalogue that this broker does not have.
     #[error("klamm.table.catalog needs klamm.catalog.rest.uri on all brokers")]
     NoCatalog,
+    /// A command needs a table, which this topic lacks.
+    #[error("the topic {0} has no table: see its setting klamm.table.enable")]
+    NoTable(String),
     /// A command has begun on a table in folders, which is an Iceberg table now.
     #[error("the table has switched to Iceberg meanwhile: run the command again")]
     Switched,

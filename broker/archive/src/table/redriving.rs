@@ -37,11 +37,13 @@ pub fn begin(archiver: &Rc<Archiver>, topic: String) -> Result<Value, JobStartEr
 
 /// Returns for each partition how many errors became rows, and how many are left.
 async fn redrive_topic(archiver: Rc<Archiver>, topic: String) -> Result<Value, TableError> {
+    let partitions = Vec::from_iter(led_partitions(&archiver, &topic));
+    if !partitions.iter().all(|partition| has_table(partition)) {
+        return Err(TableError::NoTable(topic));
+    }
     let archive = archiver.opened().ok_or(TableError::ArchiveUnavailable)?;
     // Schemas that the registry did not know may be registered by now.
     archiver.registry.forget_unknown();
-    let partitions = led_partitions(&archiver, &topic).filter(|partition| has_table(partition));
-    let partitions: Vec<_> = partitions.collect();
     let ends: Vec<_> = partitions
         .iter()
         .map(|partition| table_end_offset(&partition.driver()))

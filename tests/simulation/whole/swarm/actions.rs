@@ -151,6 +151,7 @@ pub(super) static ACTIONS: &[Action] = actions! {
     "balance", Command 1, [], "POST /cluster/balance" => give_order;
     "stop-balancing", Command 1, [], "DELETE /cluster/balance" => give_order;
     "check-logs", Command 1, [], "POST /cluster/log-check" => give_order;
+    "check-setup", Command 1, [], "GET /cluster/check" => give_order;
     FINALIZE, Command 1, [], "POST /cluster/version" => give_order;
     "reserve-stop", Command 1, [], "POST /cluster/stop-reservation" => give_order;
     "replay", Command 3, [Name, OneOf("name", &["x", "y", "z"]), TARGET, FROM, UNTIL, LATE_BY, FROM_OFFSET, KEYS, RATE, OneOf("kills", &["0", "1", "3"])], "" => replay;

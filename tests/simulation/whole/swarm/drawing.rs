@@ -44,6 +44,10 @@ const ARCHIVE_SETTINGS: &[(&str, &[&str])] = &[
     ("klamm.archive.interval.ms", &["500", "3000"]),
     ("klamm.archive.delete.delay.ms", &["0", "3000", "20000"]),
     ("log.local.retention.ms", &["500", "500", "-2"]),
+    (
+        "klamm.archive.new.topics.enable",
+        &["false", "false", "false", "true"],
+    ),
 ];
 const ARCHIVED: &str = "remote.storage.enable=true";
 const WITH_TABLE: &str =

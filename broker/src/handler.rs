@@ -76,4 +76,5 @@ pub(crate) mod sync_group;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod unregister_broker;
 pub(crate) mod update_features;
+mod without_effect;
 pub(crate) mod write_txn_markers;

@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use rdkafka::types::RDKafkaErrorCode;
 use serde_json::Value;
 
-use self::binding::{Binding, Pattern};
+use self::binding::{Binding, Pattern, Permission};
 use self::check::Check;
 use self::copy::Copy;
 use self::report::Report;
@@ -22,7 +22,7 @@ use crate::config::{self, Resource};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::native::{acls, users};
-use crate::output::{Column, Printer, note};
+use crate::output::{Column, Printer, note, printable};
 use crate::topic::report_refusals;
 
 /// `klamm acl`.
@@ -106,7 +106,9 @@ impl Acl {
                 mistakes::check(&acls)?
                     .iter()
                     .for_each(|warning| note(warning));
-                add(&Cluster::connect(connection)?, &acls, &mut printer)
+                let cluster = Cluster::connect(connection)?;
+                check_denials(&cluster, &acls)?;
+                add(&cluster, &acls, &mut printer)
             }
             Action::Remove { terms, .. } if terms.are_empty() => Err(CliError::Usage(
                 "which ACLs? Add --user, --topic or another option; `klamm acl list` shows all"
@@ -157,21 +159,44 @@ fn check_that_acls_are_visible(cluster: &Cluster) -> Result<(), CliError> {
     if users::refusal(cluster)? == Some(RDKafkaErrorCode::ClusterAuthorizationFailed) {
         return refused("this user needs the permission describe on the cluster");
     }
-    let Some(broker) = cluster.metadata.brokers().first() else {
-        return Ok(());
-    };
-    // If the user may not read the settings, accept the empty list of ACLs as it is.
-    let settings = config::entries(cluster, &Resource::Broker(broker.id())).unwrap_or_default();
-    let authorizer = settings
-        .iter()
-        .find(|setting| setting.name == "authorizer.class.name");
-    match authorizer.is_some_and(|setting| setting.value.as_deref().unwrap_or_default().is_empty())
-    {
-        true => {
+    match broker_setting(cluster, "authorizer.class.name").as_deref() {
+        Some("") => {
             refused("the cluster has no authorizer (authorizer.class.name), so ACLs have no effect")
         }
-        false => Ok(()),
+        // If the user may not read the settings, accept the empty list of ACLs as it is.
+        _ => Ok(()),
     }
+}
+
+/// Refuses ACLs that deny something to a super user, because brokers check no ACLs for those.
+fn check_denials(cluster: &Cluster, acls: &[Binding]) -> Result<(), CliError> {
+    let denials = acls
+        .iter()
+        .filter(|acl| acl.permission == Some(Permission::Deny));
+    let denied = Vec::from_iter(denials.filter_map(|acl| acl.principal.as_deref()));
+    if denied.is_empty() {
+        return Ok(());
+    }
+    let super_users = broker_setting(cluster, "super.users").unwrap_or_default();
+    let mut super_users = super_users.split(';').map(str::trim);
+    match super_users.find(|user| denied.contains(user)) {
+        None => Ok(()),
+        Some(user) => Err(CliError::Refused {
+            what: "no ACL was added".to_owned(),
+            why: format!(
+                "{} may do everything, whatever ACLs deny: remove it from super.users first",
+                printable(user)
+            ),
+        }),
+    }
+}
+
+/// A setting of one of the brokers; empty if it has no value, and `None` if it cannot be read.
+fn broker_setting(cluster: &Cluster, name: &str) -> Option<String> {
+    let broker = cluster.metadata.brokers().first()?;
+    let settings = config::entries(cluster, &Resource::Broker(broker.id())).ok()?;
+    let setting = settings.into_iter().find(|setting| setting.name == name)?;
+    Some(setting.value.unwrap_or_default())
 }
 
 fn rows(acls: &[Binding]) -> Vec<Value> {

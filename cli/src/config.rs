@@ -1,5 +1,6 @@
 //! `klamm config`: shows and changes the settings of topics, groups and brokers.
 
+mod effect;
 mod over_wire;
 
 use std::fmt;
@@ -10,12 +11,14 @@ use rdkafka::admin::{ConfigEntry, ConfigSource, ResourceSpecifier};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+pub(crate) use self::effect::note_for_new_topic;
 use self::over_wire::WireResource;
 use crate::cluster::Cluster;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
+use crate::group;
 use crate::native::settings::{Change, alter};
-use crate::output::{Column, Printer};
+use crate::output::{Column, Printer, note};
 use crate::properties;
 use crate::wire::{ConnectBroker, WireClient};
 
@@ -173,7 +176,8 @@ impl Config {
         match &self.action {
             Action::Get { target, keys, all } => {
                 let resource = target.resource()?;
-                let mut settings = self.describe(&resource, connect)?;
+                let cluster = Cluster::connect(&self.connection)?;
+                let mut settings = self.describe(&cluster, &resource, connect)?;
                 if keys.is_empty() {
                     settings.retain(|setting| *all || !setting.default);
                 } else {
@@ -193,11 +197,7 @@ impl Config {
                 file,
             } => {
                 let settings = properties::with(file.as_deref(), settings)?;
-                let changes: Vec<_> = settings
-                    .into_iter()
-                    .map(|(key, value)| Change::Set { key, value })
-                    .collect();
-                self.change(&target.resource()?, &changes, connect)
+                self.change(&target.resource()?, &changes_to(settings), connect)
             }
             Action::Unset { target, keys } => {
                 let changes: Vec<_> = keys
@@ -212,41 +212,15 @@ impl Config {
 
     fn describe(
         &self,
+        cluster: &Cluster,
         resource: &AnyResource,
         connect: ConnectBroker,
     ) -> Result<Vec<SettingRow>, CliError> {
-        let cluster = Cluster::connect(&self.connection)?;
         match resource {
-            AnyResource::Native(resource) => describe_native(&cluster, resource),
+            AnyResource::Native(resource) => describe_native(cluster, resource),
             AnyResource::Wire(resource) => {
-                resource.describe(&mut WireClient::new(&cluster, &self.connection, connect)?)
+                resource.describe(&mut WireClient::new(cluster, &self.connection, connect)?)
             }
-        }
-    }
-
-    /// Refuses settings of brokers that have no effect. The protocol accepts them, as Kafka's does.
-    fn check_effect(
-        &self,
-        cluster: &Cluster,
-        resource: &AnyResource,
-        changes: &[Change],
-        connect: ConnectBroker,
-    ) -> Result<(), CliError> {
-        let broker = match resource {
-            AnyResource::Native(Resource::Broker(id)) => Some(*id),
-            AnyResource::Wire(WireResource::AllBrokers) => None,
-            _ => return Ok(()),
-        };
-        // librdkafka has logins that this client lacks, and those must still be able to change a broker.
-        let Ok(mut client) = WireClient::new(cluster, &self.connection, connect) else {
-            return Ok(());
-        };
-        match over_wire::why_without_effect(&mut client, broker, changes) {
-            None => Ok(()),
-            Some(why) => Err(CliError::Refused {
-                what: format!("settings of {resource} are unchanged"),
-                why,
-            }),
         }
     }
 
@@ -257,13 +231,28 @@ impl Config {
         connect: ConnectBroker,
     ) -> Result<(), CliError> {
         let cluster = Cluster::connect(&self.connection)?;
-        self.check_effect(&cluster, resource, changes, connect)?;
+        let refusal = effect::refusal(&cluster, &self.connection, connect, resource, changes);
+        if let Some(why) = refusal {
+            return Err(CliError::Refused {
+                what: format!("settings of {resource} are unchanged"),
+                why,
+            });
+        }
+        // A user may be allowed to change settings, but not to read them.
+        let before = self.describe(&cluster, resource, connect);
+        let before = before.unwrap_or_default();
         match resource {
             AnyResource::Native(resource) => alter(&cluster, resource, changes)?,
             AnyResource::Wire(resource) => resource.alter(
                 &mut WireClient::new(&cluster, &self.connection, connect)?,
                 changes,
             )?,
+        }
+        for text in effect::notes(resource, &before, changes) {
+            note(&text);
+        }
+        if let AnyResource::Wire(WireResource::Group(name)) = resource {
+            group::note_unless_exists(&cluster, name);
         }
         let mut printer = Printer::new(self.connection.output);
         let object =
@@ -282,6 +271,11 @@ impl Config {
         }
         Ok(())
     }
+}
+
+fn changes_to(settings: impl IntoIterator<Item = (String, String)>) -> Vec<Change> {
+    let settings = settings.into_iter();
+    Vec::from_iter(settings.map(|(key, value)| Change::Set { key, value }))
 }
 
 /// The explanation for an empty result of [`entries`]. librdkafka drops the broker's error.

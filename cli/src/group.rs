@@ -23,7 +23,7 @@ use crate::error::CliError;
 use crate::isolation;
 use crate::native::offsets;
 use crate::native::topics::Refusal;
-use crate::output::{Column, Printer, TypedColumn, agreeing, cell, note};
+use crate::output::{Column, Printer, TypedColumn, agreeing, cell, note, printable};
 use crate::topic::print_answers;
 
 /// `klamm group`.
@@ -203,6 +203,17 @@ fn fetch(cluster: &Cluster, group: Option<&str>) -> Result<Vec<Description>, Cli
         .fetch_group_list(group, cluster.timeout());
     let list = list.map_err(|error| cluster.failed("consumer groups", &error))?;
     Ok(list.groups().iter().map(description).collect())
+}
+
+/// Points out a group that does not exist. It may be prepared for its first member, or misspelt.
+pub(crate) fn note_unless_exists(cluster: &Cluster, name: &str) {
+    let listed = fetch(cluster, Some(name));
+    if listed.is_ok_and(|groups| groups.iter().all(|group| group.name != name)) {
+        let name = printable(name);
+        note(&format!(
+            "there is no group {name} yet: see `klamm group list`"
+        ));
+    }
 }
 
 fn description(group: &GroupInfo) -> Description {

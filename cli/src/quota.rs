@@ -37,6 +37,15 @@ const EXAMPLES: &str = "Examples:\n  \
     klamm quota unset --user alice producer_byte_rate\n\n\
     A quota applies to each broker separately.";
 
+/// Kafka's quotas. Brokers accept the removal of any name, which would hide a typing mistake.
+const QUOTAS: [&str; 5] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+    "connection_creation_rate",
+];
+
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Lists all quotas.
@@ -54,7 +63,7 @@ enum Action {
         #[command(flatten)]
         clients: ClientOptions,
         /// The names of the quotas
-        #[arg(required = true)]
+        #[arg(required = true, value_parser = QUOTAS, hide_possible_values = true)]
         quotas: Vec<String>,
     },
 }
@@ -147,7 +156,7 @@ fn list(client: &mut WireClient<'_>) -> Result<Vec<QuotaRow>, CliError> {
     Ok(rows)
 }
 
-/// Brokers accept the removal of a quota that does not exist, which would hide a typing mistake.
+/// Points out the quotas that are not set. They may have been removed before, or their user may be misspelt.
 fn warn_unless_set(client: &mut WireClient<'_>, entity: &Entity, quotas: &[String]) {
     // A user may be allowed to change quotas, but not to list them.
     let Ok(existing) = list(client) else { return };

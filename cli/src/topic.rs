@@ -150,7 +150,7 @@ impl Topic {
         match self.action {
             Action::List { internal } => list(&cluster, internal, &mut printer),
             Action::Describe { topics } => describe(&cluster, &topics.all(), &mut printer),
-            Action::Create(create) => create.run(&cluster, &mut printer),
+            Action::Create(create) => create.run(&cluster, &self.connection, connect, &mut printer),
             Action::Delete { topics, if_exists } => {
                 delete(&cluster, &topics.all(), if_exists, &mut printer)
             }
@@ -280,7 +280,13 @@ fn partitions(cluster: &Cluster, topic: &MetadataTopic) -> Vec<Value> {
 }
 
 impl Create {
-    fn run(&self, cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
+    fn run(
+        &self,
+        cluster: &Cluster,
+        connection: &Connection,
+        connect: ConnectBroker,
+        printer: &mut Printer,
+    ) -> Result<(), CliError> {
         let settings = properties::with(self.config_file.as_deref(), &self.config)?;
         let names = self.topics.all();
         let new = names.iter().map(|name| NewTopic {
@@ -292,6 +298,10 @@ impl Create {
         let answers = topics::create(cluster, &new.collect::<Vec<_>>())?;
         if self.replication == Some(2) && answers.iter().any(Result::is_ok) {
             note(TWO_REPLICAS);
+        }
+        // All topics have the same settings, so one of them is enough.
+        if let Some(created) = answers.iter().find_map(|answer| answer.as_ref().ok()) {
+            config::note_for_new_topic(cluster, connection, connect, created, settings.clone());
         }
         let tolerated = self
             .if_not_exists

@@ -241,6 +241,9 @@ impl BrokerConfig {
             Some(row) => match row.support {
                 SupportLevel::Ignored(reason) => reason,
                 _ if table::is_security(row) => scope::why_without_effect(self, name)?,
+                _ if name == "klamm.archive.new.topics.enable" && self.archive.place.is_none() => {
+                    "the brokers have no archive: set klamm.archive.url"
+                }
                 _ if name.starts_with("listener.name.") => self.why_not_for_listener(row, name)?,
                 SupportLevel::Served | SupportLevel::DefaultOnly(_) => return None,
             },

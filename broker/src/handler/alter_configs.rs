@@ -11,7 +11,7 @@ use klamm_protocol::messages::alter_configs_response::{
 use klamm_protocol::messages::text_of;
 
 use super::refusal::AlterOutcome;
-use super::{broker_loggers, permissions, refusal};
+use super::{broker_loggers, permissions, refusal, without_effect};
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: AlterConfigsRequest) {
@@ -45,7 +45,7 @@ pub(crate) fn handle(call: Call, request: AlterConfigsRequest) {
         }
         let results = refusal::of_alterations(decided, &resources);
         if !request.validate_only {
-            refusal::warn_without_effect(&controller, &results, &resources, |(key, _)| Some(key));
+            without_effect::warn(&controller, &results, &resources, |(key, _)| Some(key));
         }
         let responses = results
             .into_iter()

@@ -8,7 +8,7 @@ use klamm_protocol::messages::incremental_alter_configs_response::{
     AlterConfigsResourceResponse, IncrementalAlterConfigsResponse,
 };
 
-use super::{broker_loggers, permissions, refusal};
+use super::{broker_loggers, permissions, refusal, without_effect};
 use crate::handler::call::Call;
 
 pub(crate) fn handle(call: Call, request: IncrementalAlterConfigsRequest) {
@@ -51,9 +51,9 @@ pub(crate) fn handle(call: Call, request: IncrementalAlterConfigsRequest) {
         }
         let mut results = refusal::of_alterations(decided, &resources);
         if request.validate_only {
-            refusal::describe_without_effect(&broker.controller, &mut results, &resources);
+            without_effect::describe(&broker.shard, &mut results, &resources);
         } else {
-            refusal::warn_without_effect(&broker.controller, &results, &resources, |change| {
+            without_effect::warn(&broker.controller, &results, &resources, |change| {
                 change.value.is_some().then_some(&change.key)
             });
         }

@@ -1,9 +1,8 @@
 //! Error codes and texts for requests that the controller refuses.
 
-use klamm_control_plane::controller::Controller;
 use klamm_control_plane::controller::requests::NO_CONTROLLER;
-use klamm_metadata::controller::{AlterReply, AlterResource, ConfigChange};
-use klamm_metadata::{Refusal, ResourceKind};
+use klamm_metadata::Refusal;
+use klamm_metadata::controller::{AlterReply, AlterResource};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::{StrBytes, text_of};
 
@@ -74,51 +73,4 @@ pub(crate) fn done<'a, C>(
         let result = results.find(|r| r.kind == resource.kind && *r.name == *resource.name);
         result.is_some_and(|result| result.code == 0)
     })
-}
-
-/// Names the settings of brokers that would be accepted but have no effect, in the text of a response without an error.
-/// Kafka's clients ignore that text. `klamm config set` asks for it with `validate_only`, and then refuses.
-pub(crate) fn describe_without_effect(
-    controller: &Controller,
-    validated: &mut [AlterOutcome],
-    resources: &[AlterResource<ConfigChange>],
-) {
-    let config = controller.shard.config();
-    let is_valid_broker = |outcome: &&mut AlterOutcome| {
-        outcome.code == 0 && outcome.kind == ResourceKind::Broker as i8
-    };
-    for outcome in validated.iter_mut().filter(is_valid_broker) {
-        let resource = resources
-            .iter()
-            .find(|resource| resource.kind == outcome.kind && *resource.name == *outcome.name);
-        let changes = resource.iter().flat_map(|resource| &resource.changes);
-        let with_value = changes.filter(|change| change.value.is_some());
-        let reasons = with_value.filter_map(|change| config.why_without_effect(&change.key));
-        let text = reasons.collect::<Vec<_>>().join("; ");
-        outcome.text = (!text.is_empty()).then(|| text_of(&text));
-    }
-}
-
-/// Warns of settings of brokers and topics that were accepted but have no effect. `set_by` returns
-/// the setting to which a change gives a value, if it does.
-pub(crate) fn warn_without_effect<C>(
-    controller: &Controller,
-    altered: &[AlterOutcome],
-    resources: &[AlterResource<C>],
-    set_by: impl Fn(&C) -> Option<&str>,
-) {
-    let config = controller.shard.config();
-    for resource in done(resources, altered) {
-        for name in resource.changes.iter().filter_map(&set_by) {
-            if resource.kind == ResourceKind::Topic as i8 {
-                controller
-                    .warnings
-                    .of_setting(&controller.shard, &resource.name, name);
-            } else if resource.kind == ResourceKind::Broker as i8
-                && let Some(warning) = config.why_without_effect(name)
-            {
-                tracing::warn!("{warning}");
-            }
-        }
-    }
 }

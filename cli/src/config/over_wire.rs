@@ -3,7 +3,7 @@
 use std::fmt;
 
 use klamm_protocol::config_codes::{
-    BROKER_RESOURCE, GROUP_RESOURCE, LOGGER_RESOURCE, operation_for,
+    BROKER_RESOURCE, GROUP_RESOURCE, LOGGER_RESOURCE, TOPIC_RESOURCE, operation_for,
 };
 use klamm_protocol::foreign::ForeignRequest;
 use klamm_protocol::messages::describe_configs_request::{
@@ -14,7 +14,7 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 use klamm_protocol::messages::{StrBytes, text_of};
 
-use super::SettingRow;
+use super::{AnyResource, Resource, SettingRow};
 use crate::error::CliError;
 use crate::native::settings::Change;
 use crate::wire::{WireClient, check, only};
@@ -113,17 +113,25 @@ impl WireResource {
     }
 }
 
-/// Why some of the changes would have no effect, although brokers accept them. `broker` is `None` for all brokers.
+/// Why some of the changes would have no effect, although brokers accept them.
 ///
 /// Only Klamm's brokers say so. Any failure is left to the request that makes the changes.
 pub(super) fn why_without_effect(
     client: &mut WireClient<'_>,
-    broker: Option<i32>,
+    resource: &AnyResource,
     changes: &[Change],
 ) -> Option<String> {
-    let name = broker.map(|id| id.to_string()).unwrap_or_default();
-    let request = alter_request(BROKER_RESOURCE, text_of(&name), changes).with_validate_only(true);
-    let result = client.call_any(&request).ok()?.responses.pop()?;
+    let request = match resource {
+        AnyResource::Native(Resource::Topic(name)) => {
+            alter_request(TOPIC_RESOURCE, text_of(name), changes)
+        }
+        AnyResource::Native(Resource::Broker(id)) => {
+            alter_request(BROKER_RESOURCE, text_of(&id.to_string()), changes)
+        }
+        AnyResource::Wire(resource) => alter_request(resource.code(), resource.name(), changes),
+    };
+    let response = client.call_any(&request.with_validate_only(true));
+    let result = response.ok()?.responses.pop()?;
     let text = result.error_message.filter(|text| !text.is_empty())?;
     (result.error_code == 0).then(|| text.to_string())
 }

@@ -10,7 +10,7 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::{Offset, TopicPartitionList};
 use serde_json::json;
 
-use super::{consumer_of, fetch};
+use super::{consumer_of, fetch, note_unless_exists};
 use crate::cluster::{Cluster, ErrorRecorder, Partition};
 use crate::error::CliError;
 use crate::native::offsets;
@@ -58,6 +58,7 @@ const COLUMNS: &[Column] = &[
 impl Reset {
     pub(super) fn run(&self, cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
         self.check_no_members(cluster)?;
+        note_unless_exists(cluster, &self.group);
         let partitions = self.partitions(cluster)?;
         let consumer = consumer_of(cluster, &self.group)?;
         let before = offsets::committed(cluster, &self.group)?;

@@ -24,6 +24,14 @@ pub(crate) enum Change {
     Unset { key: String },
 }
 
+impl Change {
+    pub(crate) fn key(&self) -> &str {
+        match self {
+            Self::Set { key, .. } | Self::Unset { key } => key,
+        }
+    }
+}
+
 /// Changes the named settings, and no others.
 ///
 /// # Errors

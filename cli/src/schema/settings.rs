@@ -5,8 +5,8 @@ use klamm_registry_state::Subject;
 use serde_json::{Map, Value, json};
 
 use crate::error::CliError;
-use crate::output::{Printer, printable};
-use crate::registry::{RegistryClient, parse_subject, setting_path};
+use crate::output::{Printer, note, printable};
+use crate::registry::{RegistryClient, Visibility, parse_subject, setting_path};
 
 /// The name of the level in responses, and in requests.
 pub(super) const STORED_LEVEL: &str = "compatibilityLevel";
@@ -60,6 +60,7 @@ impl Compatibility {
         let path = self.scope.path("config");
         if let Some(level) = &self.set {
             registry.put(&path, &json!({REQUESTED_LEVEL: level.to_uppercase()}))?;
+            self.scope.note_unless_exists(registry);
         }
         if self.scope.unset
             && let Some(own) = registry.find::<Map<String, Value>>(&path)?
@@ -86,6 +87,7 @@ impl Mode {
         let path = self.scope.path("mode");
         if let Some(mode) = &self.set {
             registry.put(&path, &json!({"mode": mode.to_uppercase()}))?;
+            self.scope.note_unless_exists(registry);
         }
         if self.scope.unset && registry.find::<Value>(&path)?.is_some() {
             registry.delete::<Value>(&path)?;
@@ -98,6 +100,20 @@ impl Mode {
 impl Scope {
     fn path(&self, setting: &str) -> String {
         setting_path(setting, &self.subject.clone().unwrap_or_default())
+    }
+
+    /// Points out a subject without versions. It may be prepared for its first one, or misspelt.
+    fn note_unless_exists(&self, registry: &RegistryClient) {
+        if let Some(subject) = &self.subject
+            && !subject.name().is_empty()
+            && let Ok(versions) = registry.version_numbers(subject, Visibility::Live)
+            && versions.is_empty()
+        {
+            let subject = printable(&subject.to_string());
+            note(&format!(
+                "there is no subject {subject} yet: see `klamm schema list`"
+            ));
+        }
     }
 
     fn print(&self, printer: &mut Printer, name: &str, value: &Value) -> Result<(), CliError> {

@@ -32,6 +32,7 @@ def check_quotas(side):
     eventually("both quotas are listed", lambda: rows(side, "quota list") == [of_alice, of_address])
     rows(side, "quota unset --user alice --default-client-id producer_byte_rate")
     eventually("one quota is left", lambda: rows(side, "quota list") == [of_address])
+    check_refused(side, "quota unset --user alice producer_rate", "producer_byte_rate", code=2)
     assert "user alcie has no quota" in run(side, "quota unset --user alcie producer_byte_rate").stderr
     check_refused(side, "quota set --user alice producer_rate=1", "INVALID_REQUEST")
     check_refused(side, "quota set --user alice producer_byte_rate=1MB", "without a unit", code=2)

@@ -47,10 +47,8 @@ impl Warnings {
 
     /// Warns if a setting that a topic was given has no effect.
     pub fn of_setting(&self, shard: &Shard, topic: &str, setting: &str) {
-        let validation = || Some((setting, why_validation_is_discarded(shard, topic, setting)?));
-        let old =
-            obsolete(setting).and_then(|row| Some((row.name, why_without_effect(shard, row)?)));
-        if let Some((pattern, reason)) = old.or_else(validation)
+        let pattern = obsolete(setting).map_or(setting, |row| row.name);
+        if let Some(reason) = why_without_effect(shard, topic, setting)
             && let Some(times) = self.settings.count(pattern, shard.clock.now())
         {
             tracing::warn!(
@@ -63,7 +61,13 @@ impl Warnings {
     }
 }
 
-fn why_without_effect(shard: &Shard, obsolete: &Setting) -> Option<&'static str> {
+/// Why an obsolete setting, or one for schema validation, has no effect on a topic.
+pub fn why_without_effect(shard: &Shard, topic: &str, setting: &str) -> Option<&'static str> {
+    let of_obsolete = obsolete(setting).and_then(|row| why_obsolete_is_ignored(shard, row));
+    of_obsolete.or_else(|| why_validation_is_discarded(shard, topic, setting))
+}
+
+fn why_obsolete_is_ignored(shard: &Shard, obsolete: &Setting) -> Option<&'static str> {
     match obsolete.support {
         SupportLevel::Ignored(reason) => Some(reason),
         _ => (shard.image().level() < INHERITED_SETTINGS_LEVEL)

@@ -200,6 +200,11 @@ fn incomplete_and_impossible_acls_are_refused() {
         2,
         "matches no client",
     );
+    check(
+        "add --user ANONYMOUS --topic t --deny all",
+        1,
+        "super.users",
+    );
     check("remove", 2, "--user");
     check("remove --prefix", 2, "--user");
     world

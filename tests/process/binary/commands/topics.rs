@@ -152,11 +152,101 @@ fn a_setting_of_brokers_without_effect_is_refused() {
         set("log.retention.mss=-1").refused(1, &["did you mean log.retention.ms?"]);
         set("retention.ms=-1").refused(1, &["retention.ms has no effect"]);
         set("num.io.threads=4").refused(1, &["num.io.threads has no effect"]);
-        // Kafka's tools may have stored such a name.
-        world.out(&["config", "unset", "broker", broker, "retention.ms"]);
+        world
+            .run(&["config", "unset", "broker", broker, "log.retention.mss"])
+            .refused(1, &["did you mean log.retention.ms?"]);
     }
     let kept = &world.json(&["config", "get", "broker", "1", "log.retention.bytes"])[0];
     assert_eq!(kept["value"], "-1");
+}
+
+/// Runs a command that must succeed. Returns what it has printed to standard error.
+fn notes_of(world: &World, command: &str) -> String {
+    let result = world.run(&Vec::from_iter(command.split(' ')));
+    assert_eq!(result.code, 0, "{command}: {}", result.err);
+    result.err
+}
+
+#[test]
+fn a_change_of_a_topic_that_can_have_no_effect_is_refused() {
+    let world = World::start();
+    let check = |command: &str, reason| {
+        let words = Vec::from_iter(command.split(' '));
+        world.run(&words).refused(1, &[reason]);
+    };
+    let created = notes_of(&world, "topic create t -c message.format.version=2.8");
+    assert!(created.contains("message.format.version has no effect"));
+    check(
+        "config set topic t retention.ms=5 unclean.leader.election.enable=true",
+        "unclean elections happen only on request",
+    );
+    check(
+        "config set topic t confluent.tier.enable=true",
+        "has no effect",
+    );
+    check(
+        "config unset topic t retention.mss",
+        "did you mean retention.ms?",
+    );
+    check(
+        "config unset group g no.such",
+        "there is no setting no.such",
+    );
+    check("table redrive t", "the topic t has no table");
+    let kept = &world.json(&["config", "get", "topic", "t", "retention.ms"])[0];
+    assert_eq!(kept["default"], true);
+
+    // Brokers do what this value says, and a stored setting can always be removed.
+    notes_of(
+        &world,
+        "config set topic t unclean.leader.election.enable=false",
+    );
+    notes_of(&world, "config unset topic t message.format.version");
+
+    notes_of(&world, "config set topic t klamm.inherited.retention.ms=-1");
+    check("config unset topic t retention.ms", "would stay -1");
+    notes_of(&world, "config unset topic t klamm.inherited.retention.ms");
+}
+
+#[test]
+fn a_change_without_effect_yet_is_made_with_a_note() {
+    let world = World::start();
+    let check = |command, expected: &str| {
+        let notes = notes_of(&world, command);
+        assert_eq!(notes.is_empty(), expected.is_empty(), "{command}: {notes}");
+        assert!(notes.contains(expected), "{command}: {notes}");
+    };
+    check(
+        "topic create t -c local.retention.ms=5000",
+        "until you set remote.storage.enable=true",
+    );
+    check(
+        "config set topic t min.compaction.lag.ms=5",
+        "until you set cleanup.policy=compact",
+    );
+    check(
+        "config set topic t min.compaction.lag.ms=6 cleanup.policy=delete,compact",
+        "",
+    );
+    check("config set topic t min.compaction.lag.ms=7", "");
+    check(
+        "config set topic t klamm.table.flush.ms=5000",
+        "until you set klamm.table.enable=true",
+    );
+    check("config unset topic t min.compaction.lag.ms", "");
+    check(
+        "config unset topic t min.compaction.lag.ms",
+        "was not set here",
+    );
+    check(
+        "group reset g --topic t --to end --execute",
+        "there is no group g yet",
+    );
+    check("config set group g consumer.session.timeout.ms=50000", "");
+    check(
+        "config set group h consumer.session.timeout.ms=50000",
+        "there is no group h yet",
+    );
 }
 
 #[test]

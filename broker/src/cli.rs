@@ -119,7 +119,8 @@ impl Cli {
     pub(crate) fn from_arguments() -> Self {
         let mut command_line = Self::command_line();
         let mut matches = command_line.get_matches_mut();
-        let with_profile = klamm_cli::with_selected_profile(Self::command_line, &matches);
+        let with_profile =
+            klamm_cli::with_selected_profile(Self::command_line, &command_line, &matches);
         if let Some(with_profile) = with_profile.unwrap_or_else(|error| error.exit()) {
             matches = with_profile.get_matches();
         }

@@ -46,17 +46,28 @@ pub fn with_profile_option(command: Command) -> Command {
     command.arg(profile)
 }
 
-/// The command line with which the arguments have to be parsed again; `None` if no profile applies.
+/// The command line with which the arguments have to be parsed again; `None` if no profile applies. `matches` are those
+/// of `parsed`.
 ///
 /// # Errors
 /// The profile does not exist, or conflicts with another option.
 pub fn with_selected_profile(
     command_line: impl FnOnce() -> Command,
+    parsed: &Command,
     matches: &ArgMatches,
 ) -> Result<Option<Command>, clap::Error> {
+    let mut command = parsed;
     let mut matches = matches;
-    while let Some((_, inner)) = matches.subcommand() {
+    while let Some((name, inner)) = matches.subcommand() {
+        command = command.find_subcommand(name).expect("it was parsed");
         matches = inner;
+    }
+    // The matches cannot tell this: only debug builds of clap distinguish an unknown option from an absent one.
+    if !command
+        .get_arguments()
+        .any(|option| option.get_id() == PROFILE)
+    {
+        return Ok(None);
     }
     let file = selected_file(matches)
         .map_err(|error| clap::Error::raw(ErrorKind::InvalidValue, format!("{error}\n")))?;
@@ -70,9 +81,7 @@ fn selected_file(matches: &ArgMatches) -> Result<Option<&'static OsStr>, CliErro
         is_given.then(|| matches.value_source(id)).flatten()
     };
     let is_typed = |id| source(id) == Some(ValueSource::CommandLine);
-    let Ok(named) = matches.try_get_one::<ProfileName>(PROFILE) else {
-        return Ok(None);
-    };
+    let named = matches.get_one::<ProfileName>(PROFILE);
     let name = match named {
         Some(_) if is_typed(FILE) && is_typed(PROFILE) => {
             return Err(CliError::Usage(

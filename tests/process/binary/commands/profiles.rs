@@ -91,6 +91,8 @@ fn a_profile_that_is_missing_or_would_name_no_cluster_is_refused() {
     fs::remove_file(home.join("file")).unwrap();
     // The broker on this machine must not get the command instead.
     run("topic list").refused(2, &["the profile one refers to"]);
+    // Commands that reach no cluster need no profile.
+    run("completions bash").refused(0, &[]);
     assert!(run("profile list").out.contains("one"));
     run("profile delete one").refused(0, &[]);
 }

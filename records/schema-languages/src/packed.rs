@@ -5,9 +5,8 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use crate::comparison::{Policy, Verdict};
-use crate::problem::Path;
 use crate::protobuf::EncodedFiles;
-use crate::schema::{Format, Schema};
+use crate::schema::{Format, Schema, different_languages};
 
 /// About how many bytes a parsed schema in Avro or JSON Schema takes for each byte of its text.
 const PARSED_BYTES_PER_BYTE: usize = 10;
@@ -61,8 +60,8 @@ impl PackedSchema {
         };
         let canonical = fingerprint(Format::Canonical);
         let normalized = fingerprint(Format::Normalized);
-        let body = match schema.encoded_files() {
-            Some(files) => Body::Protobuf(files),
+        let body = match schema.as_protobuf() {
+            Some(protobuf) => Body::Protobuf(protobuf.encoded_files()),
             None => Body::Parsed(schema),
         };
         let bytes = match &body {
@@ -91,12 +90,21 @@ impl PackedSchema {
         size_of::<Self>() + self.bytes
     }
 
-    /// See [`Schema::check_reads`].
-    pub fn check_reads(&self, writer: &Self, policy: Policy) -> Verdict {
-        match (&self.body, &writer.body) {
-            (Body::Parsed(reader), Body::Parsed(writer)) => reader.check_reads(writer, policy),
-            (Body::Protobuf(reader), Body::Protobuf(writer)) => reader.check_reads(writer),
-            _ => Verdict::refusal(Path::root("").problem("the schemas have different types")),
+    /// [`Schema::check_reads`], with this schema as the reader.
+    pub fn check_reads(&self, writer: &Schema, policy: Policy) -> Verdict {
+        match (&self.body, writer.as_protobuf()) {
+            (Body::Parsed(reader), _) => reader.check_reads(writer, policy),
+            (Body::Protobuf(reader), Some(writer)) => reader.check_reads(writer),
+            (Body::Protobuf(_), None) => different_languages(),
+        }
+    }
+
+    /// [`Schema::check_reads`], with this schema as the writer.
+    pub fn check_is_read_by(&self, reader: &Schema, policy: Policy) -> Verdict {
+        match (&self.body, reader.as_protobuf()) {
+            (Body::Parsed(writer), _) => reader.check_reads(writer, policy),
+            (Body::Protobuf(writer), Some(reader)) => writer.check_is_read_by(reader),
+            (Body::Protobuf(_), None) => different_languages(),
         }
     }
 }

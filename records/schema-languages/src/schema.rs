@@ -6,7 +6,7 @@ use crate::avro::AvroSchema;
 use crate::comparison::{Policy, Verdict};
 use crate::json_schema::JsonSchema;
 use crate::problem::{Path, Problem};
-use crate::protobuf::{EncodedFiles, ProtobufSchema};
+use crate::protobuf::ProtobufSchema;
 use crate::record_type::RecordType;
 use crate::source::{Source, Strictness};
 
@@ -96,9 +96,9 @@ impl Schema {
     }
 
     /// `None` for the other languages.
-    pub(crate) fn encoded_files(&self) -> Option<EncodedFiles> {
+    pub(crate) fn as_protobuf(&self) -> Option<&ProtobufSchema> {
         match &self.0 {
-            Language::Protobuf(schema) => Some(schema.encoded_files()),
+            Language::Protobuf(schema) => Some(schema),
             Language::Avro(_) | Language::Json(_) => None,
         }
     }
@@ -138,7 +138,11 @@ impl Schema {
             (Language::Avro(reader), Language::Avro(writer)) => reader.check_reads(writer),
             (Language::Json(reader), Language::Json(writer)) => reader.check_reads(writer, policy),
             (Language::Protobuf(reader), Language::Protobuf(writer)) => reader.check_reads(writer),
-            _ => Verdict::refusal(Path::root("").problem("the schemas have different types")),
+            _ => different_languages(),
         }
     }
+}
+
+pub(crate) fn different_languages() -> Verdict {
+    Verdict::refusal(Path::root("").problem("the schemas have different types"))
 }

@@ -44,7 +44,6 @@ impl Registry {
         // This parses the printed text, so no text is stored that could not be read again.
         let new = self.parse(&candidate.subject, &candidate.definition, strictness);
         let new = new.map_err(|refusal| self.with_advice(refusal, candidate))?;
-        let new = PackedSchema::new(new);
         candidate.full_contract.check()?;
         let is_in_group = |entry: &&VersionEntry| {
             let has_same_value = |key| {
@@ -63,7 +62,7 @@ impl Registry {
             if config.level().is_backward() {
                 add(
                     &mut verdict,
-                    new.check_reads(&old, config.policy()),
+                    old.check_is_read_by(&new, config.policy()),
                     &format!("version {number} writes"),
                 );
             }

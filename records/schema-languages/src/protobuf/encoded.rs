@@ -20,8 +20,14 @@ impl EncodedFiles {
         self.0.iter().map(Vec::len).sum()
     }
 
-    pub(crate) fn check_reads(&self, writer: &Self) -> Verdict {
-        compatibility::check_reads(self.decode().iter(), writer.decode().iter())
+    pub(crate) fn check_reads(&self, writer: &ProtobufSchema) -> Verdict {
+        let reader = self.decode();
+        compatibility::check_reads(reader.iter(), writer.resolved_files())
+    }
+
+    pub(crate) fn check_is_read_by(&self, reader: &ProtobufSchema) -> Verdict {
+        let writer = self.decode();
+        compatibility::check_reads(reader.resolved_files(), writer.iter())
     }
 
     fn decode(&self) -> Vec<File> {

@@ -231,8 +231,8 @@ impl Config {
         connect: ConnectBroker,
     ) -> Result<(), CliError> {
         let cluster = Cluster::connect(&self.connection)?;
-        let refusal = effect::refusal(&cluster, &self.connection, connect, resource, changes);
-        if let Some(why) = refusal {
+        let advice = effect::ask_brokers(&cluster, &self.connection, connect, resource, changes);
+        if let Some(why) = advice.refusal {
             return Err(CliError::Refused {
                 what: format!("settings of {resource} are unchanged"),
                 why,
@@ -248,7 +248,12 @@ impl Config {
                 changes,
             )?,
         }
-        for text in effect::notes(resource, &before, changes) {
+        let mut notes = advice.notes;
+        notes.extend(effect::notes(resource, &before, changes));
+        if matches!(resource, AnyResource::Wire(WireResource::AllBrokers)) {
+            notes.extend(effect::overriding_brokers(&cluster, changes));
+        }
+        for text in notes {
             note(&text);
         }
         if let AnyResource::Wire(WireResource::Group(name)) = resource {

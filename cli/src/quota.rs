@@ -17,6 +17,7 @@ use crate::config::KAFKA_DEFAULT;
 use crate::connection::{Connection, pair};
 use crate::error::CliError;
 use crate::output::{Printer, TypedColumn, cell, note, printable};
+use crate::user;
 use crate::wire::{ConnectBroker, WireClient, check, only};
 
 /// `klamm quota`.
@@ -117,7 +118,12 @@ impl Quota {
         let printer = &mut Printer::new(self.connection.output);
         match self.action {
             Action::List => printer.rows(COLUMNS, &list(client)?, "there are no quotas"),
-            Action::Set { clients, limits } => alter(client, &clients.entity(), &limits, printer),
+            Action::Set { clients, limits } => {
+                if let Some(name) = &clients.user {
+                    user::note_if_prefixed(name);
+                }
+                alter(client, &clients.entity(), &limits, printer)
+            }
             Action::Unset { clients, quotas } => {
                 let entity = clients.entity();
                 warn_unless_set(client, &entity, &quotas);

@@ -13,7 +13,7 @@ use crate::connection::Connection;
 use crate::error::CliError;
 use crate::native::topics::Answer;
 use crate::native::users;
-use crate::output::{Column, Printer};
+use crate::output::{Column, Printer, note, printable};
 use crate::topic::{print_answers, report_refusals};
 
 /// `klamm user`.
@@ -118,8 +118,19 @@ fn list(cluster: &Cluster, printer: &mut Printer) -> Result<(), CliError> {
     report_refusals("user", total, refusals)
 }
 
+/// Points out a name in the form that ACLs have, such as `User:alice`. No client would log in with it.
+pub(crate) fn note_if_prefixed(user: &str) {
+    if user.starts_with("User:") {
+        let user = printable(user);
+        note(&format!(
+            "'{user}' is taken literally: give only the user's name"
+        ));
+    }
+}
+
 impl Set {
     fn run(self, connection: &Connection, printer: &mut Printer) -> Result<(), CliError> {
+        note_if_prefixed(&self.user);
         let password = password::read(&self.user, self.password_file.as_deref())?;
         let mechanisms = match self.mechanism.as_slice() {
             [] => Mechanism::value_variants(),

@@ -11,8 +11,8 @@ use klamm_settings::BROKER_SETTINGS;
 
 use super::refusal::{AlterOutcome, done};
 
-/// Names the changes without effect in the texts of the valid outcomes. Kafka's clients ignore the text of a response without
-/// an error. `klamm config` asks for it with `validate_only`, and then refuses.
+/// Gives a valid outcome a text if its changes should be refused. Kafka's clients ignore the text of a response without an
+/// error. `klamm config` and the HTTP API ask for it with `validate_only`.
 pub(crate) fn describe(
     shard: &Shard,
     validated: &mut [AlterOutcome],
@@ -25,13 +25,7 @@ pub(crate) fn describe(
         if let Some(resource) = resource
             && let Some(target) = Target::of(shard, resource)
         {
-            let changes = resource.changes.iter();
-            let reasons = changes.filter_map(|change| match &change.value {
-                Some(value) => target.why_not_set(&change.key, value),
-                None => target.why_not_removed(&change.key),
-            });
-            let text = Vec::from_iter(reasons).join("; ");
-            outcome.text = (!text.is_empty()).then(|| text_of(&text));
+            outcome.text = target.refusal(&resource.changes).as_deref().map(text_of);
         }
     }
 }
@@ -85,6 +79,23 @@ impl<'a> Target<'a> {
         })
     }
 
+    /// Changes are refused if one has a wrong name, or if none has an effect. Scripts for Kafka often have an ignored setting
+    /// among others, and those must still be applied.
+    fn refusal(&self, changes: &[ConfigChange]) -> Option<String> {
+        let mut reasons = Vec::new();
+        let mut has_wrong_name = false;
+        for change in changes {
+            let reason = match &change.value {
+                Some(value) => self.why_not_set(&change.key, value),
+                None => self.why_not_removed(&change.key),
+            };
+            has_wrong_name |= reason.is_some() && self.table.get(&change.key).is_none();
+            reasons.extend(reason);
+        }
+        let has_no_effect = !changes.is_empty() && reasons.len() == changes.len();
+        (has_wrong_name || has_no_effect).then(|| reasons.join("; "))
+    }
+
     fn why_not_set(&self, setting: &str, value: &str) -> Option<String> {
         let row = self.table.get(setting);
         // Brokers behave as the default of an ignored setting says, so a user who asks for that gets it.
@@ -93,6 +104,10 @@ impl<'a> Target<'a> {
             return None;
         }
         if self.kind == ResourceKind::Broker {
+            // The mode has to be set before the restart that adds an authorizer, or that would lock clients out.
+            if setting == "klamm.authorizer.mode" {
+                return None;
+            }
             return self.shard.config().why_without_effect(setting);
         }
         let reason = match row?.support {

@@ -1,7 +1,11 @@
 //! Finds the changes of settings that do not do what they seem to.
 //!
-//! A change that can never have an effect is refused. One that has none *yet*, or that was made already, only gets a note:
-//! scripts prepare a feature before they switch it on, and they are run twice.
+//! A command is refused if it has a wrong name, or if none of its changes can have an effect. Other changes without effect only
+//! get a note: scripts prepare a feature before they switch it on, and they are run twice.
+
+use std::slice;
+
+use rdkafka::admin::ConfigSource;
 
 use super::over_wire::{self, WireResource};
 use super::{AnyResource, Resource, SettingRow, changes_to, entries};
@@ -43,17 +47,54 @@ const FEATURES: [Feature; 3] = [
     },
 ];
 
-/// Why the changes must be refused, if some can have no effect.
-pub(super) fn refusal(
+/// What the brokers say about a command's changes.
+#[derive(Default)]
+pub(super) struct Advice {
+    pub(super) refusal: Option<String>,
+    /// Why single changes have no effect.
+    pub(super) notes: Vec<String>,
+}
+
+pub(super) fn ask_brokers(
     cluster: &Cluster,
     connection: &Connection,
     connect: ConnectBroker,
     resource: &AnyResource,
     changes: &[Change],
-) -> Option<String> {
+) -> Advice {
     // librdkafka has logins that this client lacks, and those must still be able to change settings.
-    let mut client = WireClient::new(cluster, connection, connect).ok()?;
-    over_wire::why_without_effect(&mut client, resource, changes)
+    let Ok(mut client) = WireClient::new(cluster, connection, connect) else {
+        return Advice::default();
+    };
+    // A request that fails may have waited long, and the following ones would, too.
+    let Ok(refusal) = over_wire::refusal(&mut client, resource, changes) else {
+        return Advice::default();
+    };
+    let mut notes = Vec::new();
+    // Brokers give no reasons for changes that they accept together, so each is validated alone.
+    if refusal.is_none() && changes.len() > 1 {
+        let alone = |change| over_wire::refusal(&mut client, resource, slice::from_ref(change));
+        notes.extend(changes.iter().map(alone).map_while(Result::ok).flatten());
+    }
+    Advice { refusal, notes }
+}
+
+/// The notes about brokers that keep their own value instead of a new default.
+pub(super) fn overriding_brokers(cluster: &Cluster, changes: &[Change]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for broker in cluster.metadata.brokers() {
+        let id = broker.id();
+        let settings = entries(cluster, &Resource::Broker(id)).unwrap_or_default();
+        let overriding = settings.iter().filter(|setting| {
+            setting.source == ConfigSource::DynamicBroker
+                && changes.iter().any(|change| change.key() == setting.name)
+        });
+        notes.extend(overriding.map(|setting| {
+            let name = printable(&setting.name);
+            format!("broker {id} keeps its own value: remove it with `klamm config unset broker {id} {name}`")
+        }));
+    }
+    notes
 }
 
 /// Names the settings without effect that a topic was created with.
@@ -76,7 +117,9 @@ pub(crate) fn note_for_new_topic(
         texts.extend(dormant_settings(&current, &changes));
     }
     let topic = AnyResource::Native(topic);
-    texts.extend(refusal(cluster, connection, connect, &topic, &changes));
+    let advice = ask_brokers(cluster, connection, connect, &topic, &changes);
+    texts.extend(advice.refusal);
+    texts.extend(advice.notes);
     for text in texts {
         note(&text);
     }
@@ -107,7 +150,19 @@ pub(super) fn notes(
             row.source
         )
     });
-    Vec::from_iter(were_not_set.chain(dormant_settings(before, changes)))
+    let inherited = changes.iter().filter_map(|change| {
+        let Change::Unset { key } = change else {
+            return None;
+        };
+        let name = format!("klamm.inherited.{key}");
+        let value = printable(value_after(&name, before, changes)?);
+        Some(format!(
+            "{key} is now {value}, which the topic has inherited"
+        ))
+    });
+    let mut notes = Vec::from_iter(were_not_set.chain(inherited));
+    notes.extend(dormant_settings(before, changes));
+    notes
 }
 
 /// The notes about settings of features that are off after the changes.

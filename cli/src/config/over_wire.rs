@@ -113,14 +113,14 @@ impl WireResource {
     }
 }
 
-/// Why some of the changes would have no effect, although brokers accept them.
+/// Why the changes should be refused, although brokers accept them.
 ///
-/// Only Klamm's brokers say so. Any failure is left to the request that makes the changes.
-pub(super) fn why_without_effect(
+/// Only Klamm's brokers say so. Invalid changes are left to the request that makes them.
+pub(super) fn refusal(
     client: &mut WireClient<'_>,
     resource: &AnyResource,
     changes: &[Change],
-) -> Option<String> {
+) -> Result<Option<String>, CliError> {
     let request = match resource {
         AnyResource::Native(Resource::Topic(name)) => {
             alter_request(TOPIC_RESOURCE, text_of(name), changes)
@@ -130,10 +130,10 @@ pub(super) fn why_without_effect(
         }
         AnyResource::Wire(resource) => alter_request(resource.code(), resource.name(), changes),
     };
-    let response = client.call_any(&request.with_validate_only(true));
-    let result = response.ok()?.responses.pop()?;
-    let text = result.error_message.filter(|text| !text.is_empty())?;
-    (result.error_code == 0).then(|| text.to_string())
+    let response = client.call_any(&request.with_validate_only(true))?;
+    let result = only(&format!("settings of {resource}"), response.responses)?;
+    let text = result.error_message.map(|text| text.to_string());
+    Ok(text.filter(|text| result.error_code == 0 && !text.is_empty()))
 }
 
 fn alter_request(kind: i8, name: StrBytes, changes: &[Change]) -> IncrementalAlterConfigsRequest {

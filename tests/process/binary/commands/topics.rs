@@ -151,7 +151,9 @@ fn a_setting_of_brokers_without_effect_is_refused() {
         };
         set("log.retention.mss=-1").refused(1, &["did you mean log.retention.ms?"]);
         set("retention.ms=-1").refused(1, &["retention.ms has no effect"]);
-        set("num.io.threads=4").refused(1, &["num.io.threads has no effect"]);
+        world
+            .run(&["config", "set", "broker", broker, "num.io.threads=4"])
+            .refused(1, &["num.io.threads has no effect"]);
         world
             .run(&["config", "unset", "broker", broker, "log.retention.mss"])
             .refused(1, &["did you mean log.retention.ms?"]);
@@ -177,7 +179,7 @@ fn a_change_of_a_topic_that_can_have_no_effect_is_refused() {
     let created = notes_of(&world, "topic create t -c message.format.version=2.8");
     assert!(created.contains("message.format.version has no effect"));
     check(
-        "config set topic t retention.ms=5 unclean.leader.election.enable=true",
+        "config set topic t unclean.leader.election.enable=true",
         "unclean elections happen only on request",
     );
     check(
@@ -232,6 +234,29 @@ fn a_change_without_effect_yet_is_made_with_a_note() {
     check(
         "config set topic t klamm.table.flush.ms=5000",
         "until you set klamm.table.enable=true",
+    );
+    check(
+        "config set topic t segment.ms=5000 message.format.version=2.8",
+        "message.format.version has no effect",
+    );
+    assert_eq!(
+        world.json(&["config", "get", "topic", "t", "segment.ms"])[0]["value"],
+        "5000"
+    );
+    check(
+        "config set topic t retention.ms=9000 klamm.inherited.retention.ms=-1",
+        "",
+    );
+    check("config unset topic t retention.ms", "is now -1");
+    check("config set broker default klamm.authorizer.mode=report", "");
+    check("config set broker 1 log.retention.ms=5000", "");
+    check(
+        "config set broker default log.retention.ms=-1",
+        "broker 1 keeps its own value",
+    );
+    check(
+        "quota set --user User:bob producer_byte_rate=1000",
+        "is taken literally",
     );
     check("config unset topic t min.compaction.lag.ms", "");
     check(

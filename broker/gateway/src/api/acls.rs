@@ -1,7 +1,12 @@
 //! Lists, adds and removes ACLs.
 
+use std::net::IpAddr;
+
 use hyper::body::Incoming;
-use klamm_metadata::acl::{CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
+use klamm_metadata::acl::{
+    CLUSTER_NAME, Operation, PatternType, Permission, Resource, ResourceType,
+};
+use klamm_model::TopicName;
 use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
 use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
@@ -51,6 +56,7 @@ pub(super) async fn list(caller: &Caller) -> Result<Value, ApiError> {
 pub(super) async fn add(caller: &Caller, body: Incoming) -> Result<Value, ApiError> {
     let acls = parse_all(Fields::read(body).await?)?;
     acls.iter().try_for_each(check_can_apply)?;
+    check_denials(caller, &acls)?;
     let request = CreateAclsRequest::default().with_creations(acls);
     for result in caller.kafka.call_any(&request).await?.results {
         ApiError::check(SUBJECT, result.error_code, result.error_message.as_ref())?;
@@ -121,7 +127,45 @@ fn check_can_apply(acl: &AclCreation) -> Result<(), ApiError> {
     if is_prefix && acl.resource_name.as_str() == "*" {
         return Err(malformed("* already means all names, and is no prefix"));
     }
+    let name = acl.resource_name.as_str();
+    // A prefix may be `.`, which no topic is called.
+    let is_topic_name = ["*", ".", ".."].contains(&name) || TopicName::new(name).is_ok();
+    if resource == ResourceType::Topic && !is_topic_name {
+        return Err(malformed(
+            "no topic can have this name; * is a wildcard only on its own",
+        ));
+    }
+    if !acl.principal.starts_with("User:") {
+        return Err(malformed("a principal has the form User:NAME"));
+    }
+    // Brokers check the length of a range's prefix.
+    let address = acl.host.split('/').next().unwrap_or_default();
+    if acl.host.as_str() != "*" && address.parse::<IpAddr>().is_err() {
+        return Err(malformed(
+            "the host must be *, an address, or a range such as 10.0.0.0/8",
+        ));
+    }
     Ok(())
+}
+
+/// Refuses ACLs that deny something to a super user, because brokers check no ACLs for those.
+fn check_denials(caller: &Caller, acls: &[AclCreation]) -> Result<(), ApiError> {
+    // Brokers refuse other callers anyway, and those must not learn who is a super user.
+    if !caller.may(Operation::Alter, Resource::CLUSTER) {
+        return Ok(());
+    }
+    let is_denied = |user: &String| {
+        let mut acls = acls.iter();
+        acls.any(|acl| acl.permission_type == Permission::Deny as i8 && *acl.principal == **user)
+    };
+    let authorizer = caller.cluster().authorizer.iter();
+    let super_users = authorizer.flat_map(|config| config.settings.super_users());
+    match super_users.map(ToString::to_string).find(is_denied) {
+        None => Ok(()),
+        Some(user) => Err(malformed(format!(
+            "{user} may do everything, whatever ACLs deny: remove it from super.users first"
+        ))),
+    }
 }
 
 fn to_json(acls: &[AclCreation]) -> Value {

@@ -233,6 +233,12 @@ fn a_wrong_request_gets_an_error_that_says_what_is_wrong() {
             400,
             "retention",
         ),
+        (
+            "PATCH /v1/topics/t/configs",
+            json!({"unclean.leader.election.enable": "true"}),
+            400,
+            "has no effect",
+        ),
         (produce, json!({"partition": 1}), 404, "no partition 1"),
         (
             produce,

@@ -177,6 +177,19 @@ fn acls_decide_what_a_user_sees_and_may_do() {
         400,
         "no operation write",
     );
+    for (field, value, reason) in [
+        ("name", "t*", "no topic can have this name"),
+        ("principal", "user:alice", "User:NAME"),
+        ("host", "kafka1", "an address"),
+    ] {
+        let mut impossible = acls("read", "topic", "t");
+        impossible["acls"][0][field] = json!(value);
+        admin.refuses("POST /v1/acls", &impossible, 400, reason);
+    }
+    let mut denial = acls("read", "topic", "t");
+    denial["acls"][0]["principal"] = json!("User:admin");
+    denial["acls"][0]["permission"] = json!("deny");
+    admin.refuses("POST /v1/acls", &denial, 400, "super.users");
     broker.stop();
 }
 

@@ -154,8 +154,20 @@ pub(crate) async fn configure(
         .with_configs(configs.collect());
     let request = IncrementalAlterConfigsRequest::default()
         .with_resources(vec![resource])
-        .with_validate_only(is_preview);
-    let response = caller.kafka.call_any(&request).await?;
+        .with_validate_only(true);
+    let mut response = caller.kafka.call_any(&request).await?;
+    // The protocol accepts changes without effect, but a validation names them in the text of a valid result.
+    let valid = response
+        .responses
+        .iter()
+        .find(|result| result.error_code == 0);
+    if let Some(reason) = valid.and_then(|result| result.error_message.as_deref()) {
+        return Err(malformed(format!("topic {name} is unchanged: {reason}")));
+    }
+    if valid.is_some() && !is_preview {
+        let request = request.with_validate_only(false);
+        response = caller.kafka.call_any(&request).await?;
+    }
     let errors = response.responses.into_iter();
     let errors = errors.map(|result| (result.error_code, result.error_message));
     if !is_preview {

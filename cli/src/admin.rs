@@ -206,7 +206,7 @@ impl Admin {
     /// Runs a job for a topic on all brokers, each of which handles the partitions that it leads.
     /// `report` gets a row for each partition.
     ///
-    /// Missing partitions are an error only with `--bootstrap`, which stands for the whole cluster.
+    /// Missing partitions are an error only with `--bootstrap` or a profile, which stand for the whole cluster.
     /// Scripts that name ports may ask one broker after the other.
     pub(crate) fn run_on_leaders<T: DeserializeOwned + Default>(
         &self,
@@ -222,7 +222,8 @@ impl Admin {
         }
         rows.sort_by_key(|row| row.partition);
         let missing = missing_partitions(&rows);
-        if self.address_origin.has_only_bootstrap {
+        let has_only_profile = self.address_origin.has_profile && self.admin.is_empty();
+        if self.address_origin.has_only_bootstrap || has_only_profile {
             let missing = missing.or_else(|| rows.is_empty().then(|| "all partitions".to_owned()));
             report(rows)?;
             return missing.map_or(Ok(()), |missing| {

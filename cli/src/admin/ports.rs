@@ -125,7 +125,7 @@ pub(crate) struct AddressOrigin {
     /// The command line has `--registry`.
     pub(crate) has_registry: bool,
     /// A profile provides the client properties. Nothing else gives `--client-config` a default.
-    has_profile: bool,
+    pub(crate) has_profile: bool,
 }
 
 impl FromArgMatches for AddressOrigin {

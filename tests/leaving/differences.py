@@ -88,6 +88,12 @@ def records_before_the_offset(exchange):
         records[:] = [record for record in records if record.offset >= asked["offset"]]
 
 
+def repeated_records(exchange):
+    for _, _, kafka, _ in exchange.partitions():
+        records = kafka["records"].records
+        records[:] = dict.fromkeys(records)
+
+
 def number_of_records(exchange):
     for _, asked, kafka, klamm in exchange.partitions():
         theirs, ours = kafka["records"], klamm["records"]
@@ -164,6 +170,7 @@ DIFFERENCES = [
         records_before_the_offset,
         "Klamm compresses the batch again in any case, so it leaves out records that the consumer would discard.",
     ),
+    Difference(wire.FETCH, repeated_records, "If a fetch begins at a marker, Kafka sends the next batch twice."),
     Difference(
         wire.FETCH,
         number_of_records,

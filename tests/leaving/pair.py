@@ -17,6 +17,7 @@ SETTINGS = {
     # The harness changes each of these on one side.
     "log.segment.delete.delay.ms": 0,
     "log.index.size.max.bytes": 1 << 18,
+    "min.insync.replicas": 1,
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
     "delegation.token.secret.key": "a-secret-for-tokens-that-is-long-enough",

@@ -30,7 +30,8 @@ def test_a_resync_copies_only_what_is_new():
         west.create("orders")
         diverge(west, east)
         copied = resync(west, east, ["only on east"] * 20)
-        assert copied < 10_000
+        # The mirror also fetches the last shared batch, to compare it. That is at most as large as a segment.
+        assert copied < SEGMENT_BYTES + 10_000
         return f"{copied:.0f} bytes copied"
 
 

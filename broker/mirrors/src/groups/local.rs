@@ -194,7 +194,8 @@ async fn send_to_coordinator(context: &Context, request: Request) -> Result<(), 
         .map_or(Ok(()), Err)
 }
 
-/// The offsets in these topics, of all groups that this broker coordinates.
+/// The offsets in these topics, of all groups that this broker coordinates. A group whose members have not committed yet
+/// is listed without offsets, because they have positions, too.
 pub(crate) fn offsets_in(
     context: &Context,
     topics: &[String],
@@ -211,7 +212,9 @@ pub(crate) fn offsets_in(
                     ..
                 } = side_of(context, groups, &listed.group_id);
                 offsets.retain(|topic, _| topics.contains(topic));
-                (!offsets.is_empty()).then_some(GroupOffsets {
+                let is_subscribed = |topic: &String| groups.has_subscriber(&listed.group_id, topic);
+                let is_reader = !offsets.is_empty() || topics.iter().any(is_subscribed);
+                is_reader.then_some(GroupOffsets {
                     group: listed.group_id,
                     has_members,
                     kind,

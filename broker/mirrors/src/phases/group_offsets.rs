@@ -65,6 +65,7 @@ impl Step<'_> {
     /// Commits the offsets that groups have in the step's topics at the source.
     pub(super) async fn copy_offsets_back(&self) -> Result<Vec<RefusedGroup>, StepError> {
         let mut groups = offsets_in_topics(self.mirror, &topic_names(self.topics)).await?;
+        groups.retain(|group| !group.offsets.is_empty());
         // A group that has never moved has its newest offsets at the source.
         let image = self.mirror.shard().image();
         groups.retain(|offsets| {

@@ -110,8 +110,9 @@ impl Step<'_> {
             && leaders.iter().all(|leader| leader.can_keep_log)
     }
 
-    /// Checks that no group with offsets in a diverged topic has a member. It would keep its position, and skip the source's
-    /// records before that. An empty group stays empty: see [`groups`](crate::groups).
+    /// Checks that no group has a member that reads a diverged topic. It would keep its position, and skip the source's
+    /// records before that. An empty group with offsets stays empty: see [`groups`](crate::groups). A member of a new group
+    /// can still join, so a cut checks this again before it ends.
     ///
     /// Subscriptions stop by themselves, and have to be empty in any topic. A member from before a crash counts until its
     /// session ends. The group would keep its old offsets then, and repeat all that the source has delivered since.

@@ -233,6 +233,12 @@ impl GroupCoordinator {
         group.is_some_and(|group| group.state() != GroupState::Empty)
     }
 
+    /// Whether a member of a group reads the topic. The members of share groups do not count.
+    pub fn has_subscriber(&self, group_id: &str, topic: &str) -> bool {
+        let group = self.groups.get(group_id);
+        self.has_members(group_id) && group.is_some_and(|group| group.is_subscribed_to(topic))
+    }
+
     /// Number of groups of each type in each state. Those without groups are omitted.
     pub fn count_groups(&self) -> BTreeMap<(GroupType, GroupState), usize> {
         let mut counts = BTreeMap::new();

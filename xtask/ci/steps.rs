@@ -371,7 +371,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("packages", Full, Tests(Optimised, "python3 tests/deploy/packages"))
         .what("the packages install and run; the alerts fire when they should")
         .takes(225, 200).reads(PACKAGES_FILES).watches(&["deploy/packages"])
-        .needs(&[PYTHON, GO, GIT]).uses(&[SYSTEMD, CURL, RPM, PROMTOOL]),
+        .needs(&[PYTHON, GO, GIT]).uses(&[SYSTEMD, CURL, RPM, PROMTOOL, IP]),
     // Alone, because it starts many sessions. The kernel shares the cores between sessions, so other tests would starve.
     step("deploy", Full, Tests(Optimised, "python3 tests/deploy/aws"))
         .what("the templates for AWS pass their linters; the scripts work with a fake of its services")

@@ -15,6 +15,7 @@ NAMESPACES = ["--mount", "--pid", "--net", "--ipc", "--uts", "--cgroup"]
 
 class Machine:
     def __init__(self, systemd: int) -> None:
+        self.systemd = systemd
         self.root = Path(f"/proc/{systemd}/root")
         self.enter = ["nsenter", "--target", systemd, *NAMESPACES]
 
@@ -66,6 +67,21 @@ def booted() -> Iterator[Machine]:
         finally:
             parent.kill()
             parent.wait(LIMIT_SECONDS)
+
+
+def connect(machines: dict[str, Machine]) -> None:
+    """Gives each machine its address in one network. The first machine has the bridge."""
+    need("ip")
+    (own_address, first), *others = machines.items()
+    first.run("ip", "link", "add", "bridge0", "up", "type", "bridge")
+    first.run("ip", "address", "add", f"{own_address}/24", "dev", "bridge0")
+    for number, (address, machine) in enumerate(others):
+        link = f"link{number}"
+        # This runs outside the machines, because they cannot see each other's processes.
+        run("ip", "link", "add", link, "netns", first.systemd, "type", "veth", "peer", "eth0", "netns", machine.systemd)
+        first.run("ip", "link", "set", link, "master", "bridge0", "up")
+        machine.run("ip", "address", "add", f"{address}/24", "dev", "eth0")
+        machine.run("ip", "link", "set", "eth0", "up")
 
 
 def wait_for_systemd(parent: subprocess.Popen[bytes], group: Path, console: Path) -> Machine:

@@ -107,7 +107,8 @@ def test_a_subject_is_registered_checked_compared_and_deleted():
         changes = [line[0] + line.split()[-1] for line in diff[2:] if line[0] in "+-"]
         assert changes == ['-"timestamp-millis"', '+"timestamp-micros"'], diff
 
-        expect_failure(site, 0, "there is no subject later-value yet", "schema", "compatibility", "later-value", "--set", "none")
+        prepared = site.try_klamm("schema", "compatibility", "later-value", "--set", "none")
+        assert prepared.returncode == 0 and "there is no subject later-value yet" in prepared.stderr, prepared
         assert site.klamm("schema", "compatibility", "later-value", "--unset") == "BACKWARD\n"
         assert site.klamm("schema", "compatibility", subject, "--set", "none") == "NONE\n"
         site.klamm(*check, stdin=other)

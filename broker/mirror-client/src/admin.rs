@@ -152,6 +152,39 @@ impl Source {
         })
     }
 
+    /// [`promotion`](Self::promotion) for many partitions, according to one broker. `own` has the id of each one's topic here.
+    pub fn promotions<'a>(
+        &'a self,
+        broker: &'a Address,
+        own: &'a BTreeMap<PartitionKey, TopicId>,
+    ) -> LocalBoxFuture<'a, Result<BTreeMap<PartitionKey, Offset>, SourceError>> {
+        Box::pin(async move {
+            let mut names_by_topic = BTreeMap::<_, Vec<_>>::new();
+            for (topic, index) in own.keys() {
+                let names = names_by_topic.entry(topic.clone()).or_default();
+                names.push(text_of(&promotion_setting(*index)));
+            }
+            let topics = Vec::from_iter(names_by_topic.keys().cloned());
+            let mut by_topic = BTreeMap::new();
+            for chunk in topics.chunks(TOPICS_AT_ONCE) {
+                let mut request = describe(TOPIC_RESOURCE, chunk);
+                for (resource, topic) in request.resources.iter_mut().zip(chunk) {
+                    resource.configuration_keys = names_by_topic.remove(topic);
+                }
+                let response = self.call(broker, |_| request).await?;
+                for result in &response.results {
+                    by_topic.insert(result.resource_name.to_string(), settings_of(result)?);
+                }
+            }
+            let offsets = own.iter().filter_map(|(key, id)| {
+                let (topic, index) = key;
+                let value = by_topic.get(topic)?.get(&promotion_setting(*index))?;
+                Some((key.clone(), parse_promotion(value, *id)?))
+            });
+            Ok(offsets.collect())
+        })
+    }
+
     /// The groups that have settings of their own, also if they have never run. Kafka lists them since 4.1.
     pub fn configured_groups(&self) -> LocalBoxFuture<'_, Result<Vec<String>, SourceError>> {
         Box::pin(async move {

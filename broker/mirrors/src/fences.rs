@@ -13,7 +13,8 @@ use klamm_metadata::{Fence, FenceState, MirrorLink};
 use klamm_mirror::acls::AclEntry;
 use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::promotion::StepError;
-use klamm_mirror_client::{Address, SizeLimits, Source, SourceError, SourceTopic};
+use klamm_mirror_client::{Address, PartitionKey, SizeLimits, Source, SourceError, SourceTopic};
+use klamm_model::Offset;
 use tokio::sync::MutexGuard;
 
 pub(super) use self::comparing::reconcile;
@@ -255,6 +256,25 @@ pub(super) async fn settings_at_leaders(
         .into_iter()
         .flat_map(BTreeMap::into_values)
         .collect())
+}
+
+/// The offsets at which the source has promoted its copies of the partitions. A leader is asked, for the same reason.
+pub(super) async fn promotions_at_leader(
+    source: &Source,
+    topics: &[LinkedTopic],
+) -> Result<BTreeMap<PartitionKey, Offset>, StepError> {
+    let leaders = leaders_of(&source_topics(source, topics).await?)?;
+    let Some(leader) = leaders.first() else {
+        return Ok(BTreeMap::new());
+    };
+    let mut own = BTreeMap::new();
+    for linked in topics {
+        for index in linked.topic.partition_indexes() {
+            own.insert((linked.name(), index.0), linked.topic.id);
+        }
+    }
+    let promotions = source.promotions(leader, &own).await;
+    promotions.map_err(|error| step_error(&error))
 }
 
 /// Checks that both sides have the same number of partitions, and that each has a leader at the source. Returns

@@ -7,7 +7,7 @@
 //! 2. This cluster stops taking writes: the phase `Yielding`.
 //! 3. When the logs are final, the phase becomes `Yielded`. The topic's settings then name the successor as its origin.
 //! 4. The successor sees that, copies the last records, and promotes its topic.
-//! 5. This cluster sees the promotion, and starts to follow.
+//! 5. This cluster sees the promotion, and starts to follow. If a forced promotion has left records behind, the topic stops.
 //!
 //! Unless an operator overrides the switch, at most one side is writable. Before step 3, this cluster may cancel,
 //! because the successor cannot have promoted. After it, only the successor may: it removes the setting once it has
@@ -24,16 +24,20 @@ use klamm_metadata::{
     CommandOutcome, Fence, FenceState, LinkedPartition, MetadataImage, MirrorLink, MirrorPhase,
     ResourceKind, TopicImage,
 };
-use klamm_mirror::promotion::{StepError, check_ready_to_yield};
+use klamm_mirror::first_names;
+use klamm_mirror::promotion::{StepError, check_ready_to_yield, leader_reports};
 use klamm_mirror::report::ReportKind;
 use klamm_mirror_client::Source;
 use klamm_model::{Offset, Term, TopicId};
 
 use super::{NO_ANSWER, SOURCE_TIMEOUT, Step};
-use crate::{LinkedTopic, Mirror, fences, rules};
+use crate::{LinkedTopic, Mirror, fences, rules, topic_names};
 
 /// How long `Yielding` may wait for open transactions and other brokers. The successor normally gives up earlier.
 const YIELD_MS: i64 = 60_000;
+
+const DIVERGED: &str = "diverged: the other cluster was promoted by force, and lacks records of this one; keep them with \
+    `promote --force --fence none`, or save them and follow again with `resync`";
 
 fn is_requested_by(image: &MetadataImage, topic: &str, cluster_id: &str) -> bool {
     let successor = image
@@ -189,15 +193,49 @@ impl Step<'_> {
                 "the other cluster has not promoted its topics yet".to_owned(),
             ));
         }
-        self.finish_switch(|link| {
-            link.phase = MirrorPhase::Following;
-            for partition in &mut link.partitions {
-                partition.end = None;
-            }
-        })
-        .await?;
+        let diverged = self.topics_beyond_promotion().await?;
+        if !diverged.is_empty() {
+            // The next attempt lets the other topics follow.
+            let step = self.with_topics(&diverged);
+            step.finish_switch(|link| {
+                become_copy(link, MirrorPhase::Stopped);
+                link.note = CommandOutcome::Advice(DIVERGED.to_owned()).into();
+            })
+            .await?;
+            tracing::warn!(
+                mirror = self.mirror.name,
+                topics = first_names(topic_names(&diverged)),
+                "topics are stopped, because their successor was promoted without some of their records"
+            );
+            return Ok(());
+        }
+        self.finish_switch(|link| become_copy(link, MirrorPhase::Following))
+            .await?;
         self.log("topics follow the cluster that has taken them over");
         Ok(())
+    }
+
+    /// The topics with records that the successor had not copied when it was promoted by force.
+    ///
+    /// Following would compare only the last batch. That can be equal although earlier ones differ, because a producer repeats
+    /// its last batch at the successor.
+    async fn topics_beyond_promotion(&self) -> Result<Vec<LinkedTopic>, StepError> {
+        let promotions = self
+            .at_source(async |source| fences::promotions_at_leader(source, self.topics).await)
+            .await?;
+        let reports = self.reports(ReportKind::Current).await;
+        let mut diverged = Vec::new();
+        for linked in self.topics {
+            let leaders = leader_reports(&linked.topic, &reports)?;
+            let has_later_records = leaders.iter().any(|leader| {
+                let promotion = promotions.get(&(linked.name(), leader.partition));
+                promotion.is_some_and(|promotion| promotion.get() < leader.end)
+            });
+            if has_later_records {
+                diverged.push(linked.clone());
+            }
+        }
+        Ok(diverged)
     }
 
     /// Lets producers write here again, without the successor's consent.
@@ -258,6 +296,13 @@ impl Step<'_> {
             .iter()
             .filter(|linked| !is_requested_by(image, linked.topic.name.as_str(), successor_id))
             .collect()
+    }
+}
+
+fn become_copy(link: &mut MirrorLink, phase: MirrorPhase) {
+    link.phase = phase;
+    for partition in &mut link.partitions {
+        partition.end = None;
     }
 }
 

@@ -164,7 +164,7 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(60, 80).reads(&["tests/robustness"]),
     step("simulation-short", Quick, Tests(Development, SHORT_SIMULATION))
         .what("the simulations with fewer seeds, and without planted faults")
-        .parts(&["--skip kept_plans", "kept_plans"])
+        .parts(&["--skip kept_plans", "kept_plans_with_a", "kept_plans_without"])
         .takes(800, 900).reads(SIMULATION_FILES),
     step("process", Quick, Tests(Development, "process --skip s3_bucket"))
         .what("the binary from outside: settings, signals, kills, full disks, Kafka's quirks")

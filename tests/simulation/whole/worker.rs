@@ -129,15 +129,33 @@ fn a_run_gives_the_same_trace_twice() {
     }
 }
 
-/// The plans with a standby take as long as all others together, so they run beside them.
+// Without optimisation, the kept plans take long. So they are four tests, which can run side by side.
+
 #[test]
-fn kept_plans_with_a_standby_pass_and_reach_their_marks() {
-    check_kept_plans(has_standby);
+fn kept_plans_with_a_standby_reach_their_marks_in_the_first_half() {
+    check_kept_plans(has_standby, Half::First);
 }
 
 #[test]
-fn kept_plans_without_a_standby_pass_and_reach_their_marks() {
-    check_kept_plans(|path| !has_standby(path));
+fn kept_plans_with_a_standby_reach_their_marks_in_the_second_half() {
+    check_kept_plans(has_standby, Half::Second);
+}
+
+#[test]
+fn kept_plans_without_a_standby_reach_their_marks_in_the_first_half() {
+    check_kept_plans(|path| !has_standby(path), Half::First);
+}
+
+#[test]
+fn kept_plans_without_a_standby_reach_their_marks_in_the_second_half() {
+    check_kept_plans(|path| !has_standby(path), Half::Second);
+}
+
+/// Every other plan, in the order of their names.
+#[derive(Clone, Copy)]
+enum Half {
+    First = 0,
+    Second = 1,
 }
 
 fn has_standby(path: &Path) -> bool {
@@ -145,11 +163,13 @@ fn has_standby(path: &Path) -> bool {
     text.lines().any(|line| line == "feature standby")
 }
 
-fn check_kept_plans(is_selected: fn(&Path) -> bool) {
+fn check_kept_plans(is_selected: fn(&Path) -> bool, half: Half) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("simulation/plans");
     let entries = std::fs::read_dir(folder).expect("the folder exists");
     let paths = entries.map(|entry| entry.expect("the folder can be read").path());
-    for path in paths.filter(|path| is_selected(path)) {
+    let mut selected = Vec::from_iter(paths.filter(|path| is_selected(path)));
+    selected.sort();
+    for path in selected.into_iter().skip(half as usize).step_by(2) {
         let mut plan = read_plan(&path);
         assert!(!plan.marks.is_empty(), "{} names no mark", path.display());
         let mut timings = plan.timing..plan.timing + TIMINGS_MAX;

@@ -258,7 +258,7 @@ pub(super) async fn settings_at_leaders(
         .collect())
 }
 
-/// The offsets at which the source has promoted its copies of the partitions. A leader is asked, for the same reason.
+/// The offsets at which the source has promoted its copies of the partitions. It asks a leader, whose metadata is recent.
 pub(super) async fn promotions_at_leader(
     source: &Source,
     topics: &[LinkedTopic],

@@ -223,7 +223,7 @@ impl BrokerConfig {
             .any(|listener| listener.security.sasl.is_some())
     }
 
-    /// Whether the archive is inside a log directory, where a single broker has it by default. It is lost with that disk.
+    /// Whether the archive is inside a log directory, and so shares its disk. This is the default for a single broker.
     pub fn has_archive_in_log_dir(&self) -> bool {
         let Some(ArchivePlace::Directory(path)) = &self.archive.place else {
             return false;

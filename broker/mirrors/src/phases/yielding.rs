@@ -118,7 +118,7 @@ async fn begin_switch(
         link.deadline = deadline;
     };
     let changed = mirror.context.change(|decider| {
-        // The successor may have withdrawn a request in the meantime.
+        // Requests may have changed meanwhile. A new one waits for the next call, which lifts its fence first.
         let mut topics = requested_topics(mirror, decider.image);
         topics.retain(|topic| requested.contains(&topic.id));
         let changes: Vec<_> = topics

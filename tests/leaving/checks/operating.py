@@ -153,8 +153,14 @@ def test_a_manager_gets_two_replicas_only_if_a_setting_allows_it():
 
 def test_the_number_of_replicas_stays_the_same_while_the_balancer_moves_them():
     with Testbed() as bed:
-        # The low rate stands for large partitions.
-        klamm = bed.klamm(3, {"klamm.balance.delay.ms": 1000, "klamm.move.bytes.per.second": 1_000_000})
+        settings = {
+            "klamm.balance.delay.ms": 1000,
+            # By default, the balancer moves nothing on a machine whose disk is three quarters full.
+            "klamm.balance.disk.percent": 100,
+            # The low rate stands for large partitions.
+            "klamm.move.bytes.per.second": 1_000_000,
+        }
+        klamm = bed.klamm(3, settings)
         client = RawClient(bed, klamm)
         client.create("orders", 8)
         for index in list(range(8)) * 2:

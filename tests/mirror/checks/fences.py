@@ -104,6 +104,24 @@ def test_a_source_in_use_is_fenced_only_on_order():
         klamm.wait_for_copy(source, "orders")
 
 
+def test_a_fence_that_arrives_after_unfence_can_be_lifted():
+    with Testbed() as bed:
+        source, klamm = bed.klamm(), bed.klamm()
+        source.create("orders", max_message_bytes=5_000_000)
+        before = source.own_settings("orders")
+        klamm.follow(source)
+        klamm.promote()
+        klamm.mirror("unfence", "old")
+        # This stands for a request of the mirror that has waited at a slow broker.
+        source.cluster.klamm("config", "set", "topic", "orders", "max.message.bytes=0")
+        assert "`unfence` first" in klamm.refusal("resync", "old", "orders", "--execute")
+
+        klamm.mirror("unfence", "old")
+        assert source.own_settings("orders") == before
+        klamm.mirror("resync", "old", "orders", "--execute")
+        klamm.wait_for_copy(source, "orders")
+
+
 def test_a_terminal_is_told_what_is_missing_and_a_pending_fence_can_be_cancelled():
     with Testbed() as bed:
         source, klamm = bed.klamm(), bed.klamm()

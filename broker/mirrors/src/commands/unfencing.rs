@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use klamm_metadata::{CommandOutcome, Fence, FenceState, MirrorLink, MirrorPhase};
 use klamm_mirror::acls::AclEntry;
-use klamm_mirror::copying::SourceSettings;
 use klamm_mirror::fence::RecordedFence;
 use klamm_mirror::first_names;
 use klamm_mirror::promotion::StepError;
@@ -31,6 +30,7 @@ impl CommandHandler<'_> {
 
         // 2. Lift the fences. The lock is held until step 3 is done. Before that, the step of a promoted topic
         //    would set its fence again.
+        self.lift_late_size_fences().await?;
         let _fence_lock = self.lock_and_lift(&unlinked).await?;
 
         // 3. Forget the fences only after they are lifted, so that the command can be repeated after a failure.
@@ -80,7 +80,7 @@ impl CommandHandler<'_> {
                 link.fence_state != FenceState::Absent && !is_switched(link)
             })?;
             fences::lift(&source, &self.mirror.shard().cluster_id(), &fenced).await?;
-            lift_unlinked(&source, unlinked)
+            lift_where_present(&source, unlinked)
                 .await
                 .map_err(|error| fences::step_error(&error))?;
             Ok::<_, StepError>(fence_lock)
@@ -92,6 +92,35 @@ impl CommandHandler<'_> {
                     "the source may still be fenced, so run the command again: {reason}"
                 ))
             })
+    }
+
+    /// Lifts the size fences that promoted topics have at the source, although their links know of none. The request
+    /// for a fence can arrive after an earlier `unfence` has lifted it, and `resync` refuses a fenced source.
+    async fn lift_late_size_fences(&mut self) -> Result<(), MirrorError> {
+        let topics = self.topics_where(|link| {
+            link.phase == MirrorPhase::Promoted && link.fence == Fence::None
+        })?;
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let fences = BTreeMap::from_iter(topics.iter().map(|linked| {
+            let fence = RecordedFence::Size(linked.link.size_before.clone());
+            (linked.name(), fence)
+        }));
+        let source = self.mirror.source_even_if_paused()?;
+        let lifting = async {
+            // With the lock, no new promotion can set a fence that would be taken for a late one.
+            let _fence_lock = fences::lock(self.mirror, &topics).await?;
+            let lifted = lift_where_present(&source, &fences).await;
+            lifted.map_err(|error| fences::step_error(&error))
+        };
+        // A failure is no error, because cancelling a pending fence has to work while the source is unreachable.
+        if let Err(reason) = with_timeout(SOURCE_TIMEOUT, lifting).await {
+            self.reply.notes.push(format!(
+                "no fence is known, but the source could not be checked: {reason}"
+            ));
+        }
+        Ok(())
     }
 
     /// The fences of topics that were deleted here since, or that another mirror has taken over.
@@ -136,7 +165,7 @@ impl CommandHandler<'_> {
     }
 }
 
-async fn lift_unlinked(
+async fn lift_where_present(
     source: &Source,
     fences: &BTreeMap<String, RecordedFence>,
 ) -> Result<(), SourceError> {
@@ -148,16 +177,16 @@ async fn lift_unlinked(
     for (topic, fence) in fences {
         match fence {
             RecordedFence::Acl => acls.push(AclEntry::fence(topic)),
-            // Without a link, nothing notices if somebody else lifts the fence. A limit that was set since must not
-            // be overwritten.
-            RecordedFence::Size(limit)
-                if settings
-                    .get(topic)
-                    .is_some_and(SourceSettings::has_size_fence) =>
-            {
-                drop(limits.insert(topic.clone(), limit.clone()))
+            RecordedFence::Size(recorded) => {
+                // Nothing notices if somebody else lifts such a fence. A limit that was set since must not be
+                // overwritten.
+                if let Some(settings) = settings.get(topic)
+                    && settings.has_size_fence()
+                {
+                    let limit = settings.size_without_fence(recorded.as_deref());
+                    limits.insert(topic.clone(), limit.map(str::to_owned));
+                }
             }
-            RecordedFence::Size(_) => {}
         }
     }
     source.lift_size_fences(&limits).await?;

@@ -35,8 +35,10 @@ use klamm_control_plane::controller::internal_topics::ensure_offsets_topic;
 use klamm_control_plane::coordinator::place_of;
 use klamm_coordinator::{GroupError, OFFSETS_TOPIC};
 use klamm_data_plane::shard::Shard;
-use klamm_metadata::{Fence, GroupHome};
-use klamm_mirror::handover::{GroupSide, Handover, History, PartitionSet, Trigger};
+use klamm_metadata::GroupHome;
+use klamm_mirror::handover::{
+    GroupSide, Handover, History, PartitionSet, Trigger, is_followed_by_source,
+};
 use klamm_mirror::report::{GroupReport, Question};
 use klamm_mirror_client::{GroupList, ListedGroup, Source, SourceError};
 use klamm_model::{BrokerId, Instant};
@@ -320,7 +322,7 @@ async fn without_diverged_offsets(
     let switched_topics = |group: &GroupSide| {
         let is_switched = |topic: &&String| {
             let link = image.link_of(topic);
-            link.is_some_and(|link| link.fence == Fence::Switch && !link.phase.is_mirror())
+            link.is_some_and(|link| is_followed_by_source(link))
         };
         Vec::from_iter(group.offsets.keys().filter(is_switched).cloned())
     };

@@ -77,6 +77,13 @@ fn positions(offsets: &Offsets) -> impl Iterator<Item = Position<'_>> {
     })
 }
 
+/// Whether the source keeps a copy of this cluster's topic. That begins with a switch to this cluster, and lasts while a switch
+/// back waits for open transactions.
+pub fn is_followed_by_source(link: &MirrorLink) -> bool {
+    let has_taken_over = link.fence == Fence::Switch && !link.phase.is_mirror();
+    has_taken_over || link.phase == MirrorPhase::Yielding
+}
+
 /// How a group stores its progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OffsetKind {
@@ -274,10 +281,7 @@ impl MirroredGroup<'_> {
     ///
     /// Only members there show that. Higher offsets could be the source's copy of those from before a rewind here.
     fn has_moved_to_standby(&self, source: &GroupSide, differences: &Differences) -> bool {
-        let is_followed = |topic: &String| {
-            self.link(topic)
-                .is_some_and(|link| link.fence == Fence::Switch && !link.phase.is_mirror())
-        };
+        let is_followed = |topic: &String| self.link(topic).is_some_and(is_followed_by_source);
         source.has_members
             && !self.here.has_members
             && !differences.is_ahead_here

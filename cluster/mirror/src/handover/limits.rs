@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use klamm_metadata::{Fence, GroupHome, MirrorPhase};
+use klamm_metadata::GroupHome;
 use klamm_model::PartitionIndex;
 
 use super::{
-    Handover, MirroredGroup, Offsets, PartitionSet, Position, Trigger, is_forced, positions,
+    Handover, MirroredGroup, Offsets, PartitionSet, Position, Trigger, is_followed_by_source,
+    is_forced, positions,
 };
 use crate::report::Reports;
 
@@ -152,9 +153,8 @@ impl MirroredGroup<'_> {
     /// The offset from which each side has its own records; `None` while one of them follows the other.
     pub(super) fn shared_end(&self, position: Position<'_>) -> Option<i64> {
         let link = self.link(position.topic)?;
-        let is_followed = link.fence == Fence::Switch || link.phase == MirrorPhase::Yielding;
         let end = link.partition(PartitionIndex(position.partition))?.end?;
-        (!link.phase.is_mirror() && !is_followed).then_some(end.get())
+        (!link.phase.is_mirror() && !is_followed_by_source(link)).then_some(end.get())
     }
 
     /// The positions that are left without the group's progress beyond the ends of forced partitions, if it has any.

@@ -491,3 +491,12 @@ fn a_subscription_forgets_what_it_has_finished_beyond_a_forced_promotion() {
     check("1,2,3,20,5,5", Some("1,2,3,4"));
     check("10,1", Some(""));
 }
+
+#[test]
+fn a_group_that_moves_to_the_successor_is_copied_while_a_switch_waits() {
+    let yielding = situation(MirrorPhase::Yielding, false);
+    assert_eq!(
+        check_in(yielding, Some(Here), idle(40), Some(active(60)), Routine),
+        (Some(60), Some(Source), false)
+    );
+}

@@ -134,28 +134,13 @@ impl Source {
         })
     }
 
-    /// The offset at which a Klamm source was promoted, if it had copied the partition from the topic with the id `own`.
-    pub fn promotion<'a>(
-        &'a self,
-        (topic, index): &'a PartitionKey,
-        own: TopicId,
-    ) -> LocalBoxFuture<'a, Result<Option<Offset>, SourceError>> {
-        Box::pin(async move {
-            let name = promotion_setting(*index);
-            let mut request = describe(TOPIC_RESOURCE, std::slice::from_ref(topic));
-            request.resources[0].configuration_keys = Some(vec![text_of(&name)]);
-            let response = self.call_any(|_| request.clone()).await?;
-            let settings = settings_of(only_result(&response.results)?)?;
-            Ok(settings
-                .get(&name)
-                .and_then(|value| parse_promotion(value, own)))
-        })
-    }
-
-    /// [`promotion`](Self::promotion) for many partitions, according to one broker. `own` has the id of each one's topic here.
+    /// The offsets at which a Klamm source was promoted, according to `broker`, or to any broker if that is `None`.
+    ///
+    /// `own` has the id of each partition's topic here. Partitions that the source had not copied from that topic are left
+    /// out of the result.
     pub fn promotions<'a>(
         &'a self,
-        broker: &'a Address,
+        broker: Option<&'a Address>,
         own: &'a BTreeMap<PartitionKey, TopicId>,
     ) -> LocalBoxFuture<'a, Result<BTreeMap<PartitionKey, Offset>, SourceError>> {
         Box::pin(async move {
@@ -171,7 +156,10 @@ impl Source {
                 for (resource, topic) in request.resources.iter_mut().zip(chunk) {
                     resource.configuration_keys = names_by_topic.remove(topic);
                 }
-                let response = self.call(broker, |_| request).await?;
+                let response = match broker {
+                    Some(address) => self.call(address, |_| request).await?,
+                    None => self.call_any(|_| request.clone()).await?,
+                };
                 for result in &response.results {
                     by_topic.insert(result.resource_name.to_string(), settings_of(result)?);
                 }

@@ -258,7 +258,7 @@ pub(super) async fn settings_at_leaders(
         .collect())
 }
 
-/// The offsets at which the source has promoted its copies of the partitions. It asks a leader, whose metadata is recent.
+/// The [`promotions`] according to a leader, whose metadata is recent.
 pub(super) async fn promotions_at_leader(
     source: &Source,
     topics: &[LinkedTopic],
@@ -267,13 +267,23 @@ pub(super) async fn promotions_at_leader(
     let Some(leader) = leaders.first() else {
         return Ok(BTreeMap::new());
     };
+    promotions(source, Some(leader), topics).await
+}
+
+/// The offsets at which the source has promoted its copies of the partitions, according to `broker`, or to any broker if
+/// that is `None`.
+pub(super) async fn promotions(
+    source: &Source,
+    broker: Option<&Address>,
+    topics: &[LinkedTopic],
+) -> Result<BTreeMap<PartitionKey, Offset>, StepError> {
     let mut own = BTreeMap::new();
     for linked in topics {
         for index in linked.topic.partition_indexes() {
             own.insert((linked.name(), index.0), linked.topic.id);
         }
     }
-    let promotions = source.promotions(leader, &own).await;
+    let promotions = source.promotions(broker, &own).await;
     promotions.map_err(|error| step_error(&error))
 }
 

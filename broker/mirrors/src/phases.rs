@@ -222,8 +222,7 @@ impl Step<'_> {
         let limit = self
             .time_left()
             .map_or(SOURCE_TIMEOUT, |left| left.max(RETRY_PAUSE));
-        let done = tokio::time::timeout(limit, work(&source)).await;
-        done.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))
+        retry_after(limit, work(&source)).await
     }
 
     async fn reports(&self, kind: ReportKind) -> Reports {
@@ -307,4 +306,19 @@ impl Step<'_> {
     }
 }
 
-const NO_ANSWER: &str = "the source does not answer";
+/// Waits for requests to the source. If they take longer than `limit`, the step is tried again.
+async fn retry_after<T>(
+    limit: Duration,
+    requests: impl Future<Output = Result<T, StepError>>,
+) -> Result<T, StepError> {
+    let answered = tokio::time::timeout(limit, requests).await;
+    answered.unwrap_or_else(|_| Err(StepError::Retry("the source does not answer".to_owned())))
+}
+
+/// Ends a link's promotion, so that its topic is a copy again.
+fn become_copy(link: &mut MirrorLink, phase: MirrorPhase) {
+    link.phase = phase;
+    for partition in &mut link.partitions {
+        partition.end = None;
+    }
+}

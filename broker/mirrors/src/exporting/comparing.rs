@@ -1,5 +1,6 @@
 //! A leader's first step in a `resync`: finds the first difference between its log and the source's.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klamm_archive::cutting::state_after_cut;
@@ -106,9 +107,9 @@ impl Export<'_> {
         else {
             return Ok(Offset::ZERO);
         };
-        let topic_id = self.led.partition.topic_id();
-        let at_source = self.source.promotion(&self.led.key, topic_id).await?;
-        Ok(own.max(at_source.unwrap_or_default()))
+        let partition = BTreeMap::from([(self.led.key.clone(), self.led.partition.topic_id())]);
+        let at_source = self.source.promotions(None, &partition).await?;
+        Ok(at_source.into_values().fold(own, Offset::max))
     }
 
     async fn shared_prefix(&self, logs: &ComparedLogs) -> Result<SharedPrefix, CopyError> {

@@ -26,7 +26,7 @@ use klamm_model::PartitionIndex;
 use klamm_supervisor::replays;
 
 use super::resyncing::check_none_active;
-use super::{SOURCE_TIMEOUT, Step};
+use super::{SOURCE_TIMEOUT, Step, become_copy};
 use crate::{LinkedTopic, reports};
 
 /// Why a replay of the topic fails.
@@ -50,15 +50,13 @@ impl Step<'_> {
         let cuts = try_join_all(diverged.map(|leader| self.ask_for_cut(linked, leader))).await?;
         let compiled = self.mirror.compiled();
         let link_change = linked.link_change(|link| {
-            link.phase = match cuts.is_empty() {
+            let phase = match cuts.is_empty() {
                 true => MirrorPhase::Following,
                 false => MirrorPhase::Cutting,
             };
+            become_copy(link, phase);
             link.origin = settings.origin(&compiled.definition.cluster_id);
             link.note = LinkNote::default();
-            for partition in &mut link.partitions {
-                partition.end = None;
-            }
         });
         let defaults = self.mirror.shard().config().topic_defaults.clone();
         let ordered = self.mirror.context.change(|decider| {

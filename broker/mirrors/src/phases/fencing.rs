@@ -7,12 +7,11 @@
 //! Absent <── lift ──── Unknown <── a revert begins ─── Set
 //! ```
 
-use futures_util::future::try_join_all;
 use klamm_metadata::{Fence, FenceState};
 use klamm_mirror::promotion::StepError;
 use klamm_mirror_client::Source;
 
-use super::{NO_ANSWER, SOURCE_TIMEOUT, Step};
+use super::{SOURCE_TIMEOUT, Step, retry_after};
 use crate::{LinkedTopic, fences, topic_names};
 
 /// While a fence cannot be changed, the reason in the note is updated once in this many failures.
@@ -69,8 +68,7 @@ impl Step<'_> {
             let _fence_lock = fences::lock(self.mirror, self.topics).await?;
             fences::lift(&source, &self.mirror.shard().cluster_id(), self.topics).await
         };
-        let lifted = tokio::time::timeout(SOURCE_TIMEOUT, lifting).await;
-        lifted.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))?;
+        retry_after(SOURCE_TIMEOUT, lifting).await?;
         self.update_links(|_, link| link.set_fence_state(FenceState::Absent))
             .await
     }
@@ -162,23 +160,17 @@ impl Step<'_> {
 
     /// Whether the source has copied records from after the promotion here, and has then been promoted itself.
     async fn has_source_taken_over(&self, linked: &LinkedTopic) -> Result<bool, StepError> {
-        let name = linked.name();
-        self.at_source(async |source| {
-            let lookups = (0..)
-                .zip(&linked.link.partitions)
-                .map(async |(index, partition)| {
-                    let at_source = source
-                        .promotion(&(name.clone(), index), linked.topic.id)
-                        .await?;
-                    Ok(at_source
-                        .zip(partition.end)
-                        .is_some_and(|(at_source, here)| at_source > here))
-                });
-            let are_later = try_join_all(lookups).await;
-            let are_later = are_later.map_err(|error| fences::step_error(&error))?;
-            Ok(are_later.contains(&true))
-        })
-        .await
+        let topics = std::slice::from_ref(linked);
+        let promotions = self
+            .at_source(async |source| fences::promotions(source, None, topics).await)
+            .await?;
+        let mut partitions = (0..).zip(&linked.link.partitions);
+        Ok(partitions.any(|(index, partition)| {
+            let at_source = promotions.get(&(linked.name(), index));
+            at_source
+                .zip(partition.end)
+                .is_some_and(|(at_source, here)| *at_source > here)
+        }))
     }
 
     /// Sets the fences that are recorded. If there are none, records the others for the next attempt.

@@ -20,8 +20,8 @@ use klamm_mirror::report::{ReportKind, Reports};
 use klamm_mirror_client::Source;
 use klamm_protocol::OffsetSpec;
 
-use super::Step;
 use super::group_offsets::RefusedGroup;
+use super::{Step, become_copy};
 use crate::{LinkedTopic, fences};
 
 /// Producers are held back only when at most this many offsets are left to export.
@@ -93,17 +93,15 @@ impl Step<'_> {
         //    cannot follow it.
         let now = self.mirror.shard().clock.wall();
         self.update_links(|_, link| {
-            link.phase = if link.translates {
+            let phase = if link.translates {
                 MirrorPhase::Stopped
             } else {
                 MirrorPhase::Following
             };
+            become_copy(link, phase);
             link.note.clone_from(&note);
             link.is_forced = false;
             link.complete_at = now;
-            for partition in &mut link.partitions {
-                partition.end = None;
-            }
         })
         .await?;
         self.log("topics are reverted");

@@ -30,7 +30,7 @@ use klamm_mirror::report::ReportKind;
 use klamm_mirror_client::Source;
 use klamm_model::{Offset, Term, TopicId};
 
-use super::{NO_ANSWER, SOURCE_TIMEOUT, Step};
+use super::{SOURCE_TIMEOUT, Step, become_copy, retry_after};
 use crate::{LinkedTopic, Mirror, fences, rules, topic_names};
 
 /// How long `Yielding` may wait for open transactions and other brokers. The successor normally gives up earlier.
@@ -107,8 +107,7 @@ async fn begin_switch(
         tracing::debug!("a switch is requested while a link still has an ACL fence");
     }
     let lifting = fences::lift_forgotten_acls(mirror, source, &linked);
-    let lifted = tokio::time::timeout(SOURCE_TIMEOUT, lifting).await;
-    let _fence_lock = lifted.unwrap_or_else(|_| Err(StepError::Retry(NO_ANSWER.to_owned())))?;
+    let _fence_lock = retry_after(SOURCE_TIMEOUT, lifting).await?;
 
     let operation = entropy::seed();
     let deadline = mirror.shard().clock.wall().plus_millis(YIELD_MS);
@@ -296,13 +295,6 @@ impl Step<'_> {
             .iter()
             .filter(|linked| !is_requested_by(image, linked.topic.name.as_str(), successor_id))
             .collect()
-    }
-}
-
-fn become_copy(link: &mut MirrorLink, phase: MirrorPhase) {
-    link.phase = phase;
-    for partition in &mut link.partitions {
-        partition.end = None;
     }
 }
 

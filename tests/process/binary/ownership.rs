@@ -316,6 +316,8 @@ fn a_drill_serves_the_records_of_a_running_cluster_which_notices_nothing() {
     );
     klamm(&drill, &["archive", "verify", "orders"]).expect("it is complete");
     klamm(&drill, &["cluster", "health"]).expect("it is healthy");
+    let status = klamm(&drill, &["cluster", "status"]).expect("it answers");
+    assert!(status.contains("nothing is archived"), "{status}");
     let offsets = drill_dir.join("offsets.csv");
     std::fs::write(&offsets, "kafka_partition,kafka_offset\n0,7\n").expect("it can be written");
     let offsets = offsets.to_str().expect("it is text");

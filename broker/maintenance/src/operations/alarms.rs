@@ -23,6 +23,7 @@ pub(super) fn all(operations: &Operations) -> Vec<Alarm> {
         lease(shard),
         metadata_lag(shard),
         archive(operations),
+        drill(shard),
         relay(shard),
         clock(shard),
         damage(shard, DamageState::Open),
@@ -165,6 +166,12 @@ fn archive(operations: &Operations) -> Option<Alarm> {
         failing.first()?.1,
     );
     Some(problem(Code::Archive, text))
+}
+
+fn drill(shard: &Shard) -> Option<Alarm> {
+    let text = "nothing is archived, because klamm.archive.lost.cluster is drill";
+    let is_drill = shard.config().archive.is_drill();
+    is_drill.then(|| note(Code::Archive, text.to_owned()))
 }
 
 /// Only a note: clients are served as always, and a rolling restart must not wait for the store.

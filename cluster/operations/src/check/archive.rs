@@ -6,7 +6,8 @@ use klamm_admin_api::check::LastVerification;
 use klamm_metadata::TopicImage;
 
 use super::{Facts, Finding, failure, restart_with, unknown, warning};
-use crate::words::list;
+use crate::words::{self, list};
+use crate::{Alarm, Code};
 
 const VERIFICATION_DAYS_MAX: i64 = 31;
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -30,6 +31,15 @@ pub(super) fn coverage(facts: &Facts<'_>) -> Vec<Finding> {
         )];
     }
     let mut findings = Vec::new();
+    // The point `health` has the archive's problems. Its only note is the one about a drill.
+    let is_drill = |alarm: &Alarm| alarm.code == Code::Archive && !alarm.is_problem;
+    let drilling = facts.cluster.ids(|broker| broker.alarms().any(is_drill));
+    if !drilling.is_empty() {
+        findings.push(warning(
+            format!("a drill on {} archives nothing", words::brokers(&drilling)),
+            "a drill is not for production; for a real recovery, start again without `klamm.archive.lost.cluster`",
+        ));
+    }
     if let Some(brokers) = facts.brokers_where(|setup| setup.has_archive_in_log_dir) {
         let reason =
             format!("the archive of {brokers} is in a log directory, and would be lost with it");

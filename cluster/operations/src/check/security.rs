@@ -1,9 +1,10 @@
 //! Whether strangers on the network can read or change records. Ports that only the broker's machine reaches do not count.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use klamm_admin_api::check::{BrokerSetup, Port};
-use klamm_metadata::acl::Permission;
+use klamm_metadata::acl::{Authorizer, AuthorizerSettings, Operation, Permission, Resource};
 use klamm_model::{BrokerId, Principal};
 
 use super::{Facts, Finding, failure, restart_with, unknown, warning};
@@ -113,6 +114,15 @@ fn anonymous_rights(facts: &Facts<'_>) -> Option<Finding> {
             "remove `User:ANONYMOUS` from `super.users`, and restart the brokers one at a time",
         ));
     }
+    let is_open = |setup: &BrokerSetup| may_strangers_administer(facts, setup);
+    if let Some(brokers) = facts.brokers_where(is_open) {
+        return Some(failure(
+            format!(
+                "whoever reaches the admin port of {brokers} may erase and copy records without a login"
+            ),
+            "run `klamm acl add --user ANONYMOUS --cluster --deny alter`; other users then need ACLs for the cluster, too",
+        ));
+    }
     let strangers = [Principal::anonymous(), Principal::user("*")];
     let mut acls = facts.cluster.snapshot.image.acls().iter();
     let acl =
@@ -124,6 +134,25 @@ fn anonymous_rights(facts: &Facts<'_>) -> Option<Finding> {
         ),
         "see `klamm acl list`, and allow these operations only to named users",
     ))
+}
+
+/// Whether the admin port accepts changes without a login, from an address that no ACL names.
+fn may_strangers_administer(facts: &Facts<'_>, setup: &BrokerSetup) -> bool {
+    let mut ports = setup.ports.iter();
+    let is_reachable = ports.any(|port| port.name == "admin" && !port.is_loopback);
+    let settings = AuthorizerSettings::new("", setup.allows_without_acls);
+    let authorizer = Authorizer {
+        acls: facts.cluster.snapshot.image.acls(),
+        settings: &settings.expect("an empty list of super users is valid"),
+    };
+    let verdict = authorizer.decide(
+        &Principal::anonymous(),
+        Ipv4Addr::UNSPECIFIED.into(),
+        Operation::Alter,
+        Resource::CLUSTER,
+    );
+    // Without enforced ACLs, another finding says that everything is allowed.
+    is_reachable && setup.enforces_acls && verdict.is_allowed
 }
 
 pub(super) fn certificates(facts: &Facts<'_>) -> Vec<Finding> {

@@ -1,7 +1,11 @@
 //! `klamm cluster check` finds each fault of a cluster that otherwise passes, and nothing else.
 
 use klamm_admin_api::check::{self as api, BrokerSetup, LastVerification, Port};
+use klamm_metadata::acl::{
+    Acl, CLUSTER_NAME, Host, Operation, PatternType, Permission, ResourceType,
+};
 use klamm_metadata::{ConfigResource, ResourceKind};
+use klamm_model::Principal;
 
 use super::*;
 
@@ -141,6 +145,43 @@ fn too_few_machines_zones_and_replicas_are_found() {
 }
 
 #[test]
+fn an_admin_port_that_accepts_changes_without_a_login_fails() {
+    let alter = |user: &str, permission| MetadataRecord::Acl {
+        acl: Acl {
+            resource_type: ResourceType::Cluster,
+            pattern_type: PatternType::Literal,
+            name: CLUSTER_NAME.to_owned(),
+            principal: Principal::user(user),
+            host: Host::parse("*").expect("a host"),
+            operation: Operation::Alter,
+            permission,
+        },
+    };
+    let advised = alter("ANONYMOUS", Permission::Deny);
+
+    let mut without_acls = Setup::of("abc");
+    without_acls.brokers[2].allows_without_acls = true;
+    without_acls.check(&["logins: fail", "logins: warn"], "admin port of broker 3");
+    without_acls.world.apply(&advised);
+    without_acls.check(&["logins: warn"], "no ACL");
+
+    let mut for_all_users = Setup::of("abc");
+    for_all_users.world.apply(&alter("*", Permission::Allow));
+    for_all_users.check(&["logins: fail"], "--user ANONYMOUS --cluster --deny alter");
+    for_all_users.world.apply(&advised);
+    for_all_users.check(&["logins: warn"], "User:*");
+}
+
+#[test]
+fn a_drill_has_no_backup() {
+    check(
+        |setup| setup.alarm(Code::Archive, false),
+        &["archive: warn"],
+        "broker 2",
+    );
+}
+
+#[test]
 fn ports_that_strangers_can_use_are_found() {
     check_broker(
         |broker| broker.is_anonymous_super_user = true,
@@ -180,11 +221,6 @@ fn ports_that_strangers_can_use_are_found() {
         |broker| broker.enforces_acls = false,
         &["logins: fail"],
         "authorizer",
-    );
-    check_broker(
-        |broker| broker.allows_without_acls = true,
-        &["logins: warn"],
-        "no ACL",
     );
     check(
         |setup| setup.alarm(Code::Certificate, false),

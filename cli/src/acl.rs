@@ -168,7 +168,8 @@ fn check_that_acls_are_visible(cluster: &Cluster) -> Result<(), CliError> {
     }
 }
 
-/// Refuses ACLs that deny something to a super user, because brokers check no ACLs for those.
+/// Names the super users that are denied something, because brokers check no ACLs for those. The command is refused if it
+/// has no other ACL.
 fn check_denials(cluster: &Cluster, acls: &[Binding]) -> Result<(), CliError> {
     let denials = acls
         .iter()
@@ -178,17 +179,23 @@ fn check_denials(cluster: &Cluster, acls: &[Binding]) -> Result<(), CliError> {
         return Ok(());
     }
     let super_users = broker_setting(cluster, "super.users").unwrap_or_default();
-    let mut super_users = super_users.split(';').map(str::trim);
-    match super_users.find(|user| denied.contains(user)) {
-        None => Ok(()),
-        Some(user) => Err(CliError::Refused {
-            what: "no ACL was added".to_owned(),
-            why: format!(
-                "{} may do everything, whatever ACLs deny: remove it from super.users first",
-                printable(user)
-            ),
-        }),
+    let is_super_user = |user: &&str| super_users.split(';').any(|other| other.trim() == *user);
+    let without_effect = Vec::from_iter(denied.into_iter().filter(is_super_user));
+    let Some(user) = without_effect.first() else {
+        return Ok(());
+    };
+    let why = format!(
+        "{} may do everything, whatever ACLs deny: remove it from super.users first",
+        printable(user)
+    );
+    if without_effect.len() < acls.len() {
+        note(&why);
+        return Ok(());
     }
+    Err(CliError::Refused {
+        what: "no ACL was added".to_owned(),
+        why,
+    })
 }
 
 /// A setting of one of the brokers; empty if it has no value, and `None` if it cannot be read.

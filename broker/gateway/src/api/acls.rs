@@ -148,23 +148,25 @@ fn check_can_apply(acl: &AclCreation) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Refuses ACLs that deny something to a super user, because brokers check no ACLs for those.
+/// Refuses a request whose ACLs only deny something to super users, because brokers check no ACLs for those.
 fn check_denials(caller: &Caller, acls: &[AclCreation]) -> Result<(), ApiError> {
     // Brokers refuse other callers anyway, and those must not learn who is a super user.
     if !caller.may(Operation::Alter, Resource::CLUSTER) {
         return Ok(());
     }
-    let is_denied = |user: &String| {
-        let mut acls = acls.iter();
-        acls.any(|acl| acl.permission_type == Permission::Deny as i8 && *acl.principal == **user)
-    };
     let authorizer = caller.cluster().authorizer.iter();
     let super_users = authorizer.flat_map(|config| config.settings.super_users());
-    match super_users.map(ToString::to_string).find(is_denied) {
-        None => Ok(()),
-        Some(user) => Err(malformed(format!(
-            "{user} may do everything, whatever ACLs deny: remove it from super.users first"
+    let super_users = Vec::from_iter(super_users.map(ToString::to_string));
+    let denies_super_user = |acl: &AclCreation| {
+        acl.permission_type == Permission::Deny as i8
+            && super_users.iter().any(|user| *acl.principal == **user)
+    };
+    match acls.first() {
+        Some(first) if acls.iter().all(denies_super_user) => Err(malformed(format!(
+            "{} may do everything, whatever ACLs deny: remove it from super.users first",
+            first.principal
         ))),
+        _ => Ok(()),
     }
 }
 

@@ -211,6 +211,14 @@ fn incomplete_and_impossible_acls_are_refused() {
         .run(&["acl", "remove", "--topic", ""])
         .refused(2, &["--topic"]);
     assert!(world.json(&["acl", "list"]).is_empty());
+
+    // A denial without effect does not keep the others from being added.
+    check(
+        "add --user ANONYMOUS --user bob --topic t --deny all",
+        0,
+        "super.users",
+    );
+    assert_eq!(world.json(&["acl", "list", "--user", "bob"]).len(), 1);
 }
 
 #[test]

@@ -190,6 +190,10 @@ fn acls_decide_what_a_user_sees_and_may_do() {
     denial["acls"][0]["principal"] = json!("User:admin");
     denial["acls"][0]["permission"] = json!("deny");
     admin.refuses("POST /v1/acls", &denial, 400, "super.users");
+    let mut for_bob = denial["acls"][0].clone();
+    for_bob["principal"] = json!("User:bob");
+    let both = json!({"acls": [denial["acls"][0], for_bob]});
+    assert_eq!(admin.ok("POST /v1/acls", &both)["acls"], both["acls"]);
     broker.stop();
 }
 

@@ -14,7 +14,7 @@ pub(crate) mod waiting;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use klamm_admin_api::cluster::{BalancePlan, Broker, Brokers, Duty};
+use klamm_admin_api::cluster::{BalancePlan, Broker, Brokers, Duty, Version};
 use klamm_model::wording::counted;
 use serde_json::{Value, json};
 use ureq::http::Method;
@@ -251,12 +251,29 @@ impl Operate {
             Action::Balance(balance) => balance.run(admin, printer),
             Action::Health(health) => health.run(admin, printer),
             Action::CheckLogs { wait } => check_logs::run(admin, printer, &wait),
-            Action::Version { finalize } => {
-                let method = if finalize { Method::POST } else { Method::GET };
-                show::version(printer, &admin.operate(method, "/cluster/version", "")?)
-            }
+            Action::Version { finalize: false } => show::version(
+                printer,
+                &admin.operate(Method::GET, "/cluster/version", "")?,
+            ),
+            Action::Version { finalize: true } => finalize(admin, printer),
         }
     }
+}
+
+fn finalize(admin: &Admin, printer: &mut Printer) -> Result<(), CliError> {
+    let version = admin.operate::<Version>(Method::POST, "/cluster/version", "")?;
+    show::version(printer, &version)?;
+    // A controller that is not upgraded yet knows no higher level, and so reports success.
+    let finalized = version.levels.finalized;
+    if version
+        .brokers
+        .iter()
+        .any(|broker| broker.level > finalized)
+    {
+        let text = "the upgrade is not finalized: upgrade all brokers first";
+        return Err(CliError::rejected(FAILED, text.to_owned()));
+    }
+    Ok(())
 }
 
 fn path_of(broker: impl std::fmt::Display) -> String {

@@ -231,6 +231,9 @@ impl Config {
         connect: ConnectBroker,
     ) -> Result<(), CliError> {
         let cluster = Cluster::connect(&self.connection)?;
+        if let AnyResource::Native(Resource::Broker(id)) = resource {
+            check_broker_exists(&cluster, *id)?;
+        }
         let advice = effect::ask_brokers(&cluster, &self.connection, connect, resource, changes);
         if let Some(why) = advice.refusal {
             return Err(CliError::Refused {
@@ -300,17 +303,7 @@ pub(crate) fn entries(
     // A broker's settings can be requested only from that broker.
     let mut options = cluster.admin_options();
     if let Resource::Broker(id) = resource {
-        if !cluster
-            .metadata
-            .brokers()
-            .iter()
-            .any(|broker| broker.id() == *id)
-        {
-            return Err(CliError::Refused {
-                what: what(),
-                why: "there is no such broker in the cluster".to_owned(),
-            });
-        }
+        check_broker_exists(cluster, *id)?;
         options = options.broker_id(*id);
     }
     let admin = cluster.admin()?;
@@ -323,6 +316,18 @@ pub(crate) fn entries(
     }
     entries.sort_by(|left, right| left.name.cmp(&right.name));
     Ok(entries)
+}
+
+/// Without this check, a request for the broker's settings would wait until its timeout.
+fn check_broker_exists(cluster: &Cluster, id: i32) -> Result<(), CliError> {
+    let mut brokers = cluster.metadata.brokers().iter();
+    if brokers.any(|broker| broker.id() == id) {
+        return Ok(());
+    }
+    Err(CliError::Refused {
+        what: format!("settings of {}", Resource::Broker(id)),
+        why: "there is no such broker in the cluster".to_owned(),
+    })
 }
 
 /// Whether the setting has its default value.

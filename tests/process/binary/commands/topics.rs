@@ -286,6 +286,9 @@ fn settings_of_a_broker_can_be_changed() {
         .run(&["config", "get", "broker", "9"])
         .refused(1, &["no such broker"]);
     world
+        .run(&["config", "set", "broker", "9", "log.retention.ms=1"])
+        .refused(1, &["no such broker"]);
+    world
         .run(&["config", "get", "broker", "x"])
         .refused(2, &["named by its number"]);
 }

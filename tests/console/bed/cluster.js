@@ -19,6 +19,9 @@ const SOON = {
   "group.initial.rebalance.delay.ms": 0,
 };
 
+/** By default, the balancer moves nothing on a machine whose disk is three quarters full. */
+const ANY_DISK = { "klamm.balance.disk.percent": 100 };
+
 const SECURED = {
   "sasl.enabled.mechanisms": "SCRAM-SHA-512",
   "klamm.initial.users": `${ADMIN.user}=SCRAM-SHA-512=[password=${ADMIN.password}]`,
@@ -45,7 +48,7 @@ export class Cluster {
     cluster.isSecured = isSecured;
     const store = hasStore ? await startStore() : null;
     if (store) cluster.#stops.push(() => store.server.kill());
-    const common = { ...SOON, ...(isSecured && SECURED), ...store?.settings, ...settings };
+    const common = { ...SOON, ...ANY_DISK, ...(isSecured && SECURED), ...store?.settings, ...settings };
     const peers = await Promise.all(Array.from({ length: size }, async () => `127.0.0.1:${await freePort()}`));
     const starts = peers.map(async (peer, index) => {
       const own = { "klamm.peer.listener": peer, "klamm.seed.brokers": peers.join(","), "node.id": index + 1 };

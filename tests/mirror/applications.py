@@ -35,7 +35,7 @@ class Application:
         self._process.stop()
 
     def kill(self):
-        self.check_is_running()
+        """The process may have ended already: Sarama gives up when it reaches no broker."""
         self._process.kill()
 
     def check_is_running(self):

@@ -79,15 +79,18 @@ impl Swarm {
 
     /// Changes a topic in the region that takes its writes. The mirror copies the settings.
     pub(in super::super) async fn configure_mirrored(&self, step: &Step) {
+        let standby = self.standby();
         let settings: &[_] = match step.text("to") {
-            "broker-times" => &[("message.timestamp.type", "LogAppendTime")],
+            "broker-times" => {
+                standby.ledger.borrow_mut().has_broker_times = true;
+                &[("message.timestamp.type", "LogAppendTime")]
+            }
             _ => &[
                 ("segment.ms", "500"),
                 ("min.cleanable.dirty.ratio", "0.01"),
                 ("cleanup.policy", "compact"),
             ],
         };
-        let standby = self.standby();
         let topic = step.text("topic");
         let mut regions = Region::BOTH.into_iter();
         let Some(primary) = regions.find(|region| standby.takes_writes(*region, topic)) else {

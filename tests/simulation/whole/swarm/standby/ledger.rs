@@ -28,6 +28,8 @@ pub(super) struct Ledger {
     pub(super) has_override: bool,
     /// Whether the operator has asked for a fence that refuses Kafka's producers for good.
     pub(super) has_size_fence: bool,
+    /// Whether brokers may have replaced the producers' timestamps with their own.
+    pub(super) has_broker_times: bool,
     /// Whether a revert may have written records again, at other offsets.
     pub(super) has_translation: bool,
     /// Whether the operator has asked for a fence that denies writes.

@@ -132,8 +132,10 @@ impl Receiver {
         ledger.check_not_aborted(*record);
         // After an override, a producer's retry can put a second copy at another offset. The ledger judges that.
         if let Some(earlier) = log.ids.insert(*record, id.clone()) {
+            // That copy can also get the same offset, but with the time of another broker.
+            let may_be_second_copy = ledger.has_override && ledger.has_broker_times;
             assert!(
-                earlier == *id || ledger.has_translation,
+                earlier == *id || ledger.has_translation || may_be_second_copy,
                 "a record is pushed with two ids: {record:?} as {earlier} and {id}"
             );
         }

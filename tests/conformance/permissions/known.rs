@@ -22,6 +22,20 @@ pub(super) const KNOWN: &[KnownDifference] = &[
         Some("null"),
         "Klamm does not serve all APIs yet",
     ),
+    known(
+        "ApiVersions",
+        "apiKeys.minVersion",
+        None,
+        Some("0"),
+        OLD_VERSIONS,
+    ),
+    known(
+        "ApiVersions",
+        "apiKeys.minVersion",
+        Some("2"),
+        Some("1"),
+        OLD_VERSIONS,
+    ),
     known("ApiVersions", "supportedFeatures", None, None, FEATURES),
     known("ApiVersions", "finalizedFeatures", None, None, FEATURES),
     // Records.
@@ -108,6 +122,7 @@ pub(super) const KNOWN: &[KnownDifference] = &[
     ),
 ];
 
+const OLD_VERSIONS: &str = "Klamm also serves the versions of Kafka 3.9 that Kafka 4 has removed";
 const FEATURES: &str = "the features have their own names and levels";
 const FOLLOWERS: &str =
     "Klamm's brokers do not replicate with this request, so it refuses followers";

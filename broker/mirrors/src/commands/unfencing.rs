@@ -94,8 +94,8 @@ impl CommandHandler<'_> {
             })
     }
 
-    /// Lifts the size fences that promoted topics have at the source, although their links know of none. The request
-    /// for a fence can arrive after an earlier `unfence` has lifted it, and `resync` refuses a fenced source.
+    /// Lifts untracked size fences from the source of promoted topics. A delayed request can set a fence after an
+    /// earlier `unfence` has finished, and `resync` refuses a fenced source.
     async fn lift_late_size_fences(&mut self) -> Result<(), MirrorError> {
         let topics = self.topics_where(|link| {
             link.phase == MirrorPhase::Promoted && link.fence == Fence::None

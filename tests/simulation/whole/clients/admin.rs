@@ -107,14 +107,25 @@ pub(in super::super) async fn try_to_configure(
     name: &str,
     value: &str,
 ) -> Option<i16> {
+    try_to_configure_all(world, topic, &[(name, value)]).await
+}
+
+/// Like [`try_to_configure`], for several settings. Either all of them change, or none.
+pub(in super::super) async fn try_to_configure_all(
+    world: &Rc<World>,
+    topic: &str,
+    settings: &[(&str, &str)],
+) -> Option<i16> {
     const TOPIC: i8 = 2;
-    let setting = AlterableConfig::default()
-        .with_name(text(name))
-        .with_value(Some(text(value)));
+    let settings = settings.iter().map(|(name, value)| {
+        AlterableConfig::default()
+            .with_name(text(name))
+            .with_value(Some(text(value)))
+    });
     let resource = AlterConfigsResource::default()
         .with_resource_type(TOPIC)
         .with_resource_name(text(topic))
-        .with_configs(vec![setting]);
+        .with_configs(settings.collect());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     let response = Client::new(world, "setter").call_any(1, &request).await;
     Some(response?.responses[0].error_code)

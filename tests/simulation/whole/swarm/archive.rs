@@ -209,7 +209,15 @@ impl Swarm {
             let mut replicas = world.replicas();
             let lagging =
                 replicas.find(|(_, replica)| replica.group() != METADATA && lags(replica));
-            lagging.map(|(_, replica)| replica.id().to_string())
+            lagging.map(|(_, replica)| {
+                let driver = replica.driver();
+                let is_settled = driver.can_change_archive();
+                format!(
+                    "{} {:?} settled={is_settled}",
+                    replica.id(),
+                    driver.archive()
+                )
+            })
         };
         world
             .wait_for(PATIENCE, |world| find_lagging(world).is_none())

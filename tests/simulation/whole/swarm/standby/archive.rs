@@ -18,9 +18,9 @@ use super::PAUSE;
 impl Swarm {
     /// Archives a topic in the west, whether it is the primary or the standby.
     pub(in super::super) async fn archive_mirrored(&self, step: &Step) {
-        for (name, value) in step.settings() {
-            admin::try_to_configure(&self.world, step.text("topic"), name, value).await;
-        }
+        // One request, because a table that lacks its `klamm.table.flush.ms` waits longer than the final checks do.
+        let settings = Vec::from_iter(step.settings());
+        admin::try_to_configure_all(&self.world, step.text("topic"), &settings).await;
     }
 
     /// Checks that the store keeps no object and no rows that the last cut of a topic's logs has given up.

@@ -213,6 +213,11 @@ impl Round<'_> {
         self.reencrypt_secrets().await?;
         let topics = self.selected_topics().await?;
         let settings = self.read_settings(&topics).await?;
+        let withdrawing = fences::withdraw_forgotten_switches(self.mirror, self.source, &settings);
+        if let Err(error) = withdrawing.await {
+            self.problems
+                .push(format!("an abandoned switch is not withdrawn: {error}"));
+        }
         let classified = self.classify(topics.clone(), settings);
         self.mirror.copier.new_topics.replace(
             classified

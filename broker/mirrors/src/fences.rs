@@ -17,7 +17,7 @@ use klamm_mirror_client::{Address, PartitionKey, SizeLimits, Source, SourceError
 use klamm_model::Offset;
 use tokio::sync::MutexGuard;
 
-pub(super) use self::comparing::reconcile;
+pub(super) use self::comparing::{reconcile, withdraw_forgotten_switches};
 use super::{LinkedTopic, Mirror, topic_names};
 
 /// Classifies an error of the source. A refusal aborts the command, unless Kafka's clients would retry it.
@@ -98,6 +98,11 @@ async fn check_acls(source: &Source, topics: &[LinkedTopic]) -> Result<(), StepE
 /// cannot confirm this one.
 fn successor_request(cluster_id: &str, link: &MirrorLink) -> String {
     format!("{cluster_id} {}", link.operation)
+}
+
+/// Whether a value of [`SUCCESSOR_SETTING`] comes from this cluster.
+pub(super) fn is_request_of(request: &str, cluster_id: &str) -> bool {
+    request.split(' ').next() == Some(cluster_id)
 }
 
 /// Waits until no other task changes fences, and checks that no later command has changed the topics. Otherwise

@@ -11,7 +11,8 @@
 //!
 //! Unless an operator overrides the switch, at most one side is writable. Before step 3, this cluster may cancel,
 //! because the successor cannot have promoted. After it, only the successor may: it removes the setting once it has
-//! given up its promotion. That is why `Yielded` has no deadline.
+//! given up its promotion. That is why `Yielded` has no deadline. A successor whose link no longer knows the request
+//! [withdraws it, too](fences::withdraw_forgotten_switches).
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -43,7 +44,7 @@ fn is_requested_by(image: &MetadataImage, topic: &str, cluster_id: &str) -> bool
     let successor = image
         .configs(ResourceKind::Topic, topic)
         .get(SUCCESSOR_SETTING);
-    successor.is_some_and(|value| value.split(' ').next() == Some(cluster_id))
+    successor.is_some_and(|value| fences::is_request_of(value, cluster_id))
 }
 
 /// The change that gives a topic of this cluster a new link to `mirror`. From an earlier link, it keeps the epochs

@@ -79,6 +79,8 @@ def test_after_a_failure_only_the_runs_own_resources_are_removed():
 
 
 def test_ctrl_c_removes_what_exists_and_a_second_one_does_not_stop_that():
+    # A background job ignores SIGINT, and the script would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     with UnattendedWorld(launches=False) as world:
         before = _add_another_cluster(world)
         process = world.start_acceptance(FIRST_VERSION, "--yes")

@@ -110,11 +110,13 @@ class Service:
         ]
 
     def _is_healthy(self, machine):
-        """Simpler: one check decides, without the start period and the retries of the task definition."""
+        """API_DeploymentConfiguration: only a running task counts. Simpler: one check decides, without the start period
+        and the retries of the task definition.
+        """
         words = [binary(), *machine.task.health_check]
         environment = {"KLAMM_ADMIN": machine.admin}
         return (
-            machine.task.poll() is None
+            is_running(machine.task)
             and subprocess.run(words, env=environment, check=False, capture_output=True).returncode == 0
         )
 

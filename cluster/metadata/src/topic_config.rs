@@ -26,6 +26,7 @@ pub use relay::{RELAY_SETTING, RelayMode, RelayRefusal};
 pub use remote::{RemoteConfig, RemoteRefusal};
 pub use table::TOPIC_SETTINGS;
 pub use tables::TableSettings;
+pub(crate) use tables::is_of_current_tables;
 pub use throttled::ThrottledReplicas;
 pub use validation::{NameStrategy, PartValidation, ValidationRefusal, ValidationSettings};
 
@@ -325,6 +326,14 @@ impl TopicConfig {
                 self.table.has_strict_values = text(value) == "error";
             }
             "klamm.table.key.format" => self.table.has_text_keys = text(value) == "text",
+            "klamm.table.key.decode" => self.table.decodes_keys = *value == Value::Boolean(true),
+            "klamm.table.envelope" => self.table.has_debezium_events = text(value) == "debezium",
+            "klamm.table.current.enable" => self.table.has_current = *value == Value::Boolean(true),
+            "klamm.table.identity" => self.table.identity = text(value).to_owned(),
+            "klamm.table.delete.marker" => self.table.delete_marker = text(value).to_owned(),
+            "klamm.table.retention.ms" => {
+                self.table.retention_ms = u64::try_from(number(value)).ok()
+            }
             "klamm.table.prefix" => self.table.prefix = text(value).to_owned(),
             "klamm.table.error.prefix" => self.table.error_prefix = text(value).to_owned(),
             "klamm.table.flush.bytes" => self.table.flush_bytes = unsigned(value),

@@ -7,13 +7,17 @@ use klamm_model::{BrokerId, TopicName};
 use super::{Controller, Decision};
 use crate::client_metrics::{CLIENT_METRICS_SETTINGS, Subscription};
 use crate::group_config::{GROUP_SETTINGS, GroupDefaults};
-use crate::image::{CLIENT_METRICS_LEVEL, ConfigResource, INHERITED_SETTINGS_LEVEL, ResourceKind};
+use crate::image::{
+    CLIENT_METRICS_LEVEL, CURRENT_TABLES_LEVEL, ConfigResource, INHERITED_SETTINGS_LEVEL,
+    ResourceKind,
+};
 use crate::layers::BrokerLayers;
 use crate::record::MetadataRecord;
 use crate::refusal::Refusal;
 use crate::setting::{CONNECTION_LIMITS, ConfigError, Kind, Problem, Setting, Value};
 use crate::topic_config::{
-    Configs, TOPIC_SETTINGS, inherited_name, inherited_setting, is_small_segment_size, obsolete,
+    Configs, TOPIC_SETTINGS, inherited_name, inherited_setting, is_of_current_tables,
+    is_small_segment_size, obsolete,
 };
 
 /// The requested changes of one resource.
@@ -149,6 +153,15 @@ impl Controller<'_> {
         {
             self.image
                 .require_level(INHERITED_SETTINGS_LEVEL, "A segment.bytes below 1 MiB")?;
+        }
+        if wanted
+            .iter()
+            .any(|(name, value)| is_of_current_tables(name, value))
+        {
+            self.image.require_level(
+                CURRENT_TABLES_LEVEL,
+                "A setting for a current table, the expiry of rows, or the events of Kafka Connect",
+            )?;
         }
         match wanted.keys().any(|name| inherited_setting(name).is_some()) {
             true => self

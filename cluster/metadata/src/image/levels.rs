@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 /// exchange.
 pub const KLAMM_VERSION: &str = "klamm.version";
 /// The highest level of [`KLAMM_VERSION`] that this broker supports.
-pub const KLAMM_VERSION_LEVEL: u16 = 22;
+pub const KLAMM_VERSION_LEVEL: u16 = 23;
 /// The level of [`KLAMM_VERSION`] that introduced unclean elections.
 pub const UNCLEAN_ELECTIONS_LEVEL: u16 = 2;
 /// The level of [`KLAMM_VERSION`] that introduced snapshots in the metadata log, and the claim of an
@@ -82,6 +82,9 @@ pub const INHERITED_SETTINGS_LEVEL: u16 = 22;
 /// The level of [`KLAMM_VERSION`] from which on tables take records with a recursive Avro schema. An older broker would
 /// make errors of the same records.
 pub const RECURSIVE_AVRO_LEVEL: u16 = 22;
+/// The level of [`KLAMM_VERSION`] that introduced current tables, the expiry of rows, decoded keys and Debezium's events. An
+/// older broker would not know their settings, and would leave erased records in a current table.
+pub const CURRENT_TABLES_LEVEL: u16 = 23;
 
 impl MetadataImage {
     /// The level of [`KLAMM_VERSION`] in force; 0 until the first start is complete.

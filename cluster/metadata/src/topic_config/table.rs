@@ -212,8 +212,8 @@ const TABLES: &[Setting] = &[
     topic("klamm.table.partition.by", Kind::String, Some(""))
         .says("Up to four extra [partition fields](iceberg.md#partitions) for an Iceberg table, such as `tenant, bucket(16, kafka_key)`. The table is always partitioned by day (`dt`) as well."),
     topic("klamm.table.value.format", Kind::String, Some("json"))
-        .valid(ValidValues::OneOf(&["raw", "json", "json-schema", "avro", "protobuf"]))
-        .says("How the table stores record values. `raw` stores each value as bytes, and `json` stores it as text. The other formats create one column per field. They read the schema id at the start of each value, and get the schema from `klamm.schema.registry.url`. Records that cannot be converted are written to the error table, with their original bytes."),
+        .valid(ValidValues::OneOf(&["raw", "json", "json-schema", "avro", "protobuf", "connect-json"]))
+        .says("How the table stores record values. `raw` stores each value as bytes, and `json` stores it as text. The other formats create one column per field. `connect-json` takes the schema that Kafka Connect's JSON converter puts into each value. The rest read the schema id at the start of each value, and get the schema from `klamm.schema.registry.url`. Records that cannot be converted are written to the error table, with their original bytes."),
     topic("klamm.table.value.schema", Kind::String, Some(""))
         .says("A JSON Schema that describes all record values. Set this to use the format `json-schema` without a schema registry. The values must then be plain JSON without a schema id."),
     topic("klamm.table.value.mismatch", Kind::String, Some("rest"))
@@ -222,6 +222,21 @@ const TABLES: &[Setting] = &[
     topic("klamm.table.key.format", Kind::String, Some("binary"))
         .valid(ValidValues::OneOf(&["binary", "text"]))
         .says("Whether the column `kafka_key` contains bytes or text. With `text`, records whose key is not valid UTF-8 are written to the error table."),
+    topic("klamm.table.key.decode", Kind::Boolean, Some("false"))
+        .says("Whether an Iceberg table gets the column `kafka_key_json`, which has each key as JSON without its schema. Keys must be JSON, or name a schema in the registry. The [current table](current-state.md#keys) then compares this column instead of the key's bytes."),
+    topic("klamm.table.envelope", Kind::String, Some("none"))
+        .valid(ValidValues::OneOf(&["none", "debezium"]))
+        .says("With `debezium`, values are [Debezium's change events](current-state.md#debezium), and an Iceberg table gets the columns of the changed row."),
+    topic("klamm.table.current.enable", Kind::Boolean, Some("false"))
+        .says("Whether the brokers keep a further Iceberg table, the [current table](current-state.md), which has only the latest row of each key. Records without a key then go to the error table."),
+    topic("klamm.table.identity", Kind::String, Some(""))
+        .says("The columns that identify a row of the current table, such as `tenant, order_id`. By default, the record's key does."),
+    topic("klamm.table.delete.marker", Kind::String, Some(""))
+        .says("A column and the value with which a record deletes its row from the current table, such as `__deleted=true`. A record without a value always does."),
+    topic("klamm.table.retention.ms", Kind::Long, Some("-1"))
+        .unit(Unit::Millis)
+        .valid(ValidValues::AtLeast(-1))
+        .says("How long an Iceberg table and its error table [keep rows](iceberg.md#expiry). The rows of a day are removed once the whole day is older than this. -1 keeps all rows. The rows of a current table never expire."),
     topic("klamm.table.prefix", Kind::String, Some(""))
         .says("The path prefix of the table's files in the archive. The syntax is the same as in Amazon Data Firehose, for example `orders/!{timestamp:yyyy/MM/dd/HH}/`. By default, the files are under `tables/`, in folders for each day and hour. Iceberg tables use their own folder layout instead."),
     topic("klamm.table.error.prefix", Kind::String, Some(""))

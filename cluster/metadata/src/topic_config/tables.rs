@@ -31,6 +31,18 @@ pub struct TableSettings {
     pub has_strict_values: bool,
     /// `klamm.table.key.format`: whether keys are stored as text.
     pub has_text_keys: bool,
+    /// `klamm.table.key.decode`: whether rows also have their key as JSON.
+    pub decodes_keys: bool,
+    /// `klamm.table.envelope`: whether values are Debezium's change events.
+    pub has_debezium_events: bool,
+    /// `klamm.table.current.enable`: whether a further table has the latest row of each key.
+    pub has_current: bool,
+    /// `klamm.table.identity`: the columns that take the place of the key in that table; empty for the key.
+    pub identity: String,
+    /// `klamm.table.delete.marker`: `COLUMN=VALUE`, or empty.
+    pub delete_marker: String,
+    /// `klamm.table.retention.ms`; `None` if rows never expire.
+    pub retention_ms: Option<u64>,
     /// `klamm.table.prefix`: the location of the rows; empty for the default.
     pub prefix: String,
     /// `klamm.table.error.prefix`: the location of records that cannot be converted; empty for the
@@ -57,6 +69,12 @@ impl TableSettings {
         value_schema: String::new(),
         has_strict_values: false,
         has_text_keys: false,
+        decodes_keys: false,
+        has_debezium_events: false,
+        has_current: false,
+        identity: String::new(),
+        delete_marker: String::new(),
+        retention_ms: None,
         prefix: String::new(),
         error_prefix: String::new(),
         flush_bytes: 0,
@@ -75,5 +93,17 @@ impl TopicConfig {
     pub fn with_rest_catalog(mut self, has_rest_catalog: bool) -> Self {
         self.table.has_rest_catalog = has_rest_catalog;
         self
+    }
+}
+
+/// Whether brokers below [`CURRENT_TABLES_LEVEL`](crate::image::CURRENT_TABLES_LEVEL) would refuse a setting.
+pub(crate) fn is_of_current_tables(name: &str, value: &str) -> bool {
+    match name.strip_prefix("klamm.table.") {
+        Some("value.format") => value.trim() == "connect-json",
+        Some(
+            "current.enable" | "delete.marker" | "envelope" | "identity" | "key.decode"
+            | "retention.ms",
+        ) => true,
+        _ => false,
     }
 }

@@ -376,7 +376,7 @@ fn a_topic_is_described_with_every_source_in_kafkas_order() {
             .find(|line| line.starts_with(&format!("{name} ")))
             .expect("described")
     };
-    assert_eq!(world.describe(ResourceKind::Topic, "t1").len(), 58);
+    assert_eq!(world.describe(ResourceKind::Topic, "t1").len(), 64);
     // If only the hours are set, Kafka shows the value, but no source.
     assert_eq!(
         find(&world, "retention.ms"),

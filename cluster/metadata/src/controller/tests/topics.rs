@@ -195,7 +195,7 @@ fn defaults_apply_and_the_reply_includes_all_settings() {
         .expect("it exists");
     assert_eq!(retention.value.as_deref(), Some("77"));
     assert_eq!(retention.source, crate::ConfigSource::Topic);
-    assert_eq!(created.configs.len(), 58);
+    assert_eq!(created.configs.len(), 64);
     let image = world.image.topic("t").expect("created");
     assert_eq!(image.id, created.id);
     assert_eq!(world.image.topic_by_id(created.id), Some(image));

@@ -1,4 +1,4 @@
-//! Shows single values with a schema id as JSON, for searches. Tables are not involved.
+//! Shows single values with a schema id as JSON, for searches, and for the decoded keys of tables.
 //!
 //! If the registry does not name the language of a schema, it is detected from the text.
 
@@ -17,7 +17,7 @@ use crate::rules::{Edition, RowRules};
 use crate::value::Value;
 use crate::value_type::RegisteredSchema;
 
-/// Nothing that is decoded here is stored, so the newest rules apply.
+/// No plan is carried out twice with these results, so the newest rules apply.
 const RULES: RowRules = RowRules::Lenient(Edition::Level22WithGlue);
 
 /// A value that names a schema, in its first bytes or in a header.
@@ -28,6 +28,11 @@ impl FramedValue {
     /// The value of a record; `None` if it names no schema.
     pub fn of(record: &Record) -> Option<Self> {
         Frame::of(record, RULES).map(Self)
+    }
+
+    /// The key of a record; `None` if it names no schema.
+    pub fn of_key(record: &Record) -> Option<Self> {
+        Frame::of_key(record, RULES).map(Self)
     }
 
     /// The id of the schema.

@@ -29,4 +29,25 @@ pub enum NotDecoded {
     /// The value does not match its schema.
     #[error("the value is not what its schema says: {0}")]
     NotDecodable(String),
+    /// The value is JSON, but does not have its schema with it.
+    #[error(
+        "the value is not an object with a schema and a payload: set schemas.enable=true for Kafka Connect's converter"
+    )]
+    NoConnectSchema,
+    /// The value has to be one of Debezium's events for a row.
+    #[error("the value is not a Debezium event that creates, updates or deletes a row")]
+    NoChangeEvent,
+    /// Debezium's event for `TRUNCATE`.
+    #[error("the source table was truncated, which removes no rows here")]
+    Truncation,
+}
+
+impl NotDecoded {
+    /// The reason for an id that its registry does not know.
+    pub fn of_unknown(id: SchemaId) -> Self {
+        match id.is_in_glue() {
+            true => Self::UnknownInGlue(id),
+            false => Self::UnknownSchema(id),
+        }
+    }
 }

@@ -97,13 +97,26 @@ const INFLATED_BYTES_MAX: usize = 16 << 20;
 impl Frame {
     /// Parses the schema id of a record. Returns `None` if it has none.
     pub fn of(record: &Record, rules: RowRules) -> Option<Self> {
-        let value = record.value.as_ref()?;
+        Self::of_part(
+            record,
+            record.value.as_ref()?,
+            SchemaId::VALUE_HEADER,
+            rules,
+        )
+    }
+
+    /// The same for the key of a record.
+    pub(crate) fn of_key(record: &Record, rules: RowRules) -> Option<Self> {
+        Self::of_part(record, record.key.as_ref()?, SchemaId::KEY_HEADER, rules)
+    }
+
+    fn of_part(record: &Record, value: &Bytes, header_name: &str, rules: RowRules) -> Option<Self> {
         if rules == RowRules::Original {
             return Self::parse_prefix(value)
                 .filter(|frame| matches!(frame.id, SchemaId::Number(_)));
         }
         let mut headers = record.headers.iter().rev();
-        let header = headers.find(|header| header.key == SchemaId::VALUE_HEADER);
+        let header = headers.find(|header| header.key == header_name);
         let header = header.and_then(|header| Self::parse_prefix(header.value.as_ref()?));
         match header {
             Some(frame) => Some(Self {

@@ -33,6 +33,7 @@ use crate::earlier::EarlierColumns;
 use crate::error::NotDecoded;
 use crate::rules::{Edition, RowRules};
 use crate::value::Value;
+pub(crate) use number::{integer, scaled};
 pub use raw::{RawJson, RawKind};
 use read::SchemaReader;
 use time::TimeUnit;

@@ -2,6 +2,7 @@
 //!
 //! - For tables, a [`ParsedSchema`] gives a [`ValueType`], which has [`Column`]s and decodes bytes
 //!   into their [`Value`]s, by the [`RowRules`] of the table.
+//! - An [`Envelope`] takes the changed row out of one of Debezium's events.
 //! - For searches, a [`Decoder`] shows single values as JSON.
 //!
 //! Not here: requests to a schema registry, Parquet, and the columns that a table has collected.
@@ -11,9 +12,12 @@ mod decoder;
 mod value_type;
 
 mod avro;
+mod connect;
+mod debezium;
 mod json;
 mod protobuf;
 
+mod canonical_key;
 mod column;
 mod earlier;
 mod error;
@@ -23,7 +27,10 @@ mod rules;
 mod scalar;
 mod value;
 
+pub use canonical_key::canonical_key;
 pub use column::{Column, ColumnKind, Source};
+pub use connect::ConnectValue;
+pub use debezium::{Envelope, RowChange};
 pub use decoder::{DecodedValue, Decoder, FramedValue, SchemaKind};
 pub use earlier::{EarlierColumns, earlier_name, is_variant_of};
 pub use error::NotDecoded;

@@ -7,6 +7,7 @@ use serde_json::Value as Json;
 
 use crate::avro::AvroSchema;
 use crate::column::{Column, ColumnKind, Source, WHOLE_VALUE};
+use crate::connect::{Annotation, ConnectType, Meaning};
 use crate::decoder::SchemaKind;
 use crate::earlier::EarlierColumns;
 use crate::error::NotDecoded;
@@ -111,7 +112,11 @@ impl JsonSchema {
 
 /// A parsed schema from the registry.
 #[derive(Debug)]
-pub struct ParsedSchema(Language);
+pub struct ParsedSchema {
+    language: Language,
+    /// `None` unless values get the types that Kafka Connect has named in the schema.
+    annotation: Option<Annotation>,
+}
 
 #[derive(Debug)]
 enum Language {
@@ -133,13 +138,32 @@ impl ParsedSchema {
             SchemaKind::Protobuf => schema.protobuf(rules).map(Language::Protobuf),
             SchemaKind::Json => schema.json(),
         };
-        source.map(Self).map_err(NotDecoded::UnusableSchema)
+        Ok(Self {
+            language: source.map_err(NotDecoded::UnusableSchema)?,
+            annotation: None,
+        })
+    }
+
+    /// Lets the attribute `connect.name` of an Avro schema decide the types. `schema` is the one that was parsed.
+    #[must_use]
+    pub fn with_connect_types(mut self, schema: &RegisteredSchema) -> Self {
+        if matches!(self.language, Language::Avro(_)) {
+            // The name of a type may come without quotes, and then has no attributes.
+            let parse = |text: &str| serde_json::from_str(text).unwrap_or_default();
+            let references = schema
+                .references
+                .iter()
+                .filter_map(|reference| reference.schema.as_deref());
+            let references: Vec<Json> = references.map(parse).collect();
+            self.annotation = Some(Annotation::of_avro(&parse(&schema.schema), &references));
+        }
+        self
     }
 
     /// Takes the position of the value's type in the schema from its frame. Only Protobuf files
     /// have several types.
     pub fn take_path(&self, frame: &mut Frame) -> Result<Vec<usize>, NotDecoded> {
-        match &self.0 {
+        match &self.language {
             Language::Protobuf(schema) => frame.take_message_path(schema),
             Language::Avro(schema) if schema.is_bytes() => {
                 frame.take_bytes_length().map(|()| Vec::new())
@@ -155,7 +179,7 @@ impl ParsedSchema {
         rules: RowRules,
         columns: &EarlierColumns<'_>,
     ) -> Result<ValueType, NotDecoded> {
-        let kind = match &self.0 {
+        let kind = match &self.language {
             Language::Avro(schema) => Kind::Avro(schema.for_table(rules, columns)),
             Language::Json(schema, references) => {
                 Kind::Json(JsonType::of(schema, references, rules, columns))
@@ -165,7 +189,11 @@ impl ParsedSchema {
                 Kind::Protobuf(message.map_err(NotDecoded::UnusableSchema)?)
             }
         };
-        Ok(ValueType { kind, rules })
+        let value_type = ValueType::new(kind, rules);
+        Ok(match &self.annotation {
+            Some(annotation) => value_type.annotated(annotation),
+            None => value_type,
+        })
     }
 }
 
@@ -174,6 +202,8 @@ impl ParsedSchema {
 pub struct ValueType {
     kind: Kind,
     rules: RowRules,
+    columns: Vec<Column>,
+    meaning: Meaning,
 }
 
 #[derive(Debug)]
@@ -183,37 +213,74 @@ enum Kind {
     Avro(AvroSchema),
     Json(JsonType),
     Protobuf(RowMessage),
+    Connect(ConnectType),
+}
+
+impl Kind {
+    fn columns(&self) -> Vec<Column> {
+        let whole = |kind| vec![Column::new(0, WHOLE_VALUE, kind).holding(Source::Unparsed)];
+        match self {
+            Self::Raw => whole(ColumnKind::Binary),
+            Self::JsonText => whole(ColumnKind::Text),
+            Self::Avro(schema) => schema.columns(),
+            Self::Json(schema) => schema.columns(),
+            Self::Protobuf(message) => message.columns(),
+            Self::Connect(base) => base.columns(),
+        }
+    }
 }
 
 impl ValueType {
+    fn new(kind: Kind, rules: RowRules) -> Self {
+        Self {
+            columns: kind.columns(),
+            kind,
+            rules,
+            meaning: Meaning::BaseType,
+        }
+    }
+
+    /// Gives the fields of a struct the types that their names in Kafka Connect stand for.
+    fn annotated(mut self, annotation: &Annotation) -> Self {
+        if self
+            .columns
+            .iter()
+            .all(|column| column.source != Source::Root)
+        {
+            self.meaning = Meaning::of_fields(annotation, &mut self.columns);
+        }
+        self
+    }
+
     /// Any bytes in one column.
     pub fn raw(rules: RowRules) -> Self {
-        let kind = Kind::Raw;
-        Self { kind, rules }
+        Self::new(Kind::Raw, rules)
     }
 
     /// JSON as text in one column.
     pub fn json_text(rules: RowRules) -> Self {
-        let kind = Kind::JsonText;
-        Self { kind, rules }
+        Self::new(Kind::JsonText, rules)
     }
 
     /// JSON with this schema, for a table with these rules and columns.
     pub fn json(schema: &JsonSchema, rules: RowRules, columns: &EarlierColumns<'_>) -> Self {
-        let kind = Kind::Json(JsonType::of(&schema.0, &[], rules, columns));
-        Self { kind, rules }
+        Self::new(
+            Kind::Json(JsonType::of(&schema.0, &[], rules, columns)),
+            rules,
+        )
+    }
+
+    /// The payloads that have this schema of Kafka Connect's JSON converter.
+    pub fn connect_json(schema: &[u8], rules: RowRules) -> Result<Self, NotDecoded> {
+        let schema: Json = serde_json::from_slice(schema)
+            .map_err(|error| NotDecoded::UnusableSchema(error.to_string()))?;
+        let base = ConnectType::parse(&schema).map_err(NotDecoded::UnusableSchema)?;
+        Ok(Self::new(Kind::Connect(base), rules).annotated(&Annotation::of_json(&schema)))
     }
 
     /// The columns for the values. They have the names of their fields, and no ids.
     pub fn columns(&self) -> Vec<Column> {
-        let whole = |kind| vec![Column::new(0, WHOLE_VALUE, kind).holding(Source::Unparsed)];
-        match &self.kind {
-            Kind::Raw => whole(ColumnKind::Binary),
-            Kind::JsonText => whole(ColumnKind::Text),
-            Kind::Avro(schema) => schema.columns(),
-            Kind::Json(schema) => schema.columns(),
-            Kind::Protobuf(message) => message.columns(),
-        }
+        self.columns.clone()
     }
 
     /// Decodes a value into a struct of its [`columns`](Self::columns). Adds the number of fields
@@ -241,7 +308,9 @@ impl ValueType {
                 value
             }),
             Kind::Protobuf(message) => message.decode(bytes, &mut times),
+            Kind::Connect(base) => base.decode(&bytes),
         };
+        let value = value.and_then(|value| self.meaning.apply(value, &mut times));
         let value = value.map_err(NotDecoded::NotDecodable)?;
         *mismatches += times.mismatches;
         Ok(value)

@@ -8,14 +8,14 @@ pub(super) fn is_number(text: &str) -> bool {
 }
 
 /// A whole number that fits 64 bits, in any notation: `5.0` and `1e16` are whole numbers too.
-pub(super) fn integer(number: &str) -> Option<i64> {
+pub(crate) fn integer(number: &str) -> Option<i64> {
     let plain = number.parse().ok();
     plain.or_else(|| i64::try_from(scaled(number, 0)?).ok())
 }
 
 /// The number multiplied by 10 to the power of `scale`, if the result is a whole number that fits
 /// 128 bits.
-pub(super) fn scaled(number: &str, scale: u8) -> Option<i128> {
+pub(crate) fn scaled(number: &str, scale: u8) -> Option<i128> {
     /// More zeros do not fit 128 bits.
     const ZEROS_MAX: usize = 38;
     let (sign, number) = match number.strip_prefix('-') {

@@ -66,7 +66,7 @@ impl<'a> RawJson<'a> {
     }
 
     /// The names and values of an object, in their original order.
-    pub(crate) fn entries(self) -> impl Iterator<Item = (Self, Self)> {
+    pub fn entries(self) -> impl Iterator<Item = (Self, Self)> {
         let mut rest = Rest::inside(self);
         std::iter::from_fn(move || Some((rest.take()?, rest.take()?)))
     }

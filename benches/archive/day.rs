@@ -83,6 +83,8 @@ impl Day {
     async fn pass(&self) -> Result<(), Failure> {
         let settings = MaintenanceSettings {
             file_bytes: Some(128 << 20),
+            retention: None,
+            current: None,
             // With the default of an hour, replaced files would take gigabytes of memory.
             delete_delay: Duration::from_secs(300),
             earlier_roots: Vec::new(),

@@ -1,7 +1,7 @@
 //! Turns the batches of a plan into finished files.
 
 use bytes::Bytes;
-use klamm_decoding::{RegisteredSchema, SchemaId, Value};
+use klamm_decoding::{RegisteredSchema, Value};
 use klamm_model::record_batch::{Record, RecordError};
 use klamm_model::{Offset, RecordBatch};
 
@@ -11,11 +11,11 @@ use crate::counts::LastError;
 use crate::fault::{self, Fault};
 use crate::file::TableFile;
 use crate::files::Files;
-use crate::format::Payload;
 use crate::lineage::Origin;
 use crate::partitioning::PartitionScheme;
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
+use crate::row::{RestFields, RowConverter, SchemaWanted};
 use crate::schema::TableSchema;
 use crate::{layout, lineage};
 
@@ -28,7 +28,7 @@ pub struct TableBuilder {
     config: TableConfig,
     rows: Files,
     errors: Files,
-    payload: Payload,
+    converter: RowConverter,
     audit: Audit,
     last_fault: Option<(Offset, Fault)>,
     /// All offsets below this one are counted in `audit`.
@@ -48,15 +48,11 @@ pub struct TableFiles {
     pub audit: Audit,
     /// Number of fields in rows whose values did not match their schema and were replaced by null.
     pub mismatches: u64,
+    /// The fields whose values went to `_rest`.
+    pub rest_fields: RestFields,
     /// The last record in `errors`.
     pub last_error: Option<LastError>,
 }
-
-/// A batch has a record whose schema is not known yet. Ask the registry for it, pass the answer to
-/// [`learn`](TableBuilder::learn), and add the batch again: the builder took nothing of it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a schema is not known yet id={0}")]
-pub struct SchemaWanted(pub SchemaId);
 
 /// The records need other columns than the plan has, so this plan made no files. The replicas must
 /// agree on these columns first and then carry out a plan that has them.
@@ -67,9 +63,9 @@ pub struct SchemaChanged(pub TableSchema);
 impl TableBuilder {
     /// Starts the files of `plan`.
     pub fn new(plan: TablePlan, config: TableConfig) -> Self {
-        let payload = Payload::new(&config.value, plan.schema.clone());
+        let converter = RowConverter::new(&config, plan.schema.clone());
         let rows = Files::new(
-            [lineage::columns(config.key), payload.columns()].concat(),
+            [&lineage::columns(config.key), converter.columns()].concat(),
             config.partitioning.as_ref(),
             layout::of_rows(&plan, &config),
             &plan,
@@ -90,7 +86,7 @@ impl TableBuilder {
         Self {
             rows,
             errors,
-            payload,
+            converter,
             audit: Audit::default(),
             last_fault: None,
             next: plan.range.base(),
@@ -157,14 +153,14 @@ impl TableBuilder {
 
     /// Takes the registry's answer for a schema that [`add`](Self::add) asked for. `None` means
     /// that the registry has no schema with this id; its records become errors.
-    pub fn learn(&mut self, id: SchemaId, schema: Option<&RegisteredSchema>) {
-        self.payload.learn(id, schema);
+    pub fn learn(&mut self, wanted: SchemaWanted, schema: Option<&RegisteredSchema>) {
+        self.converter.learn(wanted, schema);
     }
 
     fn check_schemas(&self, records: &[Record]) -> Result<(), SchemaWanted> {
         let mut records = records.iter();
-        let wanted = records.find_map(|record| self.payload.wanted(record));
-        wanted.map_or(Ok(()), |id| Err(SchemaWanted(id)))
+        let wanted = records.find_map(|record| self.converter.wanted(record));
+        wanted.map_or(Ok(()), Err)
     }
 
     /// Counts the offsets up to `offset` as gaps.
@@ -197,12 +193,12 @@ impl TableBuilder {
             self.skip_to(record.offset);
             self.next = record.offset.plus(1);
             self.held_bytes += held_bytes(&record);
-            match self.payload.of_record(self.config.key, &record) {
+            match self.converter.convert(&record) {
                 Ok(payload) => self.add_row(batch, &record, payload),
                 Err(fault) => self.add_error(batch, record, &fault, 1),
             }
             // Compressed values can be a thousand times larger than their batch, so the check at its end is too late.
-            if let inflated @ 1.. = self.payload.take_inflated_bytes() {
+            if let inflated @ 1.. = self.converter.payload.take_inflated_bytes() {
                 self.held_bytes += inflated;
                 self.end_full_row_groups();
             }
@@ -212,7 +208,7 @@ impl TableBuilder {
 
     fn add_row(&mut self, batch: &RecordBatch, record: &Record, payload: Vec<Value>) {
         self.audit.rows += 1;
-        if self.payload.changed().is_some() {
+        if self.converter.payload.changed().is_some() {
             // The plan ends with `SchemaChanged`, so its files are never written.
             return;
         }
@@ -223,7 +219,7 @@ impl TableBuilder {
 
     /// The lineage columns of the record, followed by `rest`.
     fn row(&self, batch: &RecordBatch, record: &Record, rest: Vec<Value>) -> Vec<Value> {
-        let schema_id = self.payload.schema_id(record);
+        let schema_id = self.converter.payload.schema_id(record);
         let origin = Origin::of(batch.header());
         let lineage = lineage::values(self.plan.partition, origin, record, schema_id);
         // One more for `dt`.
@@ -260,17 +256,18 @@ impl TableBuilder {
     ///
     /// The schemas of the records need other columns than those of the plan.
     pub fn finish(mut self) -> Result<TableFiles, SchemaChanged> {
-        if let Some(schema) = self.payload.changed() {
+        if let Some(schema) = self.converter.payload.changed() {
             return Err(SchemaChanged(schema.clone()));
         }
         self.skip_to(self.plan.range.end());
-        let mismatches = self.payload.mismatches();
+        let mismatches = self.converter.payload.mismatches();
         let Self {
             plan,
             audit,
             mut rows,
             mut errors,
             last_fault,
+            converter,
             ..
         } = self;
         let planned = distance(plan.range.base(), plan.range.end());
@@ -285,6 +282,7 @@ impl TableBuilder {
             errors: errors.finish(&note),
             audit,
             mismatches,
+            rest_fields: converter.rest_fields,
             last_error: last_fault.map(|(offset, fault)| fault.as_last_error(offset, plan.at)),
         })
     }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use klamm_decoding::{Edition, JsonSchema, RowRules};
+use klamm_decoding::{Column, Edition, JsonSchema, RowRules};
 
+use crate::current::{self, CurrentRules, InvalidCurrentRules};
 use crate::format::Payload;
 use crate::lineage;
-use crate::partitioning::{InvalidPartitioning, PartitionScheme};
+use crate::partitioning::{ColumnPath, InvalidPartitioning, PartitionScheme};
 use crate::prefix::Prefix;
 use crate::schema::TableSchema;
 
@@ -24,6 +25,8 @@ pub enum ValueFormat {
     Avro,
     /// Protobuf, with a schema id before each value.
     Protobuf,
+    /// The format of Kafka Connect's JSON converter, in which each value has its own schema.
+    ConnectJson,
 }
 
 /// The format of a topic's keys.
@@ -43,6 +46,12 @@ pub struct TableConfig {
     pub value: ValueFormat,
     /// The type of the column `kafka_key`.
     pub key: KeyFormat,
+    /// Whether rows have the column `kafka_key_json`.
+    pub decodes_keys: bool,
+    /// Whether values are Debezium's events, and rows have the columns of the changed row.
+    pub has_debezium_events: bool,
+    /// `None` unless the topic has a current table.
+    pub current: Option<CurrentRules>,
     /// The folders for rows. `None` means the default: the topic's name and id, then day and hour.
     pub prefix: Option<Prefix>,
     /// The folders for errors, in the same way.
@@ -77,6 +86,7 @@ impl ValueFormat {
             "json-schema" => Some(Self::JsonSchema(None)),
             "avro" => Some(Self::Avro),
             "protobuf" => Some(Self::Protobuf),
+            "connect-json" => Some(Self::ConnectJson),
             _ => None,
         }
     }
@@ -85,7 +95,7 @@ impl ValueFormat {
     pub fn is_typed(&self) -> bool {
         match self {
             Self::Raw | Self::Json => false,
-            Self::JsonSchema(_) | Self::Avro | Self::Protobuf => true,
+            Self::JsonSchema(_) | Self::Avro | Self::Protobuf | Self::ConnectJson => true,
         }
     }
 }
@@ -103,13 +113,35 @@ impl TableConfig {
         let Some(partitioning) = &self.partitioning else {
             return Ok(());
         };
-        let empty = || TableSchema::default().with_rules(RowRules::Lenient(Edition::Level16));
-        let payload =
-            Payload::new(&self.value, schema.cloned().unwrap_or_else(empty)).needed_columns();
-        if payload.is_empty() {
+        self.known_columns(schema)
+            .map_or(Ok(()), |columns| partitioning.check(&columns))
+    }
+
+    /// Checks the columns that the rules of the current table name, unless they come from the records' own schemas.
+    ///
+    /// # Errors
+    /// A column is missing, or has parts.
+    pub fn check_current(&self) -> Result<(), InvalidCurrentRules> {
+        let Some((rules, columns)) = self
+            .current
+            .as_ref()
+            .and_then(|rules| Some((rules, self.known_columns(None)?)))
+        else {
             return Ok(());
-        }
-        partitioning.check(&[lineage::columns(self.key), payload].concat())
+        };
+        let is_missing =
+            |name: &&String| ColumnPath::find(&columns, name, &current::is_plain).is_empty();
+        let missing = rules.named_columns().find(is_missing);
+        missing.map_or(Ok(()), |name| {
+            Err(InvalidCurrentRules::Column(name.clone()))
+        })
+    }
+
+    /// `None` if only the records can tell the columns.
+    fn known_columns(&self, schema: Option<&TableSchema>) -> Option<Vec<Column>> {
+        let empty = || TableSchema::default().with_rules(RowRules::Lenient(Edition::Level16));
+        let payload = Payload::of(self, schema.cloned().unwrap_or_else(empty)).needed_columns();
+        (!payload.is_empty()).then(|| [lineage::columns(self.key), payload].concat())
     }
 }
 
@@ -119,6 +151,9 @@ impl Default for TableConfig {
         Self {
             value: ValueFormat::Json,
             key: KeyFormat::Binary,
+            decodes_keys: false,
+            has_debezium_events: false,
+            current: None,
             prefix: None,
             errors_prefix: None,
             partitioning: None,

@@ -16,6 +16,10 @@ pub(crate) enum Fault {
     UnreadableBatch(#[from] RecordError),
     #[error("the key is not UTF-8")]
     KeyNotText,
+    #[error("the record has no key, or no value in the columns of klamm.table.identity")]
+    NoKey,
+    #[error("the key cannot be decoded: {0}")]
+    Key(NotDecoded),
     #[error(transparent)]
     Value(#[from] NotDecoded),
 }
@@ -38,6 +42,9 @@ impl Fault {
                 Self::Value(NotDecoded::NotDecodable(_)) => {
                     "the value does not match its schema".to_owned()
                 }
+                Self::Key(NotDecoded::NotDecodable(_)) => {
+                    "the key does not match its schema".to_owned()
+                }
                 _ => self
                     .to_string()
                     .chars()
@@ -52,6 +59,11 @@ impl Fault {
         match self {
             Self::UnreadableBatch(_) => UNREADABLE_BATCH,
             Self::KeyNotText => "key_not_text",
+            Self::NoKey => "no_key",
+            Self::Key(_) => "key_not_decodable",
+            Self::Value(NotDecoded::NoConnectSchema) => "no_connect_schema",
+            Self::Value(NotDecoded::NoChangeEvent) => "no_change_event",
+            Self::Value(NotDecoded::Truncation) => "truncate",
             Self::Value(NotDecoded::ValueNotText) => "value_not_text",
             Self::Value(NotDecoded::NotJson(_)) => "not_json",
             Self::Value(NotDecoded::NoSchemaId) => "no_schema_id",

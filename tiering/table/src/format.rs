@@ -8,7 +8,7 @@ mod typed;
 use klamm_decoding::{Column, ColumnKind, Edition, RegisteredSchema, SchemaId, Value, check_json};
 use klamm_model::record_batch::Record;
 
-use crate::config::{KeyFormat, ValueFormat};
+use crate::config::{KeyFormat, TableConfig, ValueFormat};
 use crate::fault::Fault;
 use crate::lineage::FIRST_PAYLOAD_ID;
 use crate::schema::TableSchema;
@@ -31,6 +31,14 @@ impl Payload {
             ValueFormat::Raw if is_older => Self::Raw,
             ValueFormat::Json if is_older => Self::Json,
             typed => Self::Typed(Box::new(TypedDecoder::new(typed, schema))),
+        }
+    }
+
+    /// A converter for the values of a table with this configuration.
+    pub(crate) fn of(config: &TableConfig, schema: TableSchema) -> Self {
+        match config.has_debezium_events {
+            true => Self::Typed(Box::new(TypedDecoder::of_debezium(&config.value, schema))),
+            false => Self::new(&config.value, schema),
         }
     }
 
@@ -84,9 +92,9 @@ impl Payload {
 
     /// The columns of the table, including those that the values need in addition.
     pub(crate) fn needed_columns(&self) -> Vec<Column> {
-        match self.changed() {
-            Some(schema) => schema.columns().to_vec(),
-            None => self.columns(),
+        match self {
+            Self::Typed(typed) => typed.needed_columns(),
+            Self::Raw | Self::Json => self.columns(),
         }
     }
 

@@ -7,17 +7,17 @@
 //!
 //! ```
 //! # use klamm_table::{SchemaChanged, SchemaWanted, TableBuilder, TableConfig, TableFiles, TablePlan};
-//! # use klamm_table::{RegisteredSchema, SchemaId};
+//! # use klamm_table::{RegisteredSchema};
 //! # use klamm_model::RecordBatch;
 //! fn carry_out(
 //!     plan: TablePlan,
 //!     batches: &[RecordBatch],
-//!     ask_registry: impl Fn(SchemaId) -> Option<RegisteredSchema>,
+//!     ask_registry: impl Fn(SchemaWanted) -> Option<RegisteredSchema>,
 //! ) -> Result<TableFiles, SchemaChanged> {
 //!     let mut builder = TableBuilder::new(plan, TableConfig::default());
 //!     for batch in batches {
-//!         while let Err(SchemaWanted(id)) = builder.add(batch) {
-//!             builder.learn(id, ask_registry(id).as_ref());
+//!         while let Err(wanted) = builder.add(batch) {
+//!             builder.learn(wanted, ask_registry(wanted).as_ref());
 //!         }
 //!     }
 //!     builder.finish()
@@ -42,6 +42,7 @@ mod checksum;
 mod column;
 mod config;
 mod counts;
+mod current;
 mod definition;
 mod error_row;
 mod fault;
@@ -61,15 +62,20 @@ mod proposal;
 #[cfg(test)]
 mod read_back;
 mod redrive;
+mod row;
 mod row_folder;
 mod schema;
 mod shared_prefix;
 
 pub use audit::Audit;
-pub use builder::{SchemaChanged, SchemaWanted, TableBuilder, TableFiles};
+pub use builder::{SchemaChanged, TableBuilder, TableFiles};
 pub use checksum::is_whole;
 pub use config::{KeyFormat, TableConfig, ValueFormat};
 pub use counts::{LastError, TableCounts};
+pub use current::{
+    CurrentRules, DECODED_KEY_ID, DeleteMarker, Identity, InvalidCurrentRules, OPERATION_ID,
+    UNCHANGED_ID,
+};
 pub use definition::{
     AthenaTable, Engine, IcebergDefinition, NoDefinition, TableDefinition, table_name,
     unique_table_name,
@@ -77,15 +83,16 @@ pub use definition::{
 pub use file::{NO_NANS_NOTE, TableFile, encoding, seal};
 pub use firehose::{FirehoseImport, NotFirehose};
 pub use klamm_decoding::{
-    Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, Relation, RowRules,
-    SchemaId, SchemaKind,
+    Edition, InvalidJsonSchema, JsonSchema, Reference, RegisteredSchema, Relation, RowChange,
+    RowRules, SchemaId, SchemaKind,
 };
 pub use layout::{TableFileName, day_of, hour_of};
 pub use partitioning::{DAY_ID, InvalidPartitioning, PartitionScheme, PartitionValue};
 pub use plan::TablePlan;
 pub use plan_note::PlanNote;
 pub use prefix::{InvalidPrefix, Prefix};
-pub use proposal::Proposal;
+pub use proposal::{Evolution, Proposal, Purpose};
 pub use redrive::{NotRedriven, Redriven, offsets_of, redrive};
+pub use row::{RestFields, SchemaWanted};
 pub use schema::{FieldColumns, InvalidTableSchema, TableSchema};
 pub use shared_prefix::{FileOwner, OwnPlaces};

@@ -9,7 +9,7 @@ use parquet::file::metadata::{FileMetaData, KeyValue};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::files::PartitionFiles;
-pub(crate) use self::source::{day_column, record_day};
+pub(crate) use self::source::{ColumnPath, day_column, record_day};
 
 /// The id of the column `dt`. Other engines number their new columns from the highest id on, so this also keeps
 /// them away from the ids that Klamm will use.

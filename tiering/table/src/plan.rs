@@ -27,11 +27,6 @@ pub struct TablePlan {
 }
 
 impl TablePlan {
-    /// The subject of the values in a schema registry.
-    pub fn subject(&self) -> String {
-        format!("{}-value", self.topic)
-    }
-
     /// Whether the batch is part of an aborted transaction.
     pub(crate) fn is_aborted(&self, batch: &RecordBatch) -> bool {
         self.aborted

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_decoding::{RegisteredSchema, SchemaId, Value};
+use klamm_decoding::{RegisteredSchema, Value};
 use klamm_model::Offset;
 
 use crate::audit::Audit;
@@ -27,6 +27,7 @@ use crate::format::Payload;
 use crate::partitioning::{day_column, record_day};
 use crate::plan::TablePlan;
 use crate::plan_note::PlanNote;
+use crate::row::{RowConverter, SchemaWanted};
 use crate::{layout, lineage};
 
 /// The result for one error file.
@@ -79,7 +80,7 @@ pub fn redrive<E>(
     (plan, attempt): (&TablePlan, u32),
     config: &TableConfig,
     done: &BTreeSet<Offset>,
-    mut schema: impl FnMut(SchemaId) -> Result<Option<Arc<RegisteredSchema>>, E>,
+    mut schema: impl FnMut(SchemaWanted) -> Result<Option<Arc<RegisteredSchema>>, E>,
 ) -> Result<Redriven, NotRedriven<E>> {
     let mut errors = error_row::error_rows(content).ok_or(NotRedriven::NoErrors)?;
     // A merged file is not in order, and belongs to no plan.
@@ -89,8 +90,8 @@ pub fn redrive<E>(
         audit: Audit::default(),
         files: 1,
     });
-    let mut payload = Payload::new(&config.value, plan.schema.clone());
-    let columns = [lineage::columns(config.key), payload.columns()].concat();
+    let mut converter = RowConverter::new(config, plan.schema.clone());
+    let columns = [&lineage::columns(config.key), converter.columns()].concat();
     let place = layout::of_redriven_rows(plan, config, attempt);
     let mut rows = Files::new(columns, config.partitioning.as_ref(), place, plan, config);
     let mut rest = new_error_file(plan, config);
@@ -100,27 +101,27 @@ pub fn redrive<E>(
         .into_iter()
         .filter(|error| !done.contains(&error.record.offset))
     {
-        if let Some(id) = payload.wanted(&error.record).filter(|_| !error.is_batch) {
-            let known = schema(id).map_err(NotRedriven::Schema)?;
-            payload.learn(id, known.as_deref());
+        while let Some(wanted) = converter.wanted(&error.record).filter(|_| !error.is_batch) {
+            let known = schema(wanted).map_err(NotRedriven::Schema)?;
+            converter.learn(wanted, known.as_deref());
         }
         let decoded = match error.is_batch {
             true => Err(error.fault.clone()),
-            false => payload
-                .of_record(config.key, &error.record)
+            false => converter
+                .convert(&error.record)
                 .map_err(|fault| fault::values(&fault, error.record.value.clone(), 1)),
         };
         match decoded {
             // `NotRedriven::Changed` is returned below, so the files are never written.
-            Ok(_) if payload.changed().is_some() => {}
+            Ok(_) if converter.payload.changed().is_some() => {}
             Ok(values) => {
                 count += 1;
                 // The size of the error file limits the memory for all values except compressed ones.
-                if let inflated @ 1.. = payload.take_inflated_bytes() {
+                if let inflated @ 1.. = converter.payload.take_inflated_bytes() {
                     held_bytes += inflated
                         + values.iter().map(Value::count).sum::<usize>() * size_of::<Value>();
                 }
-                let row = [lineage(plan, &payload, &error), values].concat();
+                let row = [lineage(plan, &converter.payload, &error), values].concat();
                 rows.append(&error.record, row);
                 if held_bytes >= config.row_group_bytes {
                     rows.end_row_groups();
@@ -128,7 +129,7 @@ pub fn redrive<E>(
                 }
             }
             Err(fault) => {
-                let mut row = [lineage(plan, &payload, &error), fault].concat();
+                let mut row = [lineage(plan, &converter.payload, &error), fault].concat();
                 if config.partitioning.is_some() {
                     row.push(record_day(&row).map_or(Value::Null, Value::Int));
                 }
@@ -136,7 +137,7 @@ pub fn redrive<E>(
             }
         }
     }
-    if let Some(schema) = payload.changed() {
+    if let Some(schema) = converter.payload.changed() {
         return Err(NotRedriven::Changed(SchemaChanged(schema.clone())));
     }
     let audit = Audit {

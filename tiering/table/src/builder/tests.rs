@@ -86,8 +86,8 @@ fn compressed_values_end_row_groups_within_their_batch() {
             },
             config.clone(),
         );
-        while let Err(SchemaWanted(id)) = builder.add(&records) {
-            builder.learn(id, Some(&schema));
+        while let Err(wanted) = builder.add(&records) {
+            builder.learn(wanted, Some(&schema));
         }
         builder.finish()
     };

@@ -24,7 +24,7 @@ struct FieldSource {
 }
 
 /// The place of a column in a row.
-struct ColumnPath {
+pub(crate) struct ColumnPath {
     /// The index in the row, and then in each struct.
     indexes: Vec<usize>,
     id: i32,
@@ -143,7 +143,7 @@ impl FieldSource {
 
 impl ColumnPath {
     /// The suitable columns of a field, the newest last. It has several if its type has changed.
-    fn find(
+    pub(crate) fn find(
         columns: &[Column],
         path: &str,
         is_suitable: &dyn Fn(&ColumnKind) -> bool,
@@ -178,7 +178,7 @@ impl ColumnPath {
         all
     }
 
-    fn value<'a>(&self, row: &'a [Value]) -> &'a Value {
+    pub(crate) fn value<'a>(&self, row: &'a [Value]) -> &'a Value {
         let (top, within) = self.indexes.split_first().expect("a path has a column");
         within.iter().fold(&row[*top], |value, index| match value {
             Value::Struct(fields) => &fields[*index],

@@ -2,16 +2,16 @@
 //!
 //! A wrong guess loses nothing: a value that does not fit its column is kept in `_rest`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, NaiveDate};
-use klamm_decoding::COLUMN_TYPE;
+use klamm_decoding::{COLUMN_TYPE, IGNORE_CASE};
 use serde_json::{Map, Value, json};
 
 /// An object with more names is a map, because its names are data.
 const NAMES_MAX: usize = 200;
 /// The longest schema. Kafka's clients cannot send a longer setting.
-const BYTES_MAX: usize = 32_000;
+pub(super) const BYTES_MAX: usize = 32_000;
 /// Deeper values stay in `_rest`.
 const DEPTH_MAX: usize = 8;
 
@@ -22,14 +22,48 @@ pub(super) fn schema_of(values: &[&[u8]]) -> Option<String> {
         .filter_map(|value| serde_json::from_slice(value).ok())
         .collect();
     let objects: Vec<_> = values.iter().filter(|value| value.is_object()).collect();
-    let schema =
+    let mut schema =
         of_objects(&objects, 0, usize::MAX).filter(|_| objects.len() * 2 > values.len())?;
+    if !values.iter().any(has_two_spellings) {
+        schema[IGNORE_CASE] = true.into();
+    }
     Some(schema.to_string()).filter(|text| text.len() <= BYTES_MAX)
+}
+
+/// Whether a value has an object with two names that differ only in case. They are different fields then.
+pub(super) fn has_two_spellings(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => {
+            has_similar_names(fields) || fields.values().any(has_two_spellings)
+        }
+        Value::Array(elements) => elements.iter().any(has_two_spellings),
+        _ => false,
+    }
+}
+
+fn has_similar_names(fields: &Map<String, Value>) -> bool {
+    BTreeSet::from_iter(fields.keys().map(|name| name.to_lowercase())).len() < fields.len()
+}
+
+/// The values of each field of some objects. The first spelling of a name stands for all, unless an object has two.
+pub(super) fn fields_of<'a>(objects: &[&'a Value]) -> BTreeMap<&'a str, Vec<&'a Value>> {
+    let objects = || objects.iter().filter_map(|object| object.as_object());
+    let ignores_case = !objects().any(has_similar_names);
+    let mut spellings = BTreeMap::new();
+    let mut fields: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (name, value) in objects().flatten() {
+        let first = *spellings.entry(name.to_lowercase()).or_insert(name);
+        fields
+            .entry(if ignores_case { first } else { name }.as_str())
+            .or_default()
+            .push(value);
+    }
+    fields
 }
 
 /// The schema that fits at least 90 % of the values that are not null, or else that of text. `None` if
 /// there are no such values, or they are nested too deeply.
-fn of_values(values: &[&Value], depth: usize) -> Option<Value> {
+pub(super) fn of_values(values: &[&Value], depth: usize) -> Option<Value> {
     let values: Vec<_> = values
         .iter()
         .copied()
@@ -96,14 +130,7 @@ fn of_numbers(numbers: &[&Value]) -> Value {
 }
 
 fn of_objects(objects: &[&Value], depth: usize, names_max: usize) -> Option<Value> {
-    let mut fields: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
-    for (name, value) in objects
-        .iter()
-        .filter_map(|object| object.as_object())
-        .flatten()
-    {
-        fields.entry(name).or_default().push(value);
-    }
+    let fields = fields_of(objects);
     if fields.len() > names_max {
         let all: Vec<_> = fields.into_values().flatten().collect();
         return Some(

@@ -51,6 +51,14 @@ impl Conversion {
         }
     }
 
+    /// The index of the column that gets a field of a struct.
+    pub(crate) fn place_of(&self, field: usize) -> usize {
+        match self {
+            Self::Struct { places, .. } => places[field].0,
+            _ => field,
+        }
+    }
+
     /// Converts a value for its column.
     pub(crate) fn apply(&self, value: Value) -> Value {
         match (self, value) {

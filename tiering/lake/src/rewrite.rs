@@ -3,6 +3,7 @@
 //! The rewriter copies one stored column after the other. It never assembles a row, so it needs memory only for the
 //! compressed files. The records of the topic are not needed.
 
+mod chunks;
 mod input;
 mod leaf;
 mod projection;
@@ -21,12 +22,14 @@ use parquet::file::reader::FileReader;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::TypePtr;
 
+pub(crate) use self::chunks::{ColumnChunks, Scalar, ScannedRow};
 pub(crate) use self::input::Input;
 use self::leaf::Source;
 use self::projection::Projection;
 pub(crate) use self::scanning::KeyColumn;
 pub use self::scanning::RecordId;
 use self::tree::{Leaf, Leaves};
+pub(crate) use self::values::Cells;
 use self::values::ColumnOutput;
 use crate::error::LakeError;
 use crate::format::metrics::has_no_nans;
@@ -45,7 +48,12 @@ struct RowGroup<'a> {
     first: u64,
 }
 
-impl RowGroup<'_> {
+impl<'a> RowGroup<'a> {
+    fn kept_positions(self) -> impl Iterator<Item = u64> + 'a {
+        (self.first..self.first + self.rows())
+            .filter(move |position| !self.input.dropped.contains(*position))
+    }
+
     fn metadata(&self) -> &RowGroupMetaData {
         self.input.reader.metadata().row_group(self.group)
     }
@@ -115,14 +123,7 @@ impl Rewriter {
                 ));
             }
             let index = input.page_index();
-            let mut first = 0;
-            for group in 0..input.reader.num_row_groups() {
-                let row_group = RowGroup {
-                    input,
-                    group,
-                    first,
-                };
-                first += row_group.rows();
+            for row_group in input.row_groups() {
                 self.rows += row_group.rows() - row_group.dropped_rows();
                 if let Some(index) = index.as_ref().filter(|_| self.can_copy(row_group)) {
                     self.encode(&std::mem::take(&mut small))?;
@@ -134,6 +135,44 @@ impl Rewriter {
             }
         }
         self.encode(&small)
+    }
+
+    /// Reads a column at the top of the table from the rows that are not dropped, as it would be written. `each` gets the
+    /// position of a row, the id of a stored column within that column, and the cells.
+    pub(crate) fn read_column(
+        &self,
+        input: &Input,
+        id: i32,
+        mut each: impl FnMut(u64, i32, Cells),
+    ) -> Result<(), LakeError> {
+        if !self.accepts(input) {
+            return Err(LakeError::damaged(&input.key)(
+                "its columns do not fit the table",
+            ));
+        }
+        for leaf in self
+            .leaves
+            .iter()
+            .filter(|leaf| leaf.path[0].id == Some(id))
+        {
+            let leaf_id = leaf.id().expect("each column of a table has an id");
+            for row_group in input
+                .row_groups()
+                .filter(|group| group.dropped_rows() < group.rows())
+            {
+                let read = projection::read_rows(leaf, row_group, |position, cells| {
+                    each(position, leaf_id, cells);
+                    Ok(())
+                });
+                read.map_err(LakeError::damaged(&input.key))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The size of the file so far.
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.writer.bytes_written() as u64
     }
 
     /// Adds the rows of a last file, and finishes.
@@ -162,6 +201,7 @@ impl Rewriter {
         row_group.metadata().compressed_size() >= COPIED_BYTES_MIN
             && row_group.dropped_rows() == 0
             && row_group.input.new_days.is_none()
+            && row_group.input.patches.is_empty()
             && row_group.metadata().schema_descr() == self.writer.schema_descr()
     }
 
@@ -198,7 +238,8 @@ impl Rewriter {
                     last = row_group;
                     match self.projection {
                         Some(_) => projection::write(leaf, *row_group, &mut column)?,
-                        None => Source::same(leaf, index).transfer(*row_group, &mut column)?,
+                        None => Source::same(leaf, index)
+                            .transfer(*row_group, &mut |cells| cells.write(&mut column))?,
                     }
                 }
                 self.may_have_nans |= column.has_nans;

@@ -3,6 +3,7 @@
 //! A commit whose outcome is unknown is never undone. Reading the table shows whether it has succeeded.
 
 mod append;
+mod column_scan;
 mod deletes;
 mod foreign_files;
 mod importing;
@@ -24,12 +25,14 @@ use klamm_tiering::{DeletionReason, ObjectKey};
 use parking_lot::Mutex;
 
 pub(crate) use self::append::{Append, Condition};
+pub(crate) use self::column_scan::RowVisitor;
 pub use self::deletes::Deletes;
+pub(crate) use self::merge::row_groups;
 pub(crate) use self::reading::{rewriter_for, run_blocking};
 pub use self::registration::Registration;
 pub(crate) use self::replace::Replacement;
-pub(crate) use self::snapshot::Change;
 use self::snapshot::PreparedCommit;
+pub(crate) use self::snapshot::{Change, Effect};
 use crate::catalog::{Catalog, CatalogEntry, CommittedMetadata, Lookup};
 use crate::committer::{Committer, LockName, Round, SharedLock};
 use crate::error::LakeError;
@@ -38,7 +41,7 @@ use crate::format::data_file::NewFile;
 use crate::format::manifest_list::ManifestFile;
 use crate::format::metadata::Update;
 use crate::format::metrics::MetricsLimits;
-use crate::version::{LiveFile, Version};
+use crate::version::{GENERATION_PROPERTY, LiveFile, Version};
 
 /// Attempts at one commit.
 const ATTEMPTS_MAX: u32 = 12;
@@ -58,8 +61,8 @@ pub struct Table {
     catalog: Arc<Catalog>,
     /// The table's name in the catalogue, unless another topic's table has taken it.
     name: String,
-    /// Whether its first files will bring further partition fields, if the table is new.
-    expects_partition_fields: bool,
+    /// Whether a new table has no partition fields. The first files may bring some.
+    begins_unpartitioned: bool,
     /// The version that was read or committed last. It saves reading the same files again.
     cached: Mutex<Option<Arc<Version>>>,
     /// The metadata files that this broker's commits have replaced, the oldest first.
@@ -78,7 +81,7 @@ impl Table {
         catalog: Arc<Catalog>,
         name: String,
         committer: Committer,
-        expects_partition_fields: bool,
+        begins_unpartitioned: bool,
     ) -> Self {
         Self {
             commits: SharedLock::new(LockName::Commits(files.folder.side), committer.clone()),
@@ -86,7 +89,7 @@ impl Table {
             files,
             catalog,
             name,
-            expects_partition_fields,
+            begins_unpartitioned,
             cached: Mutex::default(),
             superseded: Mutex::default(),
             round: Round::default(),
@@ -223,6 +226,14 @@ impl Table {
         Ok(true)
     }
 
+    /// See [`Version::generation`]. Does nothing if the table has reached it.
+    pub(crate) async fn raise_generation(&self, next: u64) -> Result<(), LakeError> {
+        let change = Change::default().with_property(GENERATION_PROPERTY, next);
+        self.commit(|base| (base.generation() < next).then(|| change.clone()))
+            .await
+            .map(drop)
+    }
+
     fn note_superseded(&self, version: &Version) {
         // A REST catalogue writes the metadata itself, and deletes it as the table's properties say.
         let is_own = !matches!(*self.catalog, Catalog::Rest(_));
@@ -264,11 +275,22 @@ impl Table {
         version: &Version,
         is_wanted: impl Fn(&LiveFile) -> bool,
     ) -> Result<Vec<LiveFile>, LakeError> {
+        self.select_after(version, i64::MIN, is_wanted).await
+    }
+
+    /// Like [`select`](Self::select), among the files whose rows have a higher sequence number. Older manifests are not read.
+    pub(crate) async fn select_after(
+        &self,
+        version: &Version,
+        sequence: i64,
+        is_wanted: impl Fn(&LiveFile) -> bool,
+    ) -> Result<Vec<LiveFile>, LakeError> {
+        let is_wanted = |file: &LiveFile| file.entry.sequence > sequence && is_wanted(file);
         let mut selected = Vec::new();
         for manifest in version
             .manifests
             .iter()
-            .filter(|manifest| !manifest.has_deletes)
+            .filter(|manifest| !manifest.has_deletes && manifest.sequence > sequence)
         {
             selected.extend(
                 self.live_files(version, manifest)

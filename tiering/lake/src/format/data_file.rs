@@ -121,8 +121,7 @@ impl DataFile {
 
     /// The last moment of that day.
     pub fn end_of_day(&self) -> Option<Timestamp> {
-        self.day()
-            .map(|day| Timestamp((i64::from(day) + 1) * DAY_MS - 1))
+        self.day().map(end_of_day)
     }
 
     /// The days of the earliest and the latest `kafka_timestamp`.
@@ -221,6 +220,11 @@ pub(crate) fn day_of(time: Timestamp) -> i32 {
         .div_euclid(DAY_MS)
         .try_into()
         .unwrap_or(i32::MAX)
+}
+
+/// The last moment of a day.
+pub(crate) fn end_of_day(day: i32) -> Timestamp {
+    Timestamp((i64::from(day) + 1) * DAY_MS - 1)
 }
 
 pub(crate) fn day_of_micros(micros: i64) -> i32 {

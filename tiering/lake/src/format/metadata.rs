@@ -147,6 +147,11 @@ impl Metadata {
         self.document.to_text(&self.snapshots, &self.history)
     }
 
+    /// Whether the table takes files of position deletes. Version 3 allows only deletion vectors.
+    pub(crate) fn has_format_version_2(&self) -> bool {
+        self.document.format_version() == Some(2)
+    }
+
     /// The URI of the table's folder.
     pub(crate) fn location(&self) -> &str {
         self.document.location()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parquet::basic::Encoding;
 use parquet::data_type::{ByteArray, ByteArrayType, Int64Type};
 use parquet::errors::Result;
 use parquet::file::writer::SerializedFileWriter;
@@ -11,6 +12,9 @@ use parquet::schema::parser::parse_message_type;
 use roaring::RoaringTreemap;
 
 use super::schema::{DELETED_PATH_ID, DELETED_POSITION_ID};
+
+/// Rows that are encoded at once.
+const STEP_ROWS: usize = 4096;
 
 /// The positions of deleted rows, by the URI of their file.
 pub(crate) type DeletedRows = BTreeMap<Vec<u8>, RoaringTreemap>;
@@ -23,15 +27,25 @@ pub(crate) fn write(deleted: &DeletedRows) -> Result<Bytes> {
             required int64 pos = {DELETED_POSITION_ID};
         }}"
     ))?;
-    let mut writer = SerializedFileWriter::new(Vec::new(), Arc::new(schema), Arc::default())?;
+    // Positions rise, so their differences are small.
+    let properties = klamm_table::encoding(false)
+        .set_column_dictionary_enabled("pos".into(), false)
+        .set_column_encoding("pos".into(), Encoding::DELTA_BINARY_PACKED);
+    let mut writer =
+        SerializedFileWriter::new(Vec::new(), Arc::new(schema), Arc::new(properties.build()))?;
     let mut row_group = writer.next_row_group()?;
 
     let mut column = row_group.next_column()?.expect("there are two columns");
     for (uri, positions) in deleted {
-        let uris = vec![ByteArray::from(uri.clone()); positions.len() as usize];
-        column
-            .typed::<ByteArrayType>()
-            .write_batch(&uris, None, None)?;
+        let count = positions.len() as usize;
+        let uris = vec![ByteArray::from(uri.clone()); count.min(STEP_ROWS)];
+        for written in (0..count).step_by(STEP_ROWS) {
+            column.typed::<ByteArrayType>().write_batch(
+                &uris[..STEP_ROWS.min(count - written)],
+                None,
+                None,
+            )?;
+        }
     }
     column.close()?;
 
@@ -45,5 +59,5 @@ pub(crate) fn write(deleted: &DeletedRows) -> Result<Bytes> {
     column.close()?;
 
     row_group.close()?;
-    Ok(writer.into_inner()?.into())
+    klamm_table::seal(writer)
 }

@@ -26,6 +26,10 @@ pub(crate) const TIMESTAMP_ID: i32 = 3;
 pub(crate) const EPOCH_ID: i32 = 5;
 /// The id of `kafka_key`.
 pub(crate) const KEY_ID: i32 = 6;
+/// The id of `kafka_value_null`.
+pub(crate) const VALUE_NULL_ID: i32 = 8;
+/// The id of `cdc_copied`, which only a current table has.
+pub(crate) const COPIED_ID: i32 = 16;
 /// The id of `file_path` in a file of position deletes.
 pub(crate) const DELETED_PATH_ID: i32 = 2_147_483_546;
 /// The id of `pos` in such a file.

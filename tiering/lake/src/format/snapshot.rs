@@ -103,6 +103,8 @@ pub(crate) enum Operation {
     Replace,
     /// Rows were removed or changed.
     Overwrite,
+    /// Whole files were removed, and none was added.
+    Delete,
 }
 
 impl Operation {
@@ -111,6 +113,7 @@ impl Operation {
             Self::Append => "append",
             Self::Replace => "replace",
             Self::Overwrite => "overwrite",
+            Self::Delete => "delete",
         }
     }
 }

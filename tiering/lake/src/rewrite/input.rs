@@ -12,7 +12,7 @@ use parquet::file::reader::{FileReader, SerializedFileReader};
 use roaring::RoaringTreemap;
 
 use super::tree::Leaves;
-use super::{COPIED_BYTES_MIN, Rewriter};
+use super::{COPIED_BYTES_MIN, Cells, Rewriter, RowGroup};
 use crate::error::LakeError;
 use crate::format::name_mapping::NameMapping;
 use crate::format::schema::KEY_ID;
@@ -29,6 +29,8 @@ pub(crate) struct Input {
     pub(crate) dropped: RoaringTreemap,
     /// A new value of `dt` for each row.
     pub(crate) new_days: Option<Vec<Option<i32>>>,
+    /// Other values for some rows, by the id of the stored column and the position. They have the layout of the new file.
+    pub(crate) patches: BTreeMap<i32, BTreeMap<u64, Cells>>,
 }
 
 impl Input {
@@ -51,6 +53,7 @@ impl Input {
             constants: BTreeMap::new(),
             dropped: RoaringTreemap::new(),
             new_days: None,
+            patches: BTreeMap::new(),
         })
     }
 
@@ -87,6 +90,25 @@ impl Input {
             .file_metadata()
             .num_rows()
             .unsigned_abs()
+    }
+
+    /// Drops all rows but these.
+    pub(crate) fn keep_only(&mut self, positions: &RoaringTreemap) {
+        self.dropped.insert_range(0..self.rows());
+        self.dropped -= positions;
+    }
+
+    pub(super) fn row_groups(&self) -> impl Iterator<Item = RowGroup<'_>> {
+        let mut first = 0;
+        (0..self.reader.num_row_groups()).map(move |group| {
+            let row_group = RowGroup {
+                input: self,
+                group,
+                first,
+            };
+            first += row_group.rows();
+            row_group
+        })
     }
 
     /// The same file without its dropped rows, even if none is left. It keeps its columns and the note about

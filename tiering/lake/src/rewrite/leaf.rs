@@ -9,14 +9,14 @@ use parquet::errors::Result;
 use parquet::file::reader::FileReader;
 
 use super::tree::{Leaf, Leaves, Step};
-use super::values::{ColumnOutput, Values};
+use super::values::{Cells, Values};
 use super::{RowGroup, parquet_error};
 
 /// Rows that are decoded at once.
 const STEP_ROWS: usize = 1024;
 
 /// The highest definition level of a path.
-fn definition_max(path: &[Step]) -> i16 {
+pub(super) fn definition_max(path: &[Step]) -> i16 {
     path.iter().filter(|step| step.can_be_absent()).count() as i16
 }
 
@@ -65,18 +65,22 @@ impl<'a> Source<'a> {
         (self.found.is_none() || is_in_struct) && self.definition_after(self.shared).is_ok()
     }
 
-    /// Writes the column for the rows of a piece that are not dropped.
+    /// Passes the new column to `each` in steps, for the rows of a row group that are not dropped.
     pub(super) fn transfer(
         &self,
         row_group: RowGroup<'_>,
-        column: &mut ColumnOutput<'_>,
+        each: &mut dyn FnMut(Cells) -> Result<()>,
     ) -> Result<()> {
         let Some((index, leaf)) = self.found else {
             let nulls = vec![
                 self.definition_after(0)?;
                 (row_group.rows() - row_group.dropped_rows()) as usize
             ];
-            return Values::of(self.target.physical).write(column, &nulls, &nulls);
+            return each(Cells {
+                values: Values::of(self.target.physical),
+                definitions: nulls.clone(),
+                repetitions: nulls,
+            });
         };
         let is_same = self.shared == self.target.path.len();
         let with_value = definition_max(&leaf.path);
@@ -130,7 +134,11 @@ impl<'a> Source<'a> {
                     .widened(self.target.physical, self.target.length)?,
                 false => Values::of(self.target.physical),
             };
-            values.write(column, &new_definitions, &new_repetitions)?;
+            each(Cells {
+                values,
+                definitions: new_definitions,
+                repetitions: new_repetitions,
+            })?;
         }
         Ok(())
     }

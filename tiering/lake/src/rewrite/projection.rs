@@ -9,9 +9,9 @@ use parquet::basic::Type as PhysicalType;
 use parquet::errors::Result;
 use parquet::file::reader::FileReader;
 
-use super::leaf::Source;
+use super::leaf::{Source, definition_max};
 use super::tree::Leaf;
-use super::values::{ColumnOutput, Values};
+use super::values::{Cells, ColumnOutput, Values};
 use super::{Input, RowGroup};
 use crate::format::metrics::type_of;
 use crate::format::schema::{self, DAY_ID, Field, Kind};
@@ -92,29 +92,68 @@ fn constant_of<'a>(target: &Leaf, input: &'a Input) -> Option<&'a Vec<u8>> {
     input.constants.get(&target.id()?)
 }
 
-/// Writes a column of the new file for the rows of a piece that are not dropped.
+/// Writes a column of the new file for the rows of a row group that are not dropped.
 pub(super) fn write(
     target: &Leaf,
     row_group: RowGroup<'_>,
     column: &mut ColumnOutput<'_>,
 ) -> Result<()> {
+    match target.id().and_then(|id| row_group.input.patches.get(&id)) {
+        Some(patches) => read_rows(target, row_group, |position, cells| {
+            patches.get(&position).unwrap_or(&cells).write(column)
+        }),
+        None => read(target, row_group, &mut |cells| cells.write(column)),
+    }
+}
+
+/// Passes the position of each row that is not dropped to `each`, with its cells in a column of the new file.
+pub(super) fn read_rows(
+    target: &Leaf,
+    row_group: RowGroup<'_>,
+    mut each: impl FnMut(u64, Cells) -> Result<()>,
+) -> Result<()> {
+    let mut positions = row_group.kept_positions();
+    let with_value = definition_max(&target.path);
+    read(target, row_group, &mut |cells| {
+        cells
+            .rows(with_value)
+            .zip(&mut positions)
+            .try_for_each(|(row, position)| each(position, row))
+    })
+}
+
+fn read(
+    target: &Leaf,
+    row_group: RowGroup<'_>,
+    each: &mut dyn FnMut(Cells) -> Result<()>,
+) -> Result<()> {
     let input = row_group.input;
+    let at_top = |values, definitions| Cells {
+        values,
+        definitions,
+        repetitions: Vec::new(),
+    };
     if let Some(days) = input
         .new_days
         .as_ref()
         .filter(|_| target.id() == Some(DAY_ID))
     {
-        let kept = (row_group.first..row_group.first + row_group.rows())
-            .filter(|position| !input.dropped.contains(*position));
-        let days = kept.map(|position| days[position as usize]);
-        let levels: Vec<_> = days.clone().map(|day| day.is_some().into()).collect();
-        return Values::Int(days.flatten().collect()).write(column, &levels, &[]);
+        let days = Vec::from_iter(
+            row_group
+                .kept_positions()
+                .map(|position| days[position as usize]),
+        );
+        let levels = days.iter().map(|day| day.is_some().into()).collect();
+        return each(at_top(
+            Values::Int(days.into_iter().flatten().collect()),
+            levels,
+        ));
     }
     if let Some(constant) = constant_of(target, input) {
         let rows = (row_group.rows() - row_group.dropped_rows()) as usize;
         let values = Values::repeated(target.physical, constant, rows)?
             .widened(target.physical, target.length)?;
-        return values.write(column, &vec![1; rows], &[]);
+        return each(at_top(values, vec![1; rows]));
     }
-    Source::of(target, &input.leaves).transfer(row_group, column)
+    Source::of(target, &input.leaves).transfer(row_group, each)
 }

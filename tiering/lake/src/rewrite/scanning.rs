@@ -13,8 +13,8 @@ use crate::error::LakeError;
 use crate::format::data_file::day_of_micros;
 use crate::format::metrics::type_of;
 use crate::format::schema::{
-    DAY_ID, DELETED_PATH_ID, DELETED_POSITION_ID, EPOCH_ID, KEY_ID, OFFSET_ID, PARTITION_ID,
-    TIMESTAMP_ID,
+    COPIED_ID, DAY_ID, DELETED_PATH_ID, DELETED_POSITION_ID, EPOCH_ID, KEY_ID, OFFSET_ID,
+    PARTITION_ID, TIMESTAMP_ID,
 };
 use crate::format::value;
 
@@ -42,6 +42,8 @@ pub(crate) struct Row<'a> {
     pub(crate) day: Option<i32>,
     /// The day of `kafka_timestamp`.
     pub(crate) record_day: Option<i32>,
+    /// `cdc_copied`.
+    pub(crate) copied: Option<&'a [u8]>,
 }
 
 /// Whether a scan decodes `kafka_key`.
@@ -63,7 +65,7 @@ struct StoredColumn {
 }
 
 impl RecordId {
-    fn of(partition: Option<i64>, offset: Option<i64>) -> Option<Self> {
+    pub(crate) fn of(partition: Option<i64>, offset: Option<i64>) -> Option<Self> {
         Some(Self {
             partition: PartitionIndex(partition?.try_into().ok()?),
             offset: Offset::checked(offset?)?,
@@ -95,15 +97,17 @@ impl Input {
             TIMESTAMP_ID,
             DAY_ID,
             KEY_ID,
+            COPIED_ID,
         ];
         self.in_steps(
             ids,
-            |[partitions, offsets, epochs, times, days, keys], rows| {
+            |[partitions, offsets, epochs, times, days, keys, copied], rows| {
                 let partitions = partitions.numbers(rows)?;
                 let offsets = offsets.numbers(rows)?;
                 let epochs = epochs.numbers(rows)?;
                 let times = times.numbers(rows)?;
                 let days = days.numbers(rows)?;
+                let copied = copied.bytes(rows)?;
                 let keys = match key_column {
                     KeyColumn::Read => keys.bytes(rows)?,
                     KeyColumn::Skip => vec![None; rows],
@@ -120,6 +124,7 @@ impl Input {
                             .or(constant_day)
                             .and_then(|day| day.try_into().ok()),
                         record_day: times[index].map(day_of_micros),
+                        copied: copied[index].as_ref().map(ByteArray::data),
                     });
                     position += 1;
                 }

@@ -1,5 +1,7 @@
 //! The values of a stored column, in any of Parquet's types.
 
+use std::ops::Range;
+
 use parquet::basic::Type as PhysicalType;
 use parquet::column::reader::ColumnReader;
 use parquet::column::writer::ColumnWriter;
@@ -21,6 +23,72 @@ pub(super) enum Values {
     Fixed(Vec<FixedLenByteArray>),
     /// The timestamps of Hive and Firehose.
     Int96(Vec<Int96>),
+}
+
+/// The values and levels of one stored column, for whole rows.
+pub(crate) struct Cells {
+    pub(super) values: Values,
+    pub(super) definitions: Vec<i16>,
+    /// May be empty if the column is in no list.
+    pub(super) repetitions: Vec<i16>,
+}
+
+impl Cells {
+    /// One row of an optional column of text, at the top of a table.
+    pub(crate) fn of_text(text: Option<String>) -> Self {
+        Self {
+            definitions: vec![text.is_some().into()],
+            repetitions: Vec::new(),
+            values: Values::Bytes(
+                text.into_iter()
+                    .map(|text| text.into_bytes().into())
+                    .collect(),
+            ),
+        }
+    }
+
+    /// About the memory that they use.
+    pub(crate) fn size_bytes(&self) -> usize {
+        /// Its levels, and the value or the reference to it.
+        const ENTRY_BYTES: usize = 40;
+        let bytes = match &self.values {
+            Values::Bytes(values) => values.iter().map(ByteArray::len).sum(),
+            _ => 0,
+        };
+        size_of::<Self>() + ENTRY_BYTES * self.definitions.len() + bytes
+    }
+
+    pub(super) fn write(&self, column: &mut ColumnOutput<'_>) -> Result<()> {
+        self.values
+            .write(column, &self.definitions, &self.repetitions)
+    }
+
+    /// Copies the cells of each row. `with_value` is the definition level of a value that is not null.
+    pub(super) fn rows(&self, with_value: i16) -> impl Iterator<Item = Self> {
+        let repetition = |at: usize| self.repetitions.get(at).copied().unwrap_or(0);
+        let count = self.definitions.len();
+        let mut first_value = 0;
+        (0..count)
+            .filter(move |at| repetition(*at) == 0)
+            .map(move |start| {
+                let end = (start + 1..count)
+                    .find(|at| repetition(*at) == 0)
+                    .unwrap_or(count);
+                let definitions = self.definitions[start..end].to_vec();
+                let values = first_value
+                    ..first_value
+                        + definitions
+                            .iter()
+                            .filter(|level| **level >= with_value)
+                            .count();
+                first_value = values.end;
+                Self {
+                    values: self.values.copy(values),
+                    definitions,
+                    repetitions: (start..end).map(repetition).collect(),
+                }
+            })
+    }
 }
 
 /// A column of a new file.
@@ -130,6 +198,30 @@ impl Values {
             },
             |values, writer| writer.write_batch(values, Some(definitions), repetitions).map(drop)
         )
+    }
+
+    /// Copies some values. The copies do not keep the pages of their file in memory.
+    fn copy(&self, range: Range<usize>) -> Self {
+        match self {
+            Self::Boolean(values) => Self::Boolean(values[range].to_vec()),
+            Self::Int(values) => Self::Int(values[range].to_vec()),
+            Self::Long(values) => Self::Long(values[range].to_vec()),
+            Self::Float(values) => Self::Float(values[range].to_vec()),
+            Self::Double(values) => Self::Double(values[range].to_vec()),
+            Self::Bytes(values) => Self::Bytes(
+                values[range]
+                    .iter()
+                    .map(|value| value.data().to_vec().into())
+                    .collect(),
+            ),
+            Self::Fixed(values) => Self::Fixed(
+                values[range]
+                    .iter()
+                    .map(|value| value.data().to_vec().into())
+                    .collect(),
+            ),
+            Self::Int96(values) => Self::Int96(values[range].to_vec()),
+        }
     }
 
     /// Removes the values whose flag is `false`.

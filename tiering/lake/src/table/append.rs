@@ -3,7 +3,6 @@
 //! The commit that adds a plan's files also moves the partition's position, on the condition that the position is
 //! where the plan begins. So an append that is repeated or late changes nothing.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_model::PartitionIndex;
@@ -16,6 +15,7 @@ use crate::committer::wire::PartitionNumber;
 use crate::error::LakeError;
 use crate::format::data_file::NewFile;
 use crate::progress::{self, Progress};
+use crate::version::Version;
 
 /// Moves a partition to a new position, and adds the files that lead there.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -106,7 +106,7 @@ impl Table {
         if !appends.is_empty() {
             let mut outcomes = Vec::new();
             let committed = self.commit_locked(|base| {
-                let decision = decide(base.progress.clone(), &appends);
+                let decision = decide(base, &appends);
                 outcomes = decision.outcomes;
                 decision.change
             });
@@ -126,8 +126,9 @@ impl Table {
 }
 
 /// Checks the condition of each append against a table's positions.
-fn decide(mut positions: BTreeMap<PartitionIndex, Progress>, appends: &[Append]) -> AppendDecision {
-    let mut change = None;
+fn decide(base: &Version, appends: &[Append]) -> AppendDecision {
+    let mut positions = base.progress.clone();
+    let mut change: Option<Change> = None;
     let mut outcomes = Vec::new();
     for append in appends {
         let current = positions.get(&append.partition).copied();
@@ -142,10 +143,15 @@ fn decide(mut positions: BTreeMap<PartitionIndex, Progress>, appends: &[Append])
         };
         if is_due && !is_done {
             positions.insert(append.partition, append.to);
-            change
-                .get_or_insert_with(Change::default)
-                .added
-                .extend_from_slice(&append.files);
+            let change = change.get_or_insert_with(Change::default);
+            change.added.extend_from_slice(&append.files);
+            if current.is_some_and(|current| current.end > append.to.end) {
+                change
+                    .properties
+                    .extend([base.note_of_cut(append.partition, append.to.end)]);
+                // The offsets after the cut will be added again.
+                change.adds_earlier_records = true;
+            }
         }
         outcomes.push(is_due || is_done);
     }

@@ -7,7 +7,7 @@ use klamm_model::Limit;
 use super::deletes::EntryId;
 use crate::error::LakeError;
 use crate::files::Files;
-use crate::format::data_file::NewFile;
+use crate::format::data_file::{Content, NewFile};
 use crate::format::manifest::{self, Entry, ManifestHeader, Status};
 use crate::format::manifest_list::{ManifestFile, SnapshotNumbers};
 use crate::format::metadata::NextSpecs;
@@ -137,10 +137,14 @@ impl<'a> ManifestWriter<'a> {
     ) -> Result<(), LakeError> {
         let mut file = new.file.clone();
         file.path = self.files.folder.uri(&new.key);
-        limits.apply(&mut file.metrics);
+        let has_deletes = file.content != Content::Data;
+        // Engines match a delete file with its data file by the bounds of the path, so these stay whole.
+        if !has_deletes {
+            limits.apply(&mut file.metrics);
+        }
         let kind = ManifestKind {
             spec_id: self.specs.find_or_add(&mut file.partition_values),
-            has_deletes: false,
+            has_deletes,
         };
         let entry = Entry {
             status: Status::Added,

@@ -1,7 +1,7 @@
 //! Merges small files. `maintenance/merging.rs` chooses them.
 
 use super::reading::{rewriter_for, run_blocking};
-use super::{Deletes, Replacement, Table};
+use super::{Deletes, Effect, Replacement, Table};
 use crate::error::LakeError;
 use crate::version::{LiveFile, Version};
 
@@ -25,7 +25,8 @@ impl Table {
         deletes: &Deletes,
         bins: &[Vec<LiveFile>],
     ) -> Result<MergeOutcome, LakeError> {
-        let mut replacement = Replacement::new(self, version, deletes).keeping_rows();
+        let mut replacement =
+            Replacement::new(self, version, deletes).with_effect(Effect::Rearrangement);
         let mut outcome = MergeOutcome::default();
         for bin in bins {
             let first = self.key_of(&bin[0])?;
@@ -52,7 +53,7 @@ impl Table {
                     .await?;
             }
             // 2. Write the merged file. No query sees it yet.
-            if sources.len() > 1 {
+            if sources.len() > 1 || sources.iter().any(|file| !deletes.only_of(file).is_empty()) {
                 let damaged = LakeError::damaged(&first);
                 let content =
                     run_blocking(&first, move || rewriter.finish().map_err(damaged)).await?;
@@ -70,7 +71,7 @@ impl Table {
 }
 
 /// Splits files into runs of about [`ROW_GROUP_BYTES`].
-fn row_groups(files: &[LiveFile]) -> Vec<&[LiveFile]> {
+pub(crate) fn row_groups(files: &[LiveFile]) -> Vec<&[LiveFile]> {
     let mut bytes = 0;
     let is_last = |file: &LiveFile| {
         bytes += file.file().bytes;

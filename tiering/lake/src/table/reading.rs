@@ -1,6 +1,7 @@
 //! Opens the data files of a table, without the rows that engines have deleted by position.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_tiering::ObjectKey;
@@ -80,7 +81,7 @@ impl Table {
         run_blocking(&input.key.clone(), move || work(input)).await
     }
 
-    pub(super) async fn open(
+    pub(crate) async fn open(
         &self,
         version: &Version,
         deletes: &Deletes,
@@ -96,64 +97,80 @@ impl Table {
             .map_concurrently(keys, |files, key| open(files, key, mapping.clone()))
             .await?;
 
-        let mut deleted: DeletedRows = files
-            .iter()
-            .map(|live| (live.file().path.clone().into_bytes(), RoaringTreemap::new()))
-            .collect();
-        let mut applying = BTreeMap::new();
-        for file in files {
-            applying.extend(
-                deletes
-                    .of(file)
-                    .map(|live| (EntryId::of(live.file()), live.file())),
-            );
-        }
-        applying.retain(|_, file| file.content == Content::PositionDeletes);
-        for file in applying.values() {
-            deleted = self.add_deleted(file, deleted).await?;
-        }
-        for (input, file) in inputs.iter_mut().zip(files) {
+        let deleted = self.deleted_positions(deletes, files).await?;
+        for ((input, file), dropped) in inputs.iter_mut().zip(files).zip(deleted) {
             input.set_partition(&file.file().partition_values);
-            input.dropped = deleted[file.file().path.as_bytes()].clone();
+            input.dropped = dropped;
         }
         Ok(inputs)
     }
 
-    /// Adds the positions in a delete file to those of the data files that `deleted` has.
-    async fn add_deleted(
+    /// The positions of the deleted rows in each of these files.
+    pub(crate) async fn deleted_positions(
         &self,
-        file: &DataFile,
-        mut deleted: DeletedRows,
-    ) -> Result<DeletedRows, LakeError> {
-        let key = self.files.folder.key_of(&file.path)?;
-        let details = &file.details;
-        if let (Some(uri), Some(start), Some(bytes)) = (
-            &details.referenced_file,
-            details.content_offset,
-            details.content_bytes,
-        ) {
-            let range = start.unsigned_abs()..start.saturating_add(bytes).unsigned_abs();
-            let vector = deletion_vector::read(&self.files.get_listed_range(&key, range).await?);
-            *deleted.entry(uri.clone().into_bytes()).or_default() |= vector
-                .ok_or("a deletion vector is damaged")
-                .map_err(LakeError::damaged(&key))?;
-            return Ok(deleted);
+        deletes: &Deletes,
+        files: &[LiveFile],
+    ) -> Result<Vec<RoaringTreemap>, LakeError> {
+        let uri_of = |live: &LiveFile| live.file().path.clone().into_bytes();
+        let uris = Arc::new(BTreeSet::from_iter(files.iter().map(uri_of)));
+        let applying = files
+            .iter()
+            .flat_map(|file| deletes.of(file))
+            .map(LiveFile::file);
+        let mut applying =
+            BTreeMap::from_iter(applying.map(|file| (EntryId::of(file), file.clone())));
+        applying.retain(|_, file| file.content == Content::PositionDeletes);
+        let read = self
+            .files
+            .map_concurrently(applying.into_values(), |files, file| {
+                read_deletes(files, file, uris.clone())
+            });
+        let mut deleted = DeletedRows::new();
+        for (uri, positions) in read.await?.into_iter().flatten() {
+            *deleted.entry(uri).or_default() |= positions;
         }
-        let input = open(self.files.clone(), key.clone(), NameMapping::default()).await?;
-        let read = run_blocking(&key, move || {
-            input.deletes(|uri, position| {
-                if let Some(positions) = deleted.get_mut(uri) {
-                    positions.insert(position);
-                }
-            })?;
-            Ok(deleted)
-        });
-        read.await
+        Ok(files
+            .iter()
+            .map(|file| deleted.get(&uri_of(file)).cloned().unwrap_or_default())
+            .collect())
     }
 
     pub(crate) fn key_of(&self, file: &LiveFile) -> Result<ObjectKey, LakeError> {
         self.files.folder.key_of(&file.file().path)
     }
+}
+
+/// The positions that a delete file has for the data files with these URIs.
+async fn read_deletes(
+    files: Files,
+    file: DataFile,
+    uris: Arc<BTreeSet<Vec<u8>>>,
+) -> Result<DeletedRows, LakeError> {
+    let key = files.folder.key_of(&file.path)?;
+    let details = file.details;
+    if let (Some(uri), Some(start), Some(bytes)) = (
+        details.referenced_file,
+        details.content_offset,
+        details.content_bytes,
+    ) {
+        let range = start.unsigned_abs()..start.saturating_add(bytes).unsigned_abs();
+        let vector = deletion_vector::read(&files.get_listed_range(&key, range).await?);
+        let vector = vector
+            .ok_or("a deletion vector is damaged")
+            .map_err(LakeError::damaged(&key))?;
+        return Ok([(uri.into_bytes(), vector)].into());
+    }
+    let input = open(files, key.clone(), NameMapping::default()).await?;
+    let read = run_blocking(&key, move || {
+        let mut deleted = DeletedRows::new();
+        input.deletes(|uri, position| match deleted.get_mut(uri) {
+            Some(positions) => positions.extend([position]),
+            None if uris.contains(uri) => deleted.extend([(uri.to_vec(), [position].into())]),
+            None => {}
+        })?;
+        Ok(deleted)
+    });
+    read.await
 }
 
 /// Starts a file with the columns of a table.

@@ -314,7 +314,7 @@ impl Table {
         let table_uuid = uuid(files.host.random());
         let metadata = Metadata::new(&table_uuid, &files.folder.location(), files.host.now())
             .with_property(TOPIC_PROPERTY, &files.folder.topic_id.to_string());
-        match self.expects_partition_fields {
+        match self.begins_unpartitioned {
             true => metadata.unpartitioned(),
             false => metadata,
         }

@@ -13,8 +13,10 @@ use std::sync::Arc;
 
 use klamm_model::{Offset, PartitionIndex};
 
-use super::{Change, Table};
+use super::{Change, Effect, Table};
+use crate::current::AppliedHistory;
 use crate::error::LakeError;
+use crate::folder::Side;
 use crate::format::data_file::{DataFile, FileDetails, NewFile};
 use crate::format::manifest::Status;
 use crate::format::manifest_list::SnapshotNumbers;
@@ -55,7 +57,7 @@ pub(super) fn detection_properties(
     };
     let newest_row = match &change.removal {
         None => change.added.iter().rev().find_map(last_row),
-        Some(removal) => (!removal.keeps_rows).then(String::new),
+        Some(removal) => (removal.effect != Effect::Rearrangement).then(String::new),
     };
     let mut properties = BTreeMap::from([(
         LAST_PROPERTY.to_owned(),
@@ -69,12 +71,17 @@ impl Table {
     /// The current version. If an engine has rolled the table back, the repair is committed first.
     pub(crate) async fn current_after_repair(&self) -> Result<Arc<Version>, LakeError> {
         let version = self.current().await?;
-        if ancestry(&version.metadata) == Ancestry::Intact {
+        if !self.needs_repair(&version.metadata) {
             return Ok(version);
         }
         // Every commit begins with the repair, even if it has no change of its own.
         self.commit(|_| None).await?;
         self.current().await
+    }
+
+    fn needs_repair(&self, metadata: &Metadata) -> bool {
+        ancestry(metadata) != Ancestry::Intact
+            || self.files.folder.side == Side::Current && has_foreign_change(metadata)
     }
 
     /// The change that has to precede all others; `None` if the table was certainly not rolled back.
@@ -83,6 +90,12 @@ impl Table {
         base: &Version,
     ) -> Result<Option<Change>, LakeError> {
         let metadata = &base.metadata;
+        // Adding the files of a current table again would duplicate its keys. Its rows come from the history instead.
+        if self.files.folder.side == Side::Current {
+            return Ok(self
+                .needs_repair(metadata)
+                .then(|| AppliedHistory::of(base).refilling().to_change()));
+        }
         let last_id = match ancestry(metadata) {
             Ancestry::Intact => return Ok(None),
             Ancestry::Unknown => return self.check_newest_row(base).await.map(Some),
@@ -286,6 +299,13 @@ fn mark_incomplete(change: Change, base: &Version, reason: &str) -> Change {
     let sequence = base.metadata.sequence();
     let mark = format!("{reason} (at sequence number {sequence})");
     change.with_property(INCOMPLETE_PROPERTY, mark)
+}
+
+/// Whether an engine has changed rows since Klamm's last commit. Merging files changes none.
+fn has_foreign_change(metadata: &Metadata) -> bool {
+    let line = ancestors_while(metadata, metadata.snapshot(), |snapshot| !snapshot.is_own());
+    line.iter()
+        .any(|snapshot| !snapshot.is_own() && !snapshot.summary().has_operation(Operation::Replace))
 }
 
 fn is_own(snapshot: &Snapshot, operation: Operation) -> bool {

@@ -9,11 +9,13 @@ use super::deletes::EntryId;
 use super::manifests::ManifestWriter;
 use super::{Table, rollback};
 use crate::error::LakeError;
-use crate::format::data_file::{Content, NewFile};
+use crate::folder::Side;
+use crate::format::data_file::{Content, DataFile, NewFile};
 use crate::format::manifest_list::{self, ManifestFile};
 use crate::format::metadata::{ColumnChanges, NextSpecs, Update};
 use crate::format::metrics::MetricsLimits;
 use crate::format::snapshot::{NewSnapshot, Operation, Summary};
+use crate::revision::REVISION_PROPERTY;
 use crate::version::{LiveFile, SHARED_PROPERTY, Version};
 
 /// The id of the spec that the topic's settings give. It becomes the default whenever it changes.
@@ -23,6 +25,8 @@ const SPEC_PROPERTY: &str = "klamm.spec-id";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Change {
     pub(crate) added: Vec<NewFile>,
+    /// Whether rows are added below the positions that their partitions have reached, now or later.
+    pub(crate) adds_earlier_records: bool,
     pub(crate) columns: ColumnChanges,
     pub(crate) removal: Option<Removal>,
     pub(crate) properties: BTreeMap<String, String>,
@@ -42,11 +46,30 @@ pub(crate) struct Removal {
     pub(crate) found_in: i64,
     /// The delete files that applied to them in that version.
     pub(crate) deletes: BTreeSet<EntryId>,
-    /// Whether the table has the same rows afterwards.
-    pub(crate) keeps_rows: bool,
+    pub(crate) effect: Effect,
+}
+
+/// What a [`Removal`] and the added files do to the rows of a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// The same rows are in other files.
+    Rearrangement,
+    /// Rows that are older than the table's retention are gone.
+    Expiry,
+    /// Any row may be gone, or have other values.
+    Revision,
 }
 
 impl Change {
+    /// Whether the commit is a [revision](crate::revision).
+    fn revises_rows(&self) -> bool {
+        self.adds_earlier_records
+            || self
+                .removal
+                .as_ref()
+                .is_some_and(|removal| removal.effect == Effect::Revision)
+    }
+
     #[must_use]
     pub(crate) fn with_property(mut self, property: &str, value: impl ToString) -> Self {
         self.properties
@@ -141,6 +164,9 @@ pub(super) async fn write(
     let default_spec_id = own_spec(&change.added, &mut specs)
         .filter(|id| metadata.property(SPEC_PROPERTY).unwrap_or("0") != id.to_string());
     let mut properties = rollback::detection_properties(numbers, &change);
+    if files.folder.side == Side::Rows && change.revises_rows() {
+        properties.insert(REVISION_PROPERTY.to_owned(), numbers.sequence.to_string());
+    }
     properties.extend(change.properties);
     properties.extend(default_spec_id.map(|id| (SPEC_PROPERTY.to_owned(), id.to_string())));
     properties.extend(next.properties);
@@ -217,15 +243,16 @@ fn summary(
     removed: &[LiveFile],
     manifests: &[ManifestFile],
 ) -> Summary {
-    let operation = match &change.removal {
+    let operation = match change.removal.as_ref().map(|removal| removal.effect) {
         None if removed.is_empty() => Operation::Append,
-        None => Operation::Replace,
-        Some(removal) if removal.keeps_rows => Operation::Replace,
-        Some(_) => Operation::Overwrite,
+        None | Some(Effect::Rearrangement) => Operation::Replace,
+        Some(Effect::Expiry) if change.added.is_empty() => Operation::Delete,
+        Some(Effect::Expiry | Effect::Revision) => Operation::Overwrite,
     };
     let mut summary = Summary::new(operation);
     let mut set = |name: &str, count: u64| summary.set_count(name, count);
-    let added: Vec<_> = change.added.iter().map(|new| &new.file).collect();
+    let added = || change.added.iter().map(|new| &new.file);
+    let added_with = |content| added().filter(move |file| file.content == content);
     let removed_with = |content| {
         removed
             .iter()
@@ -233,8 +260,11 @@ fn summary(
             .filter(move |file| file.content == content)
     };
     for (verb, files) in [
-        ("added", &added),
-        ("deleted", &removed_with(Content::Data).collect()),
+        (
+            "added",
+            added_with(Content::Data).collect::<Vec<&DataFile>>(),
+        ),
+        ("deleted", removed_with(Content::Data).collect()),
     ] {
         if !files.is_empty() {
             set(&format!("{verb}-data-files"), files.len() as u64);
@@ -264,12 +294,14 @@ fn summary(
     };
     continue_total(
         "total-files-size",
-        added.iter().map(|file| file.bytes).sum(),
+        added().map(|file| file.bytes).sum(),
         removed.iter().map(|live| live.file().bytes).sum(),
     );
     continue_total(
         "total-position-deletes",
-        0,
+        added_with(Content::PositionDeletes)
+            .map(|file| file.rows)
+            .sum(),
         removed_with(Content::PositionDeletes)
             .map(|file| file.rows)
             .sum(),

@@ -18,6 +18,8 @@ pub(crate) struct ColumnChanges {
     /// Whether `kafka_key` becomes binary. The files with keys of text have to be converted, too.
     pub(crate) makes_keys_binary: bool,
     pub(crate) name_claims: Vec<NameClaim>,
+    /// All columns of a table that follows another one. They replace its own.
+    pub(crate) replacement: Option<Vec<Field>>,
 }
 
 /// Gives `name` to the column `id`. If one of the columns in `other_ids` has that name, the two swap names.
@@ -68,7 +70,10 @@ impl Metadata {
         schema::collect_ids(&self.columns, &mut current);
         let dropped = &all_ids - &current;
 
-        let mut columns = self.columns.clone();
+        let mut columns = changes
+            .replacement
+            .clone()
+            .unwrap_or_else(|| self.columns.clone());
         if changes.makes_keys_binary {
             schema::make_keys_binary(&mut columns);
         }

@@ -6,53 +6,53 @@ use std::ops::Range;
 use klamm_model::PartitionIndex;
 use roaring::RoaringTreemap;
 
-use super::OffsetSummary;
 use crate::format::data_file::DataFile;
 use crate::format::schema::OFFSET_ID;
+use crate::rebuild::OffsetSummary;
 use crate::rewrite::RecordId;
 
 /// The offsets of some records in each partition.
 #[derive(Debug, Default)]
-pub(super) struct RecordSet(BTreeMap<PartitionIndex, RoaringTreemap>);
+pub(crate) struct RecordSet(BTreeMap<PartitionIndex, RoaringTreemap>);
 
 impl RecordSet {
-    pub(super) fn insert(&mut self, record: RecordId) {
+    pub(crate) fn insert(&mut self, record: RecordId) {
         self.0
             .entry(record.partition)
             .or_default()
             .insert(record.offset.get().unsigned_abs());
     }
 
-    pub(super) fn add_runs(&mut self, partition: PartitionIndex, runs: &[Range<u64>]) {
+    pub(crate) fn add_runs(&mut self, partition: PartitionIndex, runs: &[Range<u64>]) {
         let offsets = self.0.entry(partition).or_default();
         for run in runs {
             offsets.insert_range(run.clone());
         }
     }
 
-    pub(super) fn extend(&mut self, other: Self) {
+    pub(crate) fn extend(&mut self, other: Self) {
         for (partition, mut offsets) in other.0 {
             offsets.optimize();
             *self.0.entry(partition).or_default() |= offsets;
         }
     }
 
-    pub(super) fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.0.values().map(RoaringTreemap::len).sum()
     }
 
-    pub(super) fn contains(&self, record: RecordId) -> bool {
+    pub(crate) fn contains(&self, record: RecordId) -> bool {
         self.0
             .get(&record.partition)
             .is_some_and(|offsets| offsets.contains(record.offset.get().unsigned_abs()))
     }
 
-    pub(super) fn of(&self, partition: PartitionIndex) -> RoaringTreemap {
+    pub(crate) fn of(&self, partition: PartitionIndex) -> RoaringTreemap {
         self.0.get(&partition).cloned().unwrap_or_default()
     }
 
     /// Whether the bounds of a file allow one of the records.
-    pub(super) fn may_be_in(&self, file: &DataFile) -> bool {
+    pub(crate) fn may_be_in(&self, file: &DataFile) -> bool {
         let bounds = file.metrics.range(OFFSET_ID).unwrap_or(0..=i64::MAX);
         let up_to = |offsets: &RoaringTreemap, last: i64| {
             u64::try_from(last).map_or(0, |last| offsets.rank(last))
@@ -68,7 +68,7 @@ impl RecordSet {
 }
 
 /// Rising offsets as ranges.
-pub(super) fn runs(offsets: impl IntoIterator<Item = u64>) -> Vec<Range<u64>> {
+pub(crate) fn runs(offsets: impl IntoIterator<Item = u64>) -> Vec<Range<u64>> {
     let mut runs: Vec<Range<u64>> = Vec::new();
     for offset in offsets {
         match runs.last_mut() {
@@ -79,7 +79,7 @@ pub(super) fn runs(offsets: impl IntoIterator<Item = u64>) -> Vec<Range<u64>> {
     runs
 }
 
-pub(super) fn summary(offsets: &RoaringTreemap) -> OffsetSummary {
+pub(crate) fn summary(offsets: &RoaringTreemap) -> OffsetSummary {
     OffsetSummary {
         count: offsets.len(),
         range: offsets

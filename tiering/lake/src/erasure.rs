@@ -26,6 +26,7 @@ use klamm_tiering::{ObjectKey, ObjectStore, layout};
 use roaring::RoaringTreemap;
 
 use self::file_search::FileSearch;
+use crate::current::AppliedHistory;
 use crate::error::LakeError;
 use crate::folder::Side;
 use crate::lake::Lake;
@@ -161,9 +162,10 @@ impl RowSearch {
         //    selected keys, and step 6 deletes those files.
         self.select_rows_with_changed_keys(&lake.rows).await?;
 
-        // 4. Remove the rows from the main table and the table of errors. Afterwards no commit can bring them back:
+        // 4. Remove the rows from the main table, the table of errors and the current table. Afterwards no commit can bring them back:
         //    a writer that has read them fails, because the files that it wants to replace have left the table.
         self.replace_all_live_files(&lake).await?;
+        self.erase_from_current(&lake).await?;
 
         // 5. List the folders again, for copies that were made since the first search. Files whose other rows may exist
         //    nowhere else are rewritten instead of deleted.
@@ -206,6 +208,27 @@ impl RowSearch {
                 .replace_live_files(&lake.rows, &*lake.rows.current_after_repair().await?)
                 .await?;
             if !had_errors && !had_rows {
+                return Ok(());
+            }
+        }
+        Err(LakeError::Contended)
+    }
+
+    /// This comes after the history. A round that has read the history before is rejected, because the fence changes the
+    /// current table. That table exists before its first round reads the history.
+    async fn erase_from_current(&mut self, lake: &Lake) -> Result<(), LakeError> {
+        if !lake.has_current().await? {
+            return Ok(());
+        }
+        let table = &lake.current_rows;
+        table
+            .raise_generation(table.current().await?.generation() + 2)
+            .await?;
+        for _ in 0..ROUNDS_MAX {
+            if !self
+                .replace_live_files(table, &*table.current_after_repair().await?)
+                .await?
+            {
                 return Ok(());
             }
         }
@@ -266,6 +289,13 @@ impl RowSearch {
                     input.remaining_rows()
                 });
                 replacement.replace(vec![file.clone()], rest.await?).await?;
+            }
+            if table.files.folder.side == Side::Current {
+                // The history may still have a row for these keys, which then becomes their current one.
+                replacement.change.properties = AppliedHistory::of(version)
+                    .repairing()
+                    .to_change()
+                    .properties;
             }
             // If the commit is rejected, the next round finds the rows again.
             replacement.commit(|_| true).await?;

@@ -89,6 +89,12 @@ pub enum LakeError {
         "an engine has dropped kafka_partition or kafka_offset: drop the table from its catalogue, and rebuild it"
     )]
     WithoutOffsets,
+    /// The rules of a current table name a column that the history lacks.
+    #[error(
+        "the table has no such column, or it has parts: turn klamm.table.current.enable off, and correct \
+         klamm.table.identity or klamm.table.delete.marker column={0:?}"
+    )]
+    UnknownColumn(String),
     /// The files of a rebuild may have rows that must not return, or the table has lost rows meanwhile.
     #[error(
         "an erasure, a rollback, a recovery or a new committer has interrupted the rebuild: run it again"

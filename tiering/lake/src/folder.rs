@@ -1,18 +1,18 @@
 //! The keys of a table's files, and their URIs.
 //!
 //! ```text
-//! iceberg/<topic>/<topic id>/<rows or errors>/
+//! iceberg/<topic>/<topic id>/<table>/
 //!   data/dt=YYYY-MM-DD/p<partition>-<lo>-<hi>-<epoch>-<plan>-<topic id>.parquet   written for a plan
 //!   data/dt=YYYY-MM-DD/r<generation>-<random>.parquet                             made from other files
 //!   metadata/s<sequence number>-<random>.avro                                     manifests and their lists
 //!   metadata/<version>-<random>.metadata.json
 //!   metadata/version-hint.text                                      the current one, if there is no catalogue
-//! schemas/iceberg/<topic id>/<rows or errors>                       the catalogue that has the table
-//! schemas/iceberg/<topic id>/<rows or errors>.committed             a recent version in that catalogue
-//! schemas/iceberg/<topic id>/<rows or errors>.foreign               the files of engines that an erasure may delete
+//! schemas/iceberg/<topic id>/<table>                                the catalogue that has the table
+//! schemas/iceberg/<topic id>/<table>.committed                      a recent version in that catalogue
+//! schemas/iceberg/<topic id>/<table>.foreign                        the files of engines that an erasure may delete
 //! schemas/iceberg/<topic id>/rows.pending                           the files that an erasure still has to delete
 //! ```
-//! A file with rows of several days is in `data/mixed`. A plan with further partition fields has numbered folders
+//! The table is `rows`, `errors` or `current`. A file with rows of several days, and any file of a current table, is in `data/mixed`. A plan with further partition fields has numbered folders
 //! within each day.
 //!
 //! The number in each name tells whether a file that no snapshot has can still become part of the table.
@@ -26,18 +26,22 @@ use crate::error::LakeError;
 
 pub(crate) const METADATA_ENDING: &str = ".metadata.json";
 
-/// Selects the table of rows or the table of errors.
+/// Selects one of a topic's tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Side {
     /// The records that became rows.
     Rows,
     /// The records that could not be converted.
     Errors,
+    /// The latest row of each key.
+    Current,
 }
 
 impl Side {
-    /// Both tables.
-    pub const ALL: [Self; 2] = [Self::Rows, Self::Errors];
+    /// All tables that a topic can have.
+    pub const ALL: [Self; 3] = [Self::Rows, Self::Errors, Self::Current];
+    /// The tables that every topic has. Each record is in one of them.
+    pub const OF_RECORDS: [Self; 2] = [Self::Rows, Self::Errors];
 
     /// The usual name of a topic's table.
     pub fn table_name(self, topic: &TopicName) -> String {
@@ -45,14 +49,16 @@ impl Side {
         match self {
             Self::Rows => name,
             Self::Errors => format!("{name}_errors"),
+            Self::Current => format!("{name}_current"),
         }
     }
 
-    /// `rows` or `errors`.
+    /// `rows`, `errors` or `current`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Rows => "rows",
             Self::Errors => "errors",
+            Self::Current => "current",
         }
     }
 }
@@ -65,7 +71,7 @@ pub fn data_prefix(topic: &TopicName, topic_id: TopicId, side: Side) -> String {
     )
 }
 
-/// The key prefix of both tables.
+/// The key prefix of all tables of a topic.
 pub fn folder_of(topic: &TopicName, topic_id: TopicId) -> String {
     format!("iceberg/{topic}/{topic_id}/")
 }

@@ -1,4 +1,4 @@
-//! The two tables of a topic, and the changes that concern both.
+//! The tables of a topic, and the changes that concern both its rows and its errors.
 //!
 //! No catalogue can change two tables at once. So one commit decides, and leaves enough behind for any
 //! broker to make the other one:
@@ -23,7 +23,7 @@ use crate::format::data_file::NewFile;
 use crate::format::metadata::ColumnChanges;
 use crate::progress::Progress;
 use crate::table::{Append, Change, Condition, Replacement, Table};
-use crate::version::{GENERATION_PROPERTY, INCOMPLETE_PROPERTY, LiveFile, Version};
+use crate::version::{INCOMPLETE_PROPERTY, LiveFile, Version};
 
 /// Prefix of a property in the table of errors, followed by a partition. Its value is the last [`RedriveNote`].
 const REDRIVE_PROPERTY: &str = "klamm.redrive.";
@@ -43,7 +43,7 @@ pub struct LakeConfig {
     pub topic: TopicName,
     /// The topic's id.
     pub topic_id: TopicId,
-    /// The catalogue of both tables.
+    /// The catalogue of all tables.
     pub catalog: Catalog,
     /// Whether `klamm.table.partition.by` is set.
     pub has_partition_fields: bool,
@@ -59,6 +59,8 @@ pub struct Lake {
     pub rows: Table,
     /// The records that could not be converted.
     pub errors: Table,
+    /// The latest row of each key. Reading this table creates it, so see [`has_current`](Self::has_current).
+    pub current_rows: Table,
     /// Held from reading files until they are replaced, so that merges, erasures and rebuilds do not fail each other.
     pub(crate) rewrites: SharedLock,
 }
@@ -79,12 +81,13 @@ impl Lake {
                 catalog.clone(),
                 side.table_name(&config.topic),
                 committer.clone(),
-                side == Side::Rows && config.has_partition_fields,
+                side == Side::Current || side == Side::Rows && config.has_partition_fields,
             )
         };
         Self {
             rows: table(Side::Rows),
             errors: table(Side::Errors),
+            current_rows: table(Side::Current),
             rewrites: SharedLock::new(LockName::Rewrites, committer),
         }
     }
@@ -94,7 +97,23 @@ impl Lake {
         match side {
             Side::Rows => &self.rows,
             Side::Errors => &self.errors,
+            Side::Current => &self.current_rows,
         }
+    }
+
+    /// Whether the topic has ever had a current table. It stays when its setting is turned off.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub async fn has_current(&self) -> Result<bool, LakeError> {
+        Ok(self.current_rows.noted_catalog().await?.is_some())
+    }
+
+    /// The tables that exist.
+    pub(crate) async fn tables(&self) -> Result<Vec<&Table>, LakeError> {
+        let mut tables = vec![&self.rows, &self.errors];
+        tables.extend(self.has_current().await?.then_some(&self.current_rows));
+        Ok(tables)
     }
 
     /// Lists the files of a plan, which all exist. Returns `false` if the partition was not at `from`.
@@ -349,13 +368,8 @@ impl Lake {
     }
 
     pub(crate) async fn raise_generation(&self, next: u64) -> Result<(), LakeError> {
-        let change = Change::default().with_property(GENERATION_PROPERTY, next);
-        for table in [&self.rows, &self.errors] {
-            table
-                .commit(|base| (base.generation() < next).then(|| change.clone()))
-                .await?;
-        }
-        Ok(())
+        self.rows.raise_generation(next).await?;
+        self.errors.raise_generation(next).await
     }
 
     /// Adds the rows of the redrives in this version of the table of errors, unless they are there.
@@ -395,6 +409,7 @@ impl Lake {
         };
         let mut change = Change {
             added,
+            adds_earlier_records: true,
             ..Change::default()
         }
         .with_property(property, number);

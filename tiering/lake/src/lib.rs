@@ -1,4 +1,5 @@
-//! Keeps the Parquet files of a topic as two Apache Iceberg tables, one of rows and one of errors.
+//! Keeps the Parquet files of a topic as two Apache Iceberg tables, one of rows and one of errors. A third one, the
+//! current table, can have the latest row of each key.
 //!
 //! A list of files defines a table, and one compare-and-swap in a [`Catalog`] changes it. The table also
 //! stores how far each partition is listed ([`Progress`]), and the same commit updates that. So any broker
@@ -9,7 +10,7 @@
 //! | operation | entry point |
 //! |---|---|
 //! | commit new rows | [`Lake::list_plan`], then `table/append.rs`, then `Table::commit` |
-//! | merge small files, delete unused ones | [`TableMaintenance::run`] |
+//! | update the current table, expire rows, merge small files, delete unused ones | [`TableMaintenance::run`] |
 //! | convert the records again | [`Rebuild`] |
 //! | continue in another catalogue, or in a copy of the archive | [`Table::register_again`] |
 //! | erase rows, also from tables that are only folders | [`RowSearch::erase`] |
@@ -38,6 +39,7 @@ mod table;
 
 mod catalog;
 mod committer;
+mod current;
 mod erasure;
 mod error;
 mod files;
@@ -46,6 +48,8 @@ mod format;
 mod maintenance;
 mod progress;
 mod rebuild;
+mod record_set;
+mod revision;
 mod rewrite;
 mod version;
 
@@ -53,6 +57,7 @@ pub use catalog::{
     Catalog, CatalogClient, CatalogReply, CatalogRequest, ClientFuture, Glue, Rest, send_to_glue,
 };
 pub use committer::{CommitterAnswer, CommitterLink, LockGuard};
+pub use current::{CurrentSettings, CurrentStatus};
 pub use erasure::{FoundRows, KeyLocations, RowFilter, RowSearch};
 pub use error::LakeError;
 pub use files::Host;

@@ -1,8 +1,10 @@
-//! Keeps the tables of a topic compact: merges small files, and deletes those that no snapshot has.
+//! The recurring work on the tables of a topic: updates the current table, removes expired rows, merges small files, and
+//! deletes those that no snapshot has.
 //!
 //! The topic's committer does this. If two brokers do it at once, the work of one is wasted, but the tables stay
 //! correct.
 
+mod expiry;
 mod garbage_collection;
 mod merging;
 
@@ -13,8 +15,10 @@ use std::time::Duration;
 use klamm_model::Timestamp;
 use tokio::sync::Semaphore;
 
+use self::expiry::{Expiry, ExpiryOutcome};
 use self::garbage_collection::GarbageCollector;
 use self::merging::Policy;
+use crate::current::{CurrentMaintenance, CurrentSettings, CurrentStatus};
 use crate::error::LakeError;
 use crate::folder::Side;
 use crate::format::data_file::{PARQUET, day_of};
@@ -28,12 +32,20 @@ const CANDIDATES_MAX: usize = 20_000;
 const QUIET_MS: i64 = 60 * 60 * 1000;
 /// How often a table's sequence number is sampled. The samples tell which files are older than [`QUIET_MS`].
 const SAMPLE_INTERVAL_MS: i64 = 60 * 1000;
+/// How often a table is searched for rows that have arrived after their day had expired.
+const EXPIRY_INTERVAL_MS: i64 = 60 * 60 * 1000;
+/// The start of the year 1. No row has an earlier day.
+const FIRST_TIME_MS: i64 = -62_135_596_800_000;
 
 /// The settings of a topic and its broker that concern a [`TableMaintenance`].
 #[derive(Clone, Debug)]
 pub struct MaintenanceSettings {
     /// The size of merged files; `None` if files are not merged.
     pub file_bytes: Option<u64>,
+    /// How long rows and errors stay after the end of their day; `None` if they never expire.
+    pub retention: Option<Duration>,
+    /// `None` unless the topic has a current table.
+    pub current: Option<CurrentSettings>,
     /// How long a file stays after the last snapshot that has it, for queries that still run.
     pub delete_delay: Duration,
     /// The key prefixes of files from before the topic had Iceberg tables.
@@ -45,7 +57,9 @@ pub struct MaintenanceSettings {
 /// The results of one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MaintenanceReport {
-    /// Files that were replaced by merged ones. There may be more to do unless this is 0.
+    /// Whether another round may have work at once.
+    pub has_more: bool,
+    /// Files that were replaced by merged ones.
     pub merged_files: u64,
     /// Their size in bytes.
     pub merged_bytes: u64,
@@ -53,7 +67,9 @@ pub struct MaintenanceReport {
     pub deleted_files: u64,
     /// The data files in the table of rows, before the round.
     pub live_files: u64,
-    /// Why a table needs a rebuild: it may lack rows, or has a file that cannot be read.
+    /// `None` unless the topic has a current table, and that could be read.
+    pub current: Option<CurrentStatus>,
+    /// Why a table needs attention: it may lack rows or has a file that cannot be read, or the current table has failed.
     pub damage: Option<LakeError>,
 }
 
@@ -62,6 +78,8 @@ pub struct MaintenanceReport {
 pub struct TableMaintenance {
     rows: TableState,
     errors: TableState,
+    current_rows: TableState,
+    current: CurrentMaintenance,
     garbage_collector: GarbageCollector,
 }
 
@@ -77,6 +95,16 @@ struct TableState {
     sequence_samples: VecDeque<SequenceSample>,
     /// The files that cannot be merged, by their URIs.
     excluded: BTreeMap<String, Exclusion>,
+    /// The last search that has found no rows to expire.
+    last_expiry: Option<ExpirySearch>,
+}
+
+#[derive(PartialEq, Eq)]
+struct ExpirySearch {
+    first_day: i32,
+    revision: i64,
+    /// The time, in units of [`EXPIRY_INTERVAL_MS`].
+    period: i64,
 }
 
 /// The sequence number that a table had at some time.
@@ -94,7 +122,7 @@ enum Exclusion {
 }
 
 impl TableMaintenance {
-    /// Commits at most one merge in each table, and deletes unused files if that is due. Creates the tables
+    /// Commits at most one round of the current table, and one expiry or merge in each table, and deletes unused files if that is due. Creates the tables
     /// if they have never existed.
     ///
     /// # Errors
@@ -107,7 +135,12 @@ impl TableMaintenance {
         // 1. Lock before reading the tables, so that no erasure, redrive or rebuild replaces the files meanwhile.
         //    That would make the merge's commit fail.
         let _rewrites = lake.lock_rewrites().await;
-        // 2. Catch up on rollbacks and interrupted redrives. Both leave rows in files that are not live.
+        // 2. Catch up on rollbacks and interrupted redrives. Both leave rows in files that are not live. The current table
+        //    is read before its history, so an erasure that the history does not show yet makes the round fail.
+        let current_version = match settings.current {
+            Some(_) => Some(lake.current_rows.current_after_repair().await),
+            None => None,
+        };
         let rows = lake.rows.current_after_repair().await?;
         let errors = lake.errors.current_after_repair().await?;
         lake.complete_redrives(&errors).await?;
@@ -116,35 +149,118 @@ impl TableMaintenance {
             damage: rows.incompleteness().or(errors.incompleteness()),
             ..MaintenanceReport::default()
         };
-        // 3. Merge. The replaced files stay in the store, because earlier snapshots still have them.
-        self.rows
-            .maintain(&lake.rows, &rows, settings, &mut report)
-            .await?;
-        self.errors
-            .maintain(&lake.errors, &errors, settings, &mut report)
-            .await?;
-        // 4. Delete the files that no snapshot has any more.
+        // 3. Update the current table, while the new rows are still in small files. Its failure must not stop the merges.
+        if let Some((version, current)) = current_version.zip(settings.current.as_ref()) {
+            let updating = async {
+                let version = version?;
+                self.current_rows
+                    .tidy_metadata(&lake.current_rows, &version)
+                    .await?;
+                self.current
+                    .run(lake, &version, &rows, current, &settings.merge_permits)
+                    .await
+            };
+            match updating.await {
+                Ok(outcome) => {
+                    report.has_more = outcome.has_more;
+                    report.current = Some(outcome.status);
+                }
+                Err(error) => report.damage = Some(error),
+            }
+        }
+        // 4. Remove expired rows, but only those that the current table has seen. Otherwise merge. The replaced files stay
+        //    in the store, because earlier snapshots still have them.
+        let may_expire = settings.current.is_none()
+            || report
+                .current
+                .as_ref()
+                .is_some_and(|status| status.is_caught_up);
+        for (state, table, version) in [
+            (&mut self.rows, &lake.rows, &rows),
+            (&mut self.errors, &lake.errors, &errors),
+        ] {
+            state.tidy_metadata(table, version).await?;
+            if may_expire
+                && state.expire(lake, table, version, settings).await? == ExpiryOutcome::Attempted
+            {
+                report.has_more = true;
+            } else {
+                state
+                    .merge_when_due(table, version, settings, &mut report)
+                    .await?;
+            }
+        }
+        report.has_more |= report.merged_files > 0;
+        // 5. Delete the files that no snapshot has any more.
+        let collects_current = report.current.is_some();
         report.deleted_files = self
             .garbage_collector
-            .collect_when_due(lake, settings)
+            .collect_when_due(lake, settings, collects_current)
             .await?;
         Ok(report)
     }
 }
 
 impl TableState {
-    async fn maintain(
+    async fn tidy_metadata(&mut self, table: &Table, version: &Version) -> Result<(), LakeError> {
+        if self.noted_location != version.location() {
+            table.note_committed(version).await?;
+            self.noted_location = version.location().to_owned();
+        }
+        table.delete_superseded(version).await
+    }
+
+    /// Removes the rows of expired days. The search reads all manifests, so it is not repeated in each round.
+    async fn expire(
+        &mut self,
+        lake: &Lake,
+        table: &Table,
+        version: &Version,
+        settings: &MaintenanceSettings,
+    ) -> Result<ExpiryOutcome, LakeError> {
+        let Some(retention) = settings.retention else {
+            return Ok(ExpiryOutcome::Nothing);
+        };
+        let now = table.files.host.now().millis();
+        let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
+        let search = ExpirySearch {
+            // A retention of thousands of years means that nothing expires.
+            first_day: day_of(Timestamp(
+                now.saturating_sub(retention_ms).max(FIRST_TIME_MS),
+            )),
+            revision: version.revision(),
+            period: now / EXPIRY_INTERVAL_MS,
+        };
+        if self.last_expiry.as_ref() == Some(&search) {
+            return Ok(ExpiryOutcome::Nothing);
+        }
+        let is_history = table.files.folder.side == Side::Rows;
+        let current = settings
+            .current
+            .as_ref()
+            .filter(|_| is_history)
+            .map(|current| &current.rules);
+        let _permit = settings.merge_permits.acquire().await;
+        let outcome = Expiry {
+            lake,
+            table,
+            version,
+            first_day: search.first_day,
+            current,
+        }
+        .run()
+        .await?;
+        self.last_expiry = (outcome == ExpiryOutcome::Nothing).then_some(search);
+        Ok(outcome)
+    }
+
+    async fn merge_when_due(
         &mut self,
         table: &Table,
         version: &Version,
         settings: &MaintenanceSettings,
         report: &mut MaintenanceReport,
     ) -> Result<(), LakeError> {
-        if self.noted_location != version.location() {
-            table.note_committed(version).await?;
-            self.noted_location = version.location().to_owned();
-        }
-        table.delete_superseded(version).await?;
         let Some(file_bytes) = settings.file_bytes else {
             return Ok(());
         };

@@ -11,7 +11,6 @@ mod completeness;
 mod losses;
 mod order;
 mod outcome;
-mod records;
 mod swapping;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +23,6 @@ use klamm_table::FieldColumns;
 use self::completeness::Marks;
 pub use self::order::{BuildOrder, BuildOutput};
 pub use self::outcome::{OffsetSummary, PartitionOutcome, RebuildOutcome};
-use self::records::RecordSet;
 use self::swapping::{Scope, Survey};
 use crate::committer::LockGuard;
 use crate::error::LakeError;
@@ -34,6 +32,8 @@ use crate::format::metadata::{ColumnChanges, NameClaim};
 use crate::format::schema::{OFFSET_ID, PARTITION_ID};
 use crate::lake::Lake;
 use crate::progress::Progress;
+use crate::record_set::{self, RecordSet};
+use crate::revision::EXPIRED_PROPERTY;
 use crate::table::{Change, Replacement};
 use crate::version::{INCOMPLETE_PROPERTY, Version};
 
@@ -57,6 +57,8 @@ pub struct RebuildOptions {
     pub has_binary_keys: bool,
     /// Whether `cleanup.policy` has `compact`, so that the archive may lack records at any offset.
     pub is_compacted: bool,
+    /// Whether the topic has a current table.
+    pub has_current: bool,
 }
 
 /// A rebuild in progress. Dropping it leaves the tables as they were.
@@ -121,6 +123,9 @@ impl Rebuild {
         // 2. Make sure that both tables can be read, because the next steps commit to them.
         rebuild.open_table(Side::Rows, &positions).await?;
         rebuild.open_table(Side::Errors, &BTreeMap::new()).await?;
+        if rebuild.options.has_current && rebuild.options.days.is_none() {
+            rebuild.open_current().await?;
+        }
         if !rebuild.options.is_dry_run {
             // 3. Fix the generation of the new files before any record is read. This keeps erased rows from coming
             //    back even if the lock is lost. An erasure raises the generation after its records have left the
@@ -191,6 +196,22 @@ impl Rebuild {
         Ok(())
     }
 
+    /// Replaces a current table that cannot be read with an empty one, provided that the loss is accepted. Its next round
+    /// then fills it from the history.
+    async fn open_current(&mut self) -> Result<(), LakeError> {
+        let Some(damage) = self.lake.find_damage_of_current().await? else {
+            return Ok(());
+        };
+        self.outcome.losses.push(format!(
+            "the current table begins again, with only the keys of the history: {damage}"
+        ));
+        if !self.options.is_dry_run {
+            self.check_losses()?;
+            self.lake.current_rows.start_over(&BTreeMap::new()).await?;
+        }
+        Ok(())
+    }
+
     /// The order for the next records of a partition; `None` at its end.
     pub fn order(&self, partition: PartitionIndex, from: Offset) -> Option<BuildOrder> {
         let end = *self.ends.get(&partition).filter(|end| from < **end)?;
@@ -255,6 +276,7 @@ impl Rebuild {
             match side {
                 Side::Rows => old_rows = survey.replaced,
                 Side::Errors => old_errors = survey.replaced,
+                Side::Current => {}
             }
             kept.extend(survey.kept);
         }
@@ -280,14 +302,14 @@ impl Rebuild {
         for partition in self.ends.keys().copied() {
             let outcome = self.outcome.partitions.entry(partition).or_default();
             outcome.rebuilt = rebuilt.of(partition).len();
-            outcome.returning = records::summary(
+            outcome.returning = record_set::summary(
                 &(rebuilt.of(partition) - old_rows.of(partition) - old_errors.of(partition)),
             );
             outcome.failing =
-                records::summary(&(self.errors.of(partition) & old_rows.of(partition)));
+                record_set::summary(&(self.errors.of(partition) & old_rows.of(partition)));
             outcome.more_errors = self.errors.of(partition).len().cast_signed()
                 - old_errors.of(partition).len().cast_signed();
-            outcome.kept = records::summary(&kept.of(partition));
+            outcome.kept = record_set::summary(&kept.of(partition));
         }
     }
 
@@ -368,11 +390,15 @@ impl Rebuild {
             makes_keys_binary: self.makes_keys_binary(),
             ..ColumnChanges::default()
         };
-        let change = Change {
+        let mut change = Change {
             added: added.cloned().collect(),
             columns,
             ..Change::default()
         };
+        // Expired rows are back, as far as the archive has their records.
+        if self.options.days.is_none() && version.expired().is_some() {
+            change = change.with_property(EXPIRED_PROPERTY, "");
+        }
         // Until the errors are committed too, a record that changes sides is in both tables or in neither.
         match side == Side::Rows && version.incomplete_reason().is_none() {
             true => change.with_property(INCOMPLETE_PROPERTY, self.own_mark()),
@@ -411,6 +437,12 @@ impl Rebuild {
         let surplus = survey.replaced_rows - survey.replaced.len();
         if surplus > 0 {
             outcome.notes.push(format!("{surplus} rows are removed, because they repeat the partition and offset of another row"));
+        }
+        if survey.has_expired_rows && side == Side::Rows {
+            outcome.notes.push(
+                "expired rows return if the archive has their records, and then expire again"
+                    .to_owned(),
+            );
         }
         if survey.is_shared {
             outcome.notes.push(format!(

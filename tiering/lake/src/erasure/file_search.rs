@@ -10,10 +10,11 @@ use klamm_tiering::{ObjectKey, ObjectStore, StoreError};
 use tokio::sync::Semaphore;
 
 use super::{FoundRows, RowFilter};
+use crate::current::copied::parse_origins;
 use crate::error::LakeError;
 use crate::files::{BYTES_MAX, map_concurrently, read_footer};
 use crate::format::metrics::Metrics;
-use crate::format::schema::{OFFSET_ID, PARTITION_ID};
+use crate::format::schema::{COPIED_ID, OFFSET_ID, PARTITION_ID};
 use crate::rewrite::{Input, KeyColumn, RecordId};
 use crate::table::run_blocking;
 use crate::version::Version;
@@ -114,7 +115,8 @@ impl FileSearch {
             return Ok(false);
         }
         let footer = read_footer(&*self.store, &file.key, file.bytes).await?;
-        Ok(offsets_allow(&*self.filter, &Metrics::of_footer(&footer)))
+        let metrics = Metrics::of_footer(&footer);
+        Ok(metrics.0.contains_key(&COPIED_ID) || offsets_allow(&*self.filter, &metrics))
     }
 
     /// Reads a file, and finds its selected rows.
@@ -156,11 +158,17 @@ impl FileSearch {
         };
         let mut partitions_with_keys = self.filter.needs_keys().then(BTreeSet::new);
         input.scan_with(keys, |row| {
+            let origins = parse_origins(row.copied);
             if let Some(partitions) = &mut partitions_with_keys
                 && self.filter.has_key(row.key)
             {
                 match row.record.filter(|record| is_listed(*record)) {
-                    Some(record) => partitions.extend([record.partition]),
+                    Some(record) => partitions.extend(
+                        origins
+                            .values()
+                            .chain([&record])
+                            .map(|record| record.partition),
+                    ),
                     None => partitions_with_keys = None,
                 }
             }
@@ -176,6 +184,8 @@ impl FileSearch {
             };
             if row.record.is_some_and(is_selected) {
                 found.records.extend(row.record);
+            } else if let Some(origin) = origins.into_values().find(|origin| is_selected(*origin)) {
+                found.records.push(origin);
             } else if is_selected_without_record() {
                 found.foreign_row_count += 1;
             } else {

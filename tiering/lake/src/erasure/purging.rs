@@ -6,7 +6,6 @@ use super::metadata::{MetadataPurge, possibly_uncommitted};
 use super::{ObjectKeys, RowSearch};
 use crate::error::LakeError;
 use crate::files::Files;
-use crate::folder::Side;
 use crate::lake::Lake;
 
 impl RowSearch {
@@ -29,7 +28,7 @@ impl RowSearch {
         // 2. Expire the old snapshots and delete their metadata, which has values of the rows as bounds. The data
         //    files stay until then, so that an interrupted erasure finds its rows again and repeats this step.
         let mut kept = ObjectKeys::new();
-        for table in Side::ALL.map(|side| lake.table(side)) {
+        for table in lake.tables().await? {
             let purge = MetadataPurge {
                 lake,
                 table,

@@ -11,7 +11,7 @@ use super::RowSearch;
 use super::file_search::{Candidate, FileOutcome, bounds_allow};
 use crate::error::LakeError;
 use crate::folder::{FileOrigin, Side};
-use crate::format::schema::{KEY_ID, OFFSET_ID, PARTITION_ID};
+use crate::format::schema::{COPIED_ID, KEY_ID, OFFSET_ID, PARTITION_ID};
 use crate::table::{Deletes, Table};
 use crate::version::{LiveFile, Version};
 
@@ -23,7 +23,7 @@ impl RowSearch {
     pub async fn search(&mut self) -> Result<(), LakeError> {
         // Live files are found through the manifests, because an engine may have written them to another folder.
         if let Some(lake) = self.lake.clone() {
-            for table in Side::ALL.map(|side| lake.table(side)) {
+            for table in lake.tables().await? {
                 let version = table.current().await?;
                 self.check_equality_deletes(&version, &table.deletes(&version).await?);
                 self.search_live_files(table, &version).await?;
@@ -69,11 +69,13 @@ impl RowSearch {
         let mut live = table
             .select(version, |file| !(has_columns && file.lacks_records))
             .await?;
+        // The bounds of the offsets say nothing about the records from which values were copied.
+        let has_copies = version.has_column(COPIED_ID);
         let mut candidates = Vec::new();
         for file in &live {
             match (
                 table.key_of(file),
-                bounds_allow(&*self.filter, &file.file().metrics),
+                has_copies || bounds_allow(&*self.filter, &file.file().metrics),
             ) {
                 (Ok(key), true) => candidates.push(self.candidate(key, file.file().bytes)),
                 (Ok(key), false) => self.searched.extend([key]),

@@ -36,8 +36,8 @@ pub(super) struct GarbageCollector {
 
 struct LastSearch {
     at: Timestamp,
-    /// The URIs of both tables' metadata at that time.
-    locations: [String; 2],
+    /// The URIs of the tables' metadata at that time.
+    locations: Vec<String>,
 }
 
 /// The unused files that one search has found.
@@ -60,6 +60,8 @@ struct Versions {
     errors: Arc<Version>,
     /// The table of rows, with the rows of all redrives in `errors`.
     rows: Arc<Version>,
+    /// `None` if the folder of the current table is not searched.
+    current: Option<Arc<Version>>,
 }
 
 impl GarbageCollector {
@@ -68,6 +70,7 @@ impl GarbageCollector {
         &mut self,
         lake: &Lake,
         settings: &MaintenanceSettings,
+        includes_current: bool,
     ) -> Result<u64, LakeError> {
         let now = lake.rows.files.host.now();
         let interval = millis((settings.delete_delay / 2).clamp(INTERVAL_MIN, INTERVAL_MAX));
@@ -78,17 +81,20 @@ impl GarbageCollector {
         {
             return Ok(0);
         }
-        let versions = Versions::read(lake).await?;
-        let both = [&versions.rows, &versions.errors];
-        let locations = both.map(|version| version.location().to_owned());
+        let versions = Versions::read(lake, includes_current).await?;
+        let locations = Vec::from_iter(
+            versions
+                .all()
+                .map(|(_, version)| version.location().to_owned()),
+        );
         let is_idle = self.last_search.as_ref().is_some_and(|last| {
             last.locations == locations
                 && self.unused.is_empty()
                 && now < last.at.plus_millis(IDLE_INTERVAL_MS)
         });
-        let allows_deleting = both
-            .iter()
-            .all(|version| version.metadata.allows_deleting());
+        let allows_deleting = versions
+            .all()
+            .all(|(_, version)| version.metadata.allows_deleting());
         if is_idle || !allows_deleting {
             return Ok(0);
         }
@@ -104,6 +110,11 @@ impl GarbageCollector {
         if garbage.needs_next_generation {
             let next = versions.rows.generation().max(versions.errors.generation()) + 1;
             lake.raise_generation(next).await?;
+            if let Some(current) = &versions.current {
+                lake.current_rows
+                    .raise_generation(current.generation() + 1)
+                    .await?;
+            }
         }
         Ok(count)
     }
@@ -117,18 +128,18 @@ impl GarbageCollector {
         settings: &MaintenanceSettings,
         now: Timestamp,
     ) -> Result<Garbage, LakeError> {
-        let both = [
-            (&lake.rows, &versions.rows),
-            (&lake.errors, &versions.errors),
-        ];
         let mut used = BTreeSet::new();
-        for (table, version) in both {
-            table
+        for (side, version) in versions.all() {
+            lake.table(side)
                 .visit_used(version, |key| used.extend([hash(&key)]))
                 .await?;
         }
         let mut garbage = Garbage::default();
-        let roots = both.map(|(table, _)| &table.files.folder.root);
+        let roots = Vec::from_iter(
+            versions
+                .all()
+                .map(|(side, _)| &lake.table(side).files.folder.root),
+        );
         for root in roots.into_iter().chain(&settings.earlier_roots) {
             let listed = lake.rows.files.list(root, |object| {
                 let key = object.key;
@@ -157,23 +168,35 @@ impl GarbageCollector {
 }
 
 impl Versions {
-    async fn read(lake: &Lake) -> Result<Self, LakeError> {
+    async fn read(lake: &Lake, includes_current: bool) -> Result<Self, LakeError> {
         let decided = lake.rows.current().await?;
         let errors = lake.errors.current().await?;
         lake.complete_redrives(&errors).await?;
         let rows = lake.rows.current().await?;
+        let current = match includes_current {
+            true => Some(lake.current_rows.current().await?),
+            false => None,
+        };
         Ok(Self {
             decided,
             errors,
             rows,
+            current,
         })
     }
 
-    fn latest(&self, side: Side) -> &Version {
+    fn latest(&self, side: Side) -> Option<&Version> {
         match side {
-            Side::Rows => &self.rows,
-            Side::Errors => &self.errors,
+            Side::Rows => Some(&self.rows),
+            Side::Errors => Some(&self.errors),
+            Side::Current => self.current.as_deref(),
         }
+    }
+
+    fn all(&self) -> impl Iterator<Item = (Side, &Version)> {
+        Side::ALL
+            .into_iter()
+            .filter_map(|side| Some((side, self.latest(side)?)))
     }
 
     /// The origin of an unused file; `None` if Klamm has not written the file, or has to keep it.
@@ -187,7 +210,9 @@ impl Versions {
             .filter(|_| !layout::is_lost(key))?;
         // After a rollback, an unused file may have the only copy of its rows.
         let has_rows = matches!(origin, FileOrigin::Plan(..) | FileOrigin::Rewritten { .. });
-        if has_rows && self.latest(side).incompleteness().is_some() {
+        // An earlier prefix can contain the folder of a current table that is not searched.
+        let version = self.latest(side)?;
+        if has_rows && version.incompleteness().is_some() {
             return None;
         }
         Some(origin)
@@ -195,7 +220,9 @@ impl Versions {
 
     /// Whether no commit can add a file any more, not even that of a paused broker.
     fn is_fenced(&self, origin: FileOrigin, side: Side) -> bool {
-        let version = self.latest(side);
+        let Some(version) = self.latest(side) else {
+            return false;
+        };
         match origin {
             FileOrigin::Plan(partition, plan) => {
                 let [decided, errors] = [&self.decided, &self.errors]
@@ -203,6 +230,9 @@ impl Versions {
                 let plan = Some(plan);
                 // The errors of the last decided plan may still be waiting for their commit.
                 plan < decided || plan == decided && (side == Side::Rows || plan <= errors)
+            }
+            FileOrigin::Rewritten { generation } if side == Side::Current => {
+                !version.accepts_generation(generation)
             }
             // The rows of a redrive have the generation of the table of errors.
             FileOrigin::Rewritten { generation } => {
@@ -218,11 +248,14 @@ impl Versions {
 
 /// The table in whose folder a file is. Files from before the switch to Iceberg count as rows.
 fn side_of(lake: &Lake, key: &ObjectKey) -> Side {
-    if key.as_str().starts_with(&lake.errors.files.folder.root) {
-        Side::Errors
-    } else {
-        Side::Rows
-    }
+    let is_in_folder = |side: &Side| {
+        key.as_str()
+            .starts_with(&lake.table(*side).files.folder.root)
+    };
+    Side::ALL
+        .into_iter()
+        .find(is_in_folder)
+        .unwrap_or(Side::Rows)
 }
 
 fn millis(duration: Duration) -> i64 {

@@ -30,6 +30,7 @@ impl Marks {
     fn of(&self, side: Side) -> Option<&str> {
         match side {
             Side::Rows => self.rows.as_deref(),
+            Side::Current => None,
             Side::Errors => self.errors.as_deref(),
         }
     }
@@ -50,6 +51,7 @@ impl Rebuild {
             match side {
                 Side::Rows => marks.rows = reason,
                 Side::Errors => marks.errors = reason,
+                Side::Current => {}
             }
         }
         Ok(marks)
@@ -75,7 +77,7 @@ impl Rebuild {
         let change = Change::default().with_property(INCOMPLETE_PROPERTY, "");
         // A rebuild of some days does not restore the rows that other days may lack.
         let is_settled = |reason: &str| self.options.days.is_none() || reason == self.own_mark();
-        for side in Side::ALL {
+        for side in Side::OF_RECORDS {
             let mut is_interrupted = false;
             let committed = self.lake.table(side).commit(|base| {
                 is_interrupted = self.has_new_mark(side, base);

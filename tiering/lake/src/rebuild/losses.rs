@@ -6,8 +6,8 @@ use klamm_model::{Offset, PartitionIndex};
 use roaring::RoaringTreemap;
 
 use super::Rebuild;
-use super::records::{self, RecordSet};
 use crate::error::LakeError;
+use crate::record_set::{self, RecordSet};
 
 impl Rebuild {
     /// Fails if a loss was noted that the operator has not accepted. A dry run only reports its losses.
@@ -49,7 +49,7 @@ impl Rebuild {
         for (partition, end) in &self.ends {
             // This is an upper bound: nothing tells any more which of these offsets were transaction markers or erased.
             let missing = self.not_archived(*partition, *end, rebuilt) - kept.of(*partition);
-            let missing = records::summary(&missing);
+            let missing = record_set::summary(&missing);
             if let Some(offsets) = missing.range {
                 self.outcome.losses.push(format!(
                     "up to {} rows of partition {}, with offsets {} to {}, are in neither the table nor the \

@@ -9,11 +9,11 @@ use roaring::RoaringTreemap;
 use serde::{Deserialize, Serialize};
 
 use super::RebuildOptions;
-use super::records::runs;
 use crate::error::LakeError;
 use crate::format::data_file::{DataFile, NewFile, day_of};
 use crate::format::name_mapping::NameMapping;
 use crate::lake::Lake;
+use crate::record_set::runs;
 use crate::rewrite::Input;
 use crate::table::run_blocking;
 

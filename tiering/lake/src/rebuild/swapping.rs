@@ -9,10 +9,10 @@ use klamm_model::{Offset, PartitionIndex};
 use klamm_table::PartitionValue;
 use roaring::RoaringTreemap;
 
-use super::records::RecordSet;
 use crate::error::LakeError;
 use crate::format::data_file::DataFile;
 use crate::format::schema::{self, DAY_ID, OFFSET_ID};
+use crate::record_set::RecordSet;
 use crate::rewrite::{Input, RecordId, Rewriter};
 use crate::table::{Deletes, Replacement, Table, rewriter_for};
 use crate::version::{LiveFile, Version};
@@ -39,6 +39,7 @@ pub(super) struct Survey {
     /// Whether there are such records, or rows that engines have added.
     pub(super) keeps_rows: bool,
     pub(super) is_shared: bool,
+    pub(super) has_expired_rows: bool,
     /// Messages about the files that cannot be read, and leave the table.
     pub(super) losses: Vec<String>,
 }
@@ -83,6 +84,7 @@ impl Scope {
     ) -> Result<Survey, LakeError> {
         let mut total = Survey {
             is_shared: version.is_shared(),
+            has_expired_rows: version.expired().is_some(),
             ..Survey::default()
         };
         let mut columns = version.metadata.columns.clone();

@@ -16,7 +16,7 @@ const PARTITION: PartitionIndex = PartitionIndex(0);
 
 async fn relocated(world: &Arc<World>, archive: &str) -> Arc<Lake> {
     let lake = world.broker_at(archive);
-    for table in Side::ALL.map(|side| lake.table(side)) {
+    for table in Side::OF_RECORDS.map(|side| lake.table(side)) {
         assert_eq!(table.is_copy().await, Ok(true));
         assert!(table.register_again(None).await.unwrap().is_relocated);
         assert_eq!(table.is_copy().await, Ok(false));
@@ -97,7 +97,7 @@ async fn a_relocation_whose_response_is_lost_can_be_repeated() {
     world.lost_percent.store(100, Ordering::Relaxed);
     assert!(lake.rows.register_again(None).await.is_err());
     world.lost_percent.store(0, Ordering::Relaxed);
-    for side in Side::ALL {
+    for side in Side::OF_RECORDS {
         lake.table(side).register_again(None).await.unwrap();
     }
     check_all(&lake, 0, 0..20).await;

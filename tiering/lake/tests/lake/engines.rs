@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_lake::{Lake, LakeError, TableMaintenance};
+use klamm_lake::{Lake, LakeError, Side, Table, TableMaintenance};
 use klamm_tiering::{ObjectKey, ObjectStore};
 use serde_json::Value;
 
@@ -11,14 +11,18 @@ use crate::world::{World, check_all, metadata, run_maintenance};
 
 /// Writes the next metadata of the table of rows, as an engine does before its commit. Returns its name.
 pub(crate) async fn prepare(world: &World, lake: &Lake, edit: impl FnOnce(&mut Value)) -> String {
-    let version = lake.rows.current().await.unwrap();
+    prepare_in(world, &lake.rows, edit).await
+}
+
+async fn prepare_in(world: &World, table: &Table, edit: impl FnOnce(&mut Value)) -> String {
+    let version = table.current().await.unwrap();
     let (folder, name) = version
         .location()
         .trim_start_matches("s3://bucket/")
         .rsplit_once('/')
         .unwrap();
     let next = format!("{:05}-of-engine", name[..5].parse::<u32>().unwrap() + 1);
-    let mut json = metadata(&lake.rows).await;
+    let mut json = metadata(table).await;
     json["metadata-log"] =
         serde_json::json!([{"metadata-file": version.location(), "timestamp-ms": 0}]);
     edit(&mut json);
@@ -31,9 +35,18 @@ pub(crate) async fn prepare(world: &World, lake: &Lake, edit: impl FnOnce(&mut V
 }
 
 pub(crate) async fn change(world: &World, lake: &Lake, edit: impl FnOnce(&mut Value)) {
-    let next = prepare(world, lake, edit).await;
+    change_in(world, lake, Side::Rows, edit).await;
+}
+
+pub(crate) async fn change_in(
+    world: &World,
+    lake: &Lake,
+    side: Side,
+    edit: impl FnOnce(&mut Value),
+) {
+    let next = prepare_in(world, lake.table(side), edit).await;
     let hint = world
-        .keys("rows/metadata/version-hint.text")
+        .keys(&format!("{}/metadata/version-hint.text", side.name()))
         .await
         .pop_first()
         .unwrap();

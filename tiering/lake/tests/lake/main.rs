@@ -6,10 +6,13 @@
     reason = "tests remove objects as a user would"
 )]
 
+mod changes;
 mod commits;
 mod copies;
+mod current;
 mod engines;
 mod erasure;
+mod expiry;
 mod keeping;
 #[path = "../../../tests/archive/memory_store.rs"]
 mod memory_store;

@@ -240,6 +240,8 @@ pub(crate) async fn run_maintenance(
 ) -> Result<MaintenanceReport, LakeError> {
     let settings = MaintenanceSettings {
         file_bytes: Some(file_bytes),
+        retention: None,
+        current: None,
         delete_delay: HOUR,
         earlier_roots: vec!["tables/".to_owned(), "errors/".to_owned()],
         merge_permits: Arc::new(Semaphore::new(1)),
